@@ -3,6 +3,7 @@
 //! | file | meaning |
 //! |---|---|
 //! | `joinable` | other servers may join; missing in directories of programs without clusters |
+//! | `incomplete` | the server has not received the whole catalog yet, and must not serve its part of it |
 //! | `removed` | an operator removed this server from its cluster, and it may not join again with this data |
 //! | `members` | the addresses for gossip of the last known members, a line each |
 
@@ -47,6 +48,25 @@ impl Kept {
         self.write("joinable", b"")?;
         self.is_joinable.store(true, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Whether the server lacks a part of the catalog. That begins with a new directory of a server that `waits`
+    /// for a cluster, so this must be called before the log creates its files.
+    pub fn begin_incomplete(&self, waits: bool) -> io::Result<bool> {
+        let Some(data) = &self.data else { return Ok(waits) };
+        if waits && !data.join("identity").exists() {
+            self.write("incomplete", b"")?;
+        }
+        Ok(data.join("incomplete").exists())
+    }
+
+    /// Remembers that the server has the whole catalog. After a failure, its next start needs a leader.
+    pub fn end_incomplete(&self) {
+        let Some(data) = &self.data else { return };
+        let removed = fs::remove_file(data.join("incomplete"));
+        if let Err(error) = removed.and_then(|()| File::open(data)?.sync_all()) {
+            warn!(%error, "the file `incomplete` was not removed");
+        }
     }
 
     /// Whether an operator has removed this server.
@@ -107,6 +127,18 @@ mod tests {
         assert!(!open("old").is_joinable());
         open("old").allow_joining().unwrap();
         assert!(open("old").is_joinable());
+    }
+
+    #[test]
+    fn a_server_that_restarts_while_it_joins_is_still_incomplete() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || Kept::open(Some(directory.path().to_owned())).unwrap();
+        assert!(!open().begin_incomplete(false).unwrap(), "a founder has everything");
+        assert!(open().begin_incomplete(true).unwrap());
+        fs::write(directory.path().join("identity"), "").unwrap();
+        assert!(open().begin_incomplete(true).unwrap());
+        open().end_incomplete();
+        assert!(!open().begin_incomplete(true).unwrap());
     }
 
     #[test]

@@ -15,6 +15,7 @@ use consensus::{Command, Fsm, FsmError, FsmSnapshot};
 use model::Index;
 use seams::{Consumers, Marks, Projection, Waiters};
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -25,6 +26,10 @@ pub(crate) struct Published {
     pub waiters: Waiters,
     pub marks: Marks,
     pub consumers: Consumers,
+    /// Whether this server has never had the whole catalog.
+    pub is_incomplete: AtomicBool,
+    /// Whether it has not caught up with a leader since its start.
+    pub is_recovering: AtomicBool,
     /// The state during the replay of the log at start, which is not published; afterwards `None`.
     pub replay: Mutex<Option<State>>,
 }
@@ -35,7 +40,17 @@ impl Published {
         let view = ArcSwap::from_pointee(View::new(acl));
         let replay = Mutex::new(Some(State::default()));
         let (marks, consumers) = (Marks::default(), Consumers::default());
-        Published { view, projections, waiters, marks, consumers, replay }
+        let (is_incomplete, is_recovering) = Default::default();
+        Published {
+            view,
+            projections,
+            waiters,
+            marks,
+            consumers,
+            is_incomplete,
+            is_recovering,
+            replay,
+        }
     }
 
     /// Publishes the replayed state; from now on every batch is published.

@@ -3,22 +3,26 @@
 //! A server that is alone needs no confirmation for the latter. Otherwise the leader confirms an index, and
 //! the reader waits until this server has applied it. Concurrent reads share a confirmation.
 
+use crate::clock::Clock;
+use crate::forward::leading::Leading;
 use crate::forward::rounds::{Rounds, read_error};
 use crate::forward::route::{Leader, Route};
 use crate::machine::Published;
 use catalog::{Interest, View, Watch};
 use consensus::planted::{self, Bug};
-use model::Index;
+use model::{Index, Timestamp};
 use seams::{
     BoxFuture, Consistency, Consumers, Leadership, LogPosition, Marks, ReadError, Subscription,
 };
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Acquire;
 use std::time::Duration;
 
 /// The reader of a server, whose view is complete.
 pub(crate) struct Reader {
     published: Arc<Published>,
     route: Arc<Route>,
+    clock: Arc<Clock>,
     /// Confirmations while this server leads.
     here: Rounds,
     /// Confirmations while another one leads.
@@ -26,10 +30,25 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// `here` must be the rounds that the requests of other servers share.
-    pub fn new(published: Arc<Published>, route: Arc<Route>, here: Rounds) -> Reader {
-        let there = Rounds::of_leader(&route);
-        Reader { published, route, here, there }
+    /// Shares its confirmations with the requests that other servers send to `leading`.
+    pub fn new(leading: &Leading, route: Arc<Route>) -> Reader {
+        let (here, there) = (leading.rounds.clone(), Rounds::of_leader(&route));
+        let (published, clock) = (Arc::clone(&leading.published), Arc::clone(&leading.clock));
+        Reader { published, route, clock, here, there }
+    }
+
+    /// How old the view may be. A restarted server does not know when it last had contact, so until it has
+    /// caught up this is the age of its newest entry.
+    fn age(&self) -> Duration {
+        let silence = self.route.log.last_contact();
+        if !self.published.is_recovering.load(Acquire) {
+            return silence;
+        }
+        match self.published.view.load().time() {
+            Timestamp(0) => silence,
+            newest => silence
+                .max(Duration::from_millis(self.clock.now(newest).0.saturating_sub(newest.0))),
+        }
     }
 
     /// One attempt to read everything that was acknowledged before it.
@@ -51,6 +70,10 @@ impl Reader {
 impl seams::Reader for Reader {
     fn view(&self) -> Arc<View> {
         self.published.view.load_full()
+    }
+
+    fn is_complete(&self) -> bool {
+        !self.published.is_incomplete.load(Acquire)
     }
 
     fn marks(&self) -> Option<&Marks> {
@@ -110,12 +133,12 @@ impl seams::Reader for Reader {
         Leadership {
             leader: now.leader.map(|server| server.address),
             is_leader: now.is_leader,
-            last_contact: self.route.log.last_contact(),
+            last_contact: self.age(),
         }
     }
 
     fn contact(&self) -> (bool, Duration) {
-        (self.route.knows_leader(), self.route.log.last_contact())
+        (self.route.knows_leader(), self.age())
     }
 
     fn log_position(&self) -> LogPosition {

@@ -25,6 +25,7 @@ use prometheus_client::registry::Registry;
 use seams::{BoxFuture, CatalogAccess, Membership, Projection, Waiters};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Release;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -72,6 +73,8 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     });
     let core = Core::new(acl, projections);
     let expect = network.as_ref().map_or(Expect::Alone, |network| network.expect);
+    core.published.is_incomplete.store(kept.begin_incomplete(expect != Expect::Alone)?, Release);
+    core.published.is_recovering.store(true, Release);
     let multiplier = network.as_ref().and_then(|network| network.multiplier);
     let settings = consensus::Options {
         data,
@@ -91,7 +94,8 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
     let neighbours =
         Neighbours { consensus: &consensus, server: &server, messenger, kept, addresses };
-    let (members, tasks, failure) = neighbours.start(network, connected.leading)?;
+    let (members, mut tasks, failure) = neighbours.start(network, connected.leading)?;
+    tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     let roster = Roster {
         own: server,
         members: members.watch(),
@@ -102,6 +106,16 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster { consensus, access, duties, core, members, failure, tasks })
+}
+
+/// Records when this server has caught up with a leader.
+async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
+    members.consensus.caught_up().await;
+    published.is_recovering.store(false, Release);
+    if published.is_incomplete.swap(false, Release) {
+        // An error means that the process ends.
+        let _ = tokio::task::spawn_blocking(move || members.kept.end_incomplete()).await;
+    }
 }
 
 /// The keys that both ends of a connection between servers must know: those of gossip.

@@ -13,7 +13,6 @@
 mod banner;
 mod cli;
 mod config;
-mod gate;
 mod identity;
 mod keyring;
 mod logs;

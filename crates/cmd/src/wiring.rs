@@ -3,12 +3,11 @@
 //! Ports are bound first, so that a second process with the same ports fails before it changes anything. Then the log
 //! and the catalog are started, then the agent, and last the HTTP and DNS servers, so that all responses are made from
 //! a complete catalog. A server that has yet to join a cluster serves HTTP at once, because it is configured and
-//! observed through it; its DNS server, sources and sinks wait for the catalog.
+//! observed through it; its reads, sources and sinks wait for the catalog.
 
 use crate::banner::{self, Bound};
 use crate::cli::CONSUL_VERSION;
 use crate::config::{Config, Inputs, Loaded};
-use crate::gate::Gate;
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, local_addresses};
@@ -185,9 +184,8 @@ async fn start(
     let bound = server.local_addr()?;
     let network = network(config, &identity, keys, server, gossip);
     let table = dns::table(&config.dns);
-    let gate = Gate::new(Arc::clone(&table) as Arc<dyn Projection>);
     let reserve = loaded.own.disk_reserve_bytes;
-    let cluster = start_cluster(config, reserve, network, Arc::<Gate>::clone(&gate)).await?;
+    let cluster = start_cluster(config, reserve, network, Arc::<dns::Table>::clone(&table)).await?;
     let access = cluster.access().clone();
     let settings = agent_settings(config, shares.probes, open_files);
     let sources = start_sources(config, &settings, access.clone())?;
@@ -198,11 +196,11 @@ async fn start(
     let definitions = loaded.definitions(registered.clone())?;
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
-    let core = Core { cluster, agent, sources, table, gate: Arc::clone(&gate), shares };
+    let core = Core { cluster, agent, sources, table, shares };
     let faces = Faces { http, mesos_dns, dns, server: bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
-    running.joining = complete(is_complete, &running.cluster, gate, process);
+    running.joining = complete(is_complete, &running.cluster, process);
     Ok(running)
 }
 
@@ -212,7 +210,6 @@ struct Core {
     agent: agent::Agent,
     sources: Arc<sources::Running>,
     table: Arc<dns::Table>,
-    gate: Arc<Gate>,
     shares: nofile::Shares,
 }
 
@@ -233,7 +230,7 @@ fn serve(
     faces: Faces,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
-    let Core { cluster, agent, sources, table, gate, shares } = core;
+    let Core { cluster, agent, sources, table, shares } = core;
     let access = cluster.access().clone();
     let http = local_addresses(&faces.http)?;
     let sinks = start_sinks(&http, &access, &sources);
@@ -241,8 +238,7 @@ fn serve(
     let mut settings = config.dns.clone();
     settings.limits.tcp_connections = shares.dns_tcp;
     settings.limits.sent_to_recursors = shares.recursions;
-    let readers =
-        dns::Readers { own: gate.reader(Arc::clone(&access.reader)), others: BTreeMap::new() };
+    let readers = dns::Readers { own: Arc::clone(&access.reader), others: BTreeMap::new() };
     let dns = dns::start(faces.dns, &settings, &table, readers, &numbers.dns)?;
     let mesos_dns = loaded.own.mesos_dns.clone().map(|block| {
         let settings = block.report(config, &loaded.own.sources);
@@ -293,23 +289,17 @@ fn serve(
 fn complete(
     is_complete: bool,
     cluster: &Cluster,
-    gate: Arc<Gate>,
     process: &Arc<Process>,
 ) -> Option<AbortOnDropHandle<()>> {
-    let process = Arc::clone(process);
-    let start = move || {
-        gate.open();
-        process.catalog_is_complete();
-    };
     if is_complete {
-        start();
+        process.catalog_is_complete();
         return None;
     }
-    let cluster = cluster.clone();
+    let (cluster, process) = (cluster.clone(), Arc::clone(process));
     let joining = tokio::spawn(async move {
         cluster.ready().await;
-        info!("the catalog is complete, serving DNS");
-        start();
+        info!("the catalog is complete");
+        process.catalog_is_complete();
     });
     Some(AbortOnDropHandle::new(joining))
 }
@@ -450,10 +440,9 @@ fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
 
 /// Waits until the catalog is complete and has the server's own rows. If they cannot be written, as on a full disk or
 /// without a majority of the servers, the server starts with the data that it has. Returns false if it has none, because
-/// it does not belong to a cluster yet.
+/// it has yet to receive the catalog from a cluster.
 async fn wait_until_ready(cluster: &Cluster) -> anyhow::Result<bool> {
-    // A server always has a cluster until it can wait for others.
-    if cluster.status().cluster_id.is_none() {
+    if !cluster.access().reader.is_complete() {
         return Ok(false);
     }
     tokio::select! {

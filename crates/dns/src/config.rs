@@ -34,6 +34,9 @@ pub struct Config {
     pub disable_compression: bool,
     /// Add the nodes' metadata as TXT records; default true. Responses grow with it.
     pub enable_additional_node_meta_txt: bool,
+    /// How long this node may be without contact with the leader and still respond by itself; unlimited by
+    /// default. Beyond it, and always with zero, the leader confirms each response, and without one queries fail.
+    pub max_stale: Option<Duration>,
     /// The fields of the SOA record.
     pub soa: Soa,
     /// Naming schemes other than Consul's, each with its own zones; none by default. If several schemes
@@ -126,6 +129,7 @@ impl Default for Config {
             enable_truncate: false,
             disable_compression: false,
             enable_additional_node_meta_txt: true,
+            max_stale: None,
             soa: Soa::default(),
             schemes: Vec::new(),
             recursors: Recursors::default(),

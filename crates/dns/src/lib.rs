@@ -41,6 +41,7 @@ mod responder;
 mod serve;
 mod server;
 mod slow;
+mod staleness;
 mod tcp;
 
 pub use answer::{Channel, Cut, DetourReason, Outcome, Reply, Why};

@@ -6,6 +6,7 @@
 use crate::config::Config;
 use crate::options::Options;
 use crate::recurse::Recursion;
+use crate::staleness::Staleness;
 use crate::table::Table;
 use crate::zone::BadDomain;
 use arc_swap::{ArcSwap, Guard};
@@ -17,11 +18,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub(crate) struct Settings {
     options: ArcSwap<Options>,
     retired: Mutex<Vec<Arc<Options>>>,
+    pub staleness: Staleness,
 }
 
 impl Settings {
     pub fn new(options: Options) -> Settings {
-        Settings { options: ArcSwap::from_pointee(options), retired: Mutex::default() }
+        Settings {
+            options: ArcSwap::from_pointee(options),
+            retired: Mutex::default(),
+            staleness: Staleness::default(),
+        }
     }
 
     pub fn load(&self) -> Guard<Arc<Options>> {
@@ -32,6 +38,7 @@ impl Settings {
         let mut retired = self.retired.lock().unwrap_or_else(PoisonError::into_inner);
         retired.push(self.options.swap(Arc::new(options)));
         retired.retain(|options| Arc::strong_count(options) > 1);
+        self.staleness.settings_changed();
     }
 }
 

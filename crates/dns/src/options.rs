@@ -5,6 +5,7 @@ use crate::naming::consul;
 use crate::recurse::Routes;
 use crate::zone::{Apex, BadDomain};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// The settings that a response depends on.
 #[derive(Debug)]
@@ -24,6 +25,7 @@ pub(crate) struct Options {
     /// Whether there are recursors.
     pub recurses: bool,
     pub routes: Routes,
+    pub max_stale: Option<Duration>,
 }
 
 impl Options {
@@ -47,6 +49,7 @@ impl Options {
             adds_node_meta: config.enable_additional_node_meta_txt,
             recurses: !routes.is_empty(),
             routes,
+            max_stale: config.max_stale,
         })
     }
 }

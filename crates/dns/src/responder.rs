@@ -1,6 +1,6 @@
 //! Answers packets on one thread, from the table and the settings that were current when the batch began.
 
-use crate::answer::{self, Channel, Context, Outcome};
+use crate::answer::{self, Channel, Context, DetourReason, Outcome};
 use crate::config::Config;
 use crate::encoded::EncodedView;
 use crate::live::Settings;
@@ -29,6 +29,7 @@ pub struct Round<'r> {
     encoded: Guard<Arc<EncodedView>>,
     scratch: &'r mut Scratch,
     now: u32,
+    needs_leader: bool,
 }
 
 impl Responder {
@@ -49,8 +50,14 @@ impl Responder {
 
     /// Begins a batch with the newest encoded view.
     pub fn round(&mut self) -> Round<'_> {
-        let encoded = self.table.load();
-        Round { options: self.settings.load(), encoded, scratch: &mut self.scratch, now: now() }
+        let (needs_leader, encoded) = (self.settings.staleness.needs_leader(), self.table.load());
+        Round {
+            options: self.settings.load(),
+            encoded,
+            scratch: &mut self.scratch,
+            now: now(),
+            needs_leader,
+        }
     }
 }
 
@@ -61,7 +68,10 @@ impl Round<'_> {
         let Round { options, encoded, now, .. } = self;
         let forwards = options.recurses;
         let context = Context { options, encoded, channel, now: *now, forwards, hosts: None };
-        answer::packet(context, packet, out, self.scratch)
+        match answer::packet(context, packet, out, self.scratch) {
+            Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotHeld),
+            outcome => outcome,
+        }
     }
 }
 

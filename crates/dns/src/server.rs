@@ -9,6 +9,7 @@ use crate::recurse::Recursion;
 use crate::responder::Responder;
 use crate::serve::Worker;
 use crate::slow::{BufferPool, Job, Slow};
+use crate::staleness;
 use crate::table::Table;
 use crate::tcp::Acceptor;
 use crate::zone::BadDomain;
@@ -116,6 +117,8 @@ pub fn start(
         meters: meters.clone(),
         live: live.clone(),
     };
+    let staleness = staleness::follow(Arc::clone(&live.settings), Arc::clone(&readers.own));
+    spawn_until(stopped.clone(), staleness);
     let slow = Arc::new(slow(config, &live, readers, recursion));
     let limits = config.limits;
     let (jobs, taken) = mpsc::channel(limits.slow_questions);

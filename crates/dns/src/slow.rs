@@ -18,7 +18,7 @@ use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
 use net::udp::{Peer, Socket};
-use seams::Reader;
+use seams::{Consistency, Reader};
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -134,12 +134,14 @@ impl Slow {
 
     /// Answers without waiting if possible, like the hot path.
     pub fn try_answer(&self, channel: Channel, packet: &[u8]) -> Result<Answered, DetourReason> {
+        let needs_leader = self.settings.staleness.needs_leader();
         let encoded = self.table.load();
         let options = self.settings.load();
         let context = context(&options, channel, &encoded);
         let context = Context { forwards: options.recurses, ..context };
         self.pool.with(|buffers| {
             match answer::packet(context, packet, &mut buffers.out, &mut buffers.scratch) {
+                Outcome::Reply(_) if needs_leader => Err(DetourReason::NotHeld),
                 Outcome::Reply(reply) => Ok(Some((reply, buffers.out[..reply.length].to_vec()))),
                 Outcome::Ignored => Ok(None),
                 Outcome::Detour(reason) => Err(reason),
@@ -171,6 +173,7 @@ impl Slow {
     ) -> Answered {
         let mut obtained = Obtained::default();
         let (mut rows, mut datacenter, mut host_rounds) = (None, None, 0);
+        let mut needs_leader = self.settings.staleness.needs_leader();
         loop {
             // The encoded view is released before anything is awaited.
             let composed = match &rows {
@@ -178,6 +181,12 @@ impl Slow {
                 None => self.compose(channel, &self.table.load(), question, &obtained),
             };
             match composed {
+                // A name outside our zones is refused whatever the catalog contains.
+                Ok((reply, _)) if needs_leader && reply.rcode != rcode::REFUSED => {
+                    let confirmed = self.own.current(Consistency::Default);
+                    tokio::time::timeout(self.hold, confirmed).await.ok()?.ok()?;
+                    (rows, needs_leader) = (None, false);
+                }
                 Ok(answered) => return Some(answered),
                 Err(Missing::Response) => {
                     drop(permit.take());

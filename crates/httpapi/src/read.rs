@@ -137,8 +137,7 @@ impl Default for ReadOptions {
 impl ReadOptions {
     /// A view that is as up to date as required.
     pub async fn view(&mut self, reader: &dyn Reader) -> Result<Arc<View>, ReadError> {
-        let is_behind = |most| reader.contact().1 > most;
-        if self.consistency.is_none() && self.most_behind.is_some_and(is_behind) {
+        if self.consistency.is_none() && !self.accepts_view_of(reader) {
             // From now on this is a default read, as in Consul, and the response says so.
             self.consistency = Some(Consistency::Default);
         }
@@ -146,6 +145,11 @@ impl ReadOptions {
             None => Ok(reader.view()),
             Some(consistency) => reader.current(consistency).await,
         }
+    }
+
+    /// Whether this node's own view is sufficient for a stale read.
+    fn accepts_view_of(&self, reader: &dyn Reader) -> bool {
+        reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().1 <= most)
     }
 
     /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
@@ -276,7 +280,7 @@ impl ReadRequest<'_> {
         let reader = &*self.read.format.access(call).ok()?.reader;
         let since = reader.marks().map_or(0, Marks::shown);
         let view = match self.options.consistency {
-            None if self.options.most_behind.is_none() => reader.view(),
+            None if self.options.accepts_view_of(reader) => reader.view(),
             Some(Consistency::Default) => reader.leased()?,
             _ => return None,
         };

@@ -67,6 +67,12 @@ pub trait Reader: Send + Sync {
     /// The latest view on this node, for DNS and stale reads.
     fn view(&self) -> Arc<View>;
 
+    /// Whether [`view`](Self::view) may be served. False for a new server until it has received the whole
+    /// catalog; then true for ever.
+    fn is_complete(&self) -> bool {
+        true
+    }
+
     /// Records when the keys of these views were changed; `None` if that is not known for all keys,
     /// so that results cannot be cached.
     fn marks(&self) -> Option<&Marks> {

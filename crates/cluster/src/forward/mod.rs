@@ -81,12 +81,12 @@ pub(crate) fn connect(parts: Parts) -> Connected {
         clock,
         in_flight,
         own,
-        published: Arc::clone(&published),
+        published,
         timers: Arc::clone(&timers),
         rounds: Rounds::of_log(&log),
         log,
     });
-    let reader = Reader::new(published, Arc::clone(&route), leading.rounds.clone());
+    let reader = Reader::new(&leading, Arc::clone(&route));
     let reader: Arc<dyn seams::Reader> = Arc::new(reader);
     let sessions = Arc::new(Renewals { leading: Arc::clone(&leading), route: Arc::clone(&route) });
     let limit = parts.max_entry_bytes;

@@ -444,10 +444,7 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
         expire: soa.expire.unwrap_or(usual.soa.expire),
         min_ttl: soa.min_ttl.unwrap_or(usual.soa.min_ttl),
     });
-    for (key, given) in [("max_stale", &typed.max_stale), ("cache_max_age", &typed.cache_max_age)] {
-        let read = given.as_deref().map(duration).transpose();
-        read.with_context(|| format!("dns_config.{key}"))?;
-    }
+    typed.cache_max_age.as_deref().map(duration).transpose().context("dns_config.cache_max_age")?;
     let alt_domain = raw.alt_domain.clone().filter(|domain| !domain.is_empty());
     check_alt_domain(alt_domain.as_deref().unwrap_or_default(), datacenter)?;
     Ok(dns::Config {
@@ -475,8 +472,20 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
             .enable_additional_node_meta_txt
             .unwrap_or(usual.enable_additional_node_meta_txt),
         soa,
+        max_stale: dns_max_stale(raw)?,
         recursors: dns_recursors(raw)?,
         ..usual
+    })
+}
+
+/// Source: Consul, `dns_config.allow_stale` and `max_stale`.
+fn dns_max_stale(raw: &Raw) -> anyhow::Result<Option<Duration>> {
+    let typed = &raw.dns_config;
+    let limit = typed.max_stale.as_deref().map(duration).transpose();
+    let limit = limit.context("dns_config.max_stale")?;
+    Ok(match typed.allow_stale {
+        Some(false) => Some(Duration::ZERO),
+        _ => limit.map(|limit| limit.positive().unwrap_or_default()),
     })
 }
 

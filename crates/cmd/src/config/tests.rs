@@ -143,7 +143,10 @@ fn settings_of_the_dns_zone_are_applied() {
 fn every_key_of_dns_config_is_accepted() {
     let stale = r#"{"dns_config": {"allow_stale": false, "max_stale": "87600h", "use_cache": true,
                                    "cache_max_age": "10s"}}"#;
-    check(stale, |c| c.dns.enable_truncate, false);
+    let max_stale = |c: &Config| c.dns.max_stale.map(|limit| limit.as_secs());
+    check(stale, max_stale, Some(0));
+    check(r#"{"dns_config": {"max_stale": "5s"}}"#, max_stale, Some(5));
+    check(r#"{"dns_config": {"allow_stale": true}}"#, max_stale, None);
     let all = r#"{"dns_config": {"a_record_limit": 2, "enable_truncate": true, "only_passing": true,
         "udp_answer_limit": 5, "enable_additional_node_meta_txt": false, "node_ttl": "1s",
         "soa": {"refresh": 1, "retry": 2, "expire": 3, "min_ttl": 4}}}"#;

@@ -1,0 +1,59 @@
+//! Decides whether responses from the table need the leader's confirmation.
+//!
+//! They do on a server that has only a part of the catalog, whose "no such name" resolvers would keep, and beyond
+//! `max_stale`. Such queries take the slow path, and get SERVFAIL without a leader, so that clients try another
+//! server. The age of a view is behind a lock, so a task follows it, and DNS threads read only a flag.
+
+use crate::live::Settings;
+use seams::Reader;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// The shortest time between two decisions, and so how much older than `max_stale` a response can be.
+const PERIOD: Duration = Duration::from_millis(100);
+
+/// The latest decision.
+#[derive(Debug, Default)]
+pub(crate) struct Staleness {
+    needs_leader: AtomicBool,
+    changed: Notify,
+}
+
+impl Staleness {
+    /// Whether responses from the table need the leader's confirmation.
+    pub fn needs_leader(&self) -> bool {
+        self.needs_leader.load(Relaxed)
+    }
+
+    /// Makes the task decide again.
+    pub fn settings_changed(&self) {
+        self.changed.notify_one();
+    }
+}
+
+/// Decides now, and returns the task that repeats it whenever the decision may have changed.
+pub(crate) fn follow(settings: Arc<Settings>, reader: Arc<dyn Reader>) -> impl Future<Output = ()> {
+    let mut valid_for = decide(&settings, &*reader);
+    async move {
+        loop {
+            let _either =
+                tokio::time::timeout(valid_for, settings.staleness.changed.notified()).await;
+            valid_for = decide(&settings, &*reader);
+        }
+    }
+}
+
+/// Sets the flag, and returns for how long it is valid.
+fn decide(settings: &Settings, reader: &dyn Reader) -> Duration {
+    let fresh_for = match settings.load().max_stale {
+        _ if !reader.is_complete() => Duration::ZERO,
+        None => Duration::MAX,
+        // A single server has every write.
+        Some(limit) if reader.leased().is_some() => limit.max(PERIOD),
+        Some(limit) => limit.saturating_sub(reader.contact().1),
+    };
+    settings.staleness.needs_leader.store(fresh_for.is_zero(), Relaxed);
+    fresh_for.max(PERIOD)
+}

@@ -95,12 +95,7 @@ impl Writer {
             Err(ProposeError::NoLeader) if may_forward => false,
             Err(error) => return Err(write_error(error)),
         };
-        let mut bytes = bytes;
-        if may_forward {
-            let mut entry = format::decode_entry(&bytes).expect("it was encoded here");
-            entry.first_tried = Some(first_tried);
-            bytes = format::encode_entry(&entry);
-        }
+        let bytes = if may_forward { tried_since(&bytes, first_tried) } else { bytes };
         self.repeat(Repeated { bytes, may_forward, is_uncertain }).await
     }
 
@@ -109,15 +104,26 @@ impl Writer {
     /// The catalog takes a repeated entry for one whose outcome was dropped if newer outcomes were dropped
     /// too. So the newest possible time avoids needless errors, but a fast clock must not be passed on.
     fn first_tried(&self, time: Timestamp) -> Timestamp {
-        let newest = self.leading.published.view.load().time().max(self.route.newest_time());
-        time.min(Timestamp(newest.0.saturating_add(1)))
+        time.min(Timestamp(self.newest_time().0.saturating_add(1)))
+    }
+
+    /// The newest time of the catalog that this server knows.
+    fn newest_time(&self) -> Timestamp {
+        self.leading.published.view.load().time().max(self.route.newest_time())
     }
 
     /// Proposes an entry until its outcome is known or the time is over.
     async fn repeat(&self, mut entry: Repeated) -> Result<Committed, WriteError> {
         let mut attempts = self.route.attempts();
+        let mut may_renew = entry.may_forward;
         loop {
             match self.attempt(&entry, &mut attempts).await {
+                // The catalog has dropped outcomes that are newer than this server's view or clock. No earlier
+                // attempt can be among them, because there was none.
+                Ok(Err(WriteError::Unknown(_))) if may_renew && !entry.is_uncertain => {
+                    may_renew = false;
+                    entry.bytes = tried_since(&entry.bytes, self.newest_time());
+                }
                 Ok(committed) => return committed,
                 Err(Failure::Log(ProposeError::Unknown)) => entry.is_uncertain = true,
                 Err(Failure::Log(ProposeError::NoLeader)) if entry.may_forward => {}
@@ -166,11 +172,14 @@ impl Writer {
             Some(Err(error)) => return Err(error),
             None => return Err(ProposeError::Unknown.into()),
         };
+        let committed = committed(done.index, &done.rest);
         // The client reads its own write here.
-        if let Err(error) = self.route.log.applied(done.index).await {
+        if committed.is_ok()
+            && let Err(error) = self.route.log.applied(done.index).await
+        {
             debug!(index = done.index, %error, "entry committed, but not applied here yet");
         }
-        Ok(committed(done.index, &done.rest))
+        Ok(committed)
     }
 
     fn request(&self) -> RequestKey {
@@ -194,6 +203,12 @@ impl seams::Writer for Writer {
         };
         Box::pin(self.propose_counted(entry))
     }
+}
+
+/// The same entry, of which no attempt was applied before this time.
+fn tried_since(entry: &[u8], time: Timestamp) -> Bytes {
+    let entry = format::decode_entry(entry).expect("it was encoded here");
+    format::encode_entry(&Entry { first_tried: Some(time), ..entry })
 }
 
 /// The result of an entry that was applied.

@@ -149,6 +149,18 @@ async fn concurrent_writes_after_a_long_pause_are_not_taken_for_repeated_ones() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_write_at_a_server_that_is_far_behind_is_not_taken_for_a_repeated_one() {
+    let network = Network::of(3);
+    network.elect(Some(0));
+    network.server(1).set_behind(true);
+    assert!(network.server(0).propose(vec![create("missed")]).await.is_ok());
+    *lock(&network.skipped) = Duration::from_secs(3600);
+    let outcome = network.server(1).propose(vec![create("k")]).await;
+    assert_eq!(outcome, Ok(Outcome::Done(vec![DONE])));
+    assert_eq!(network.entries(), 3, "it was refused once");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_write_that_is_repeated_after_its_outcome_was_forgotten_is_not_applied_again() {
     let network = Network::of(3);
     network.elect(Some(0));

@@ -1,8 +1,7 @@
 //! A running server: openraft with our log, state machine and background task.
 //!
 //! Everything is generic over [`Host`], so that the simulation runs the same code on its own
-//! runtime. With an empty log, the server creates a cluster of itself. As the only voter, it starts
-//! an election immediately after a restart instead of waiting for the timeout.
+//! runtime. `founding` has how it gets into a cluster.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -48,10 +47,19 @@ pub(crate) trait Host: 'static {
     /// Tasks, timers and random numbers.
     type Runtime: AsyncRuntime;
 
+    /// Whether a server can return with an older copy of its disk, as a restored virtual machine does. The
+    /// leader then sends the missing entries again, as the next leader would.
+    const RESTORES_DISKS: bool = true;
+
     /// Runs blocking work on a suitable thread.
     fn offload<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = T> + Send;
+
+    /// Starts a task for the user of this crate.
+    fn spawn(task: BoxFuture<'static, ()>) {
+        let _detached = Self::Runtime::spawn(task);
+    }
 }
 
 /// An openraft node in an environment.
@@ -119,7 +127,7 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
     let snapshots = Arc::new(parts.snapshots);
     let machine = Machine::<H>::new(parts.fsm, meta, snapshots.clone(), shared.clone(), &limits);
     let refused = |error: String| StartError::Engine(shared.failed().unwrap_or(error));
-    let config = config(&limits, &timing).map_err(|error| refused(error.to_string()))?;
+    let config = config::<H>(&limits, &timing).map_err(|error| refused(error.to_string()))?;
     let peers = Peers::<H> {
         transport: parts.transport,
         shared: shared.clone(),
@@ -229,13 +237,14 @@ async fn or_fail<E: Display>(
     }
 }
 
-fn config(limits: &Limits, timing: &Timing) -> Result<Arc<Config>, openraft::ConfigError> {
+fn config<H: Host>(limits: &Limits, timing: &Timing) -> Result<Arc<Config>, openraft::ConfigError> {
     let config = Config {
         cluster_name: "rutter".into(),
         heartbeat_interval: milliseconds(timing.heartbeat),
         election_timeout_min: milliseconds(timing.shortest_election),
         election_timeout_max: milliseconds(timing.longest_election),
         enable_pre_vote: Some(true),
+        allow_log_reversion: Some(H::RESTORES_DISKS),
         // A restarted leader must be elected again, as Raft requires, because the commit index is
         // not synced.
         enable_leader_restore: Some(false),
@@ -317,7 +326,7 @@ impl<H: Host> Engine for Running<H> {
     }
 
     fn spawn(&self, task: BoxFuture<'static, ()>) {
-        let _detached = H::Runtime::spawn(task);
+        H::spawn(task);
     }
 
     fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>> {

@@ -219,6 +219,9 @@ impl<S: Simulated> Fleet<S> {
     /// Starts the servers. Either the first creates a cluster of its own, or one of all servers.
     pub async fn start_all(&mut self) {
         self.is_founded_together = self.random.one_in(2);
+        if self.random.one_in(2) {
+            (0..SERVERS).for_each(|nth| self.jump(nth));
+        }
         let first = if self.is_founded_together { Origin::Wait } else { Origin::Found };
         self.start(0, first).await;
         for nth in 1..SERVERS {
@@ -365,8 +368,10 @@ impl<S: Simulated> Fleet<S> {
 
     /// Lets something fail for some time.
     pub async fn disturb(&mut self) {
-        let nth = self.random.below(SERVERS as u64) as usize;
-        let fault = self.random.below(13);
+        // Most of what can go wrong needs a change of the leader.
+        let any = self.random.below(SERVERS as u64) as usize;
+        let nth = self.leading().filter(|_| self.random.one_in(3)).unwrap_or(any);
+        let fault = self.random.below(15);
         note(|| format!("fault {fault} for server {nth}"));
         match fault {
             0 => self.cut(nth, true, true),
@@ -380,7 +385,9 @@ impl<S: Simulated> Fleet<S> {
             9 => self.fill_nearly(nth),
             10 => self.jump(nth),
             11 => self.replace(nth).await,
-            _ => self.transfer(nth).await,
+            12 => self.restart_without(nth).await,
+            13 => self.lose_responses(nth).await,
+            _ => self.transfer(any).await,
         }
         sleep(Duration::from_millis(self.random.below(2000))).await;
         if self.random.one_in(2) {
@@ -389,6 +396,20 @@ impl<S: Simulated> Fleet<S> {
         if self.random.one_in(2) {
             self.restart_all().await;
         }
+    }
+
+    /// Cuts a server off while the others restart, so that they forget when they last had contact with it.
+    async fn restart_without(&mut self, nth: usize) {
+        self.cut(nth, true, true);
+        (0..SERVERS).filter(|other| *other != nth).for_each(|other| self.crash(other, false));
+        self.restart_all().await;
+    }
+
+    /// Lets a server execute the requests of another one, which receives no response, and then crash.
+    async fn lose_responses(&mut self, nth: usize) {
+        self.network.cut(&address(nth), &address((nth + 1) % SERVERS));
+        sleep(Duration::from_millis(self.random.below(500))).await;
+        self.crash(nth, true);
     }
 
     /// Ends all faults of networks and disks, except that crashed servers stay down.

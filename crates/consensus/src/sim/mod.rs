@@ -22,6 +22,7 @@ mod network;
 mod runtime;
 mod seeds;
 mod server;
+mod wake_order;
 mod wal;
 
 #[cfg(test)]

@@ -161,10 +161,12 @@ impl Port {
     /// The error is `NotConnected` only if the request was not sent.
     pub async fn send(&self, to: &str, kind: u8, request: Bytes) -> io::Result<Bytes> {
         let network = &self.network;
+        let newest = network.held().connections;
         let sent = network.carry(&self.address, self.connection, to).await;
         let Fate::Arrives { is_repeated } = sent else { return give_up().await };
         let receiver = network.held().servers.get(to).cloned();
-        let Some((connection, handler)) = receiver else {
+        // As with TCP, a request does not reach a process that was started after it was sent.
+        let Some((connection, handler)) = receiver.filter(|(known, _)| *known <= newest) else {
             return Err(io::ErrorKind::NotConnected.into());
         };
         if is_repeated {

@@ -4,10 +4,11 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openraft::AsyncRuntime;
 use openraft_rt_sim::{SimInstant, SimRuntime};
 
-use super::Random;
+use super::{Random, wake_order};
 use crate::engine::Host;
 
 /// The environment of simulated servers. Blocking work takes little virtual time.
@@ -16,9 +17,16 @@ pub(crate) struct Sim;
 impl Host for Sim {
     type Runtime = SimRuntime;
 
+    /// So openraft reports a server that has lost entries which it had acknowledged.
+    const RESTORES_DISKS: bool = false;
+
     async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
         sleep(Duration::from_micros(150)).await;
         work()
+    }
+
+    fn spawn(task: BoxFuture<'static, ()>) {
+        spawn(task);
     }
 }
 
@@ -27,7 +35,7 @@ impl Host for Sim {
 /// The result is an error if that takes longer than `limit` of virtual time.
 pub fn run<T>(random: &mut Random, limit: Duration, world: impl Future<Output = T>) -> Option<T> {
     let mut runtime = SimRuntime::with_seed(random.next_u64());
-    runtime.block_on(within(limit, world))
+    runtime.block_on(wake_order::world(within(limit, world)))
 }
 
 /// Waits in virtual time.
@@ -50,7 +58,7 @@ pub async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Opti
 
 /// Starts a task. A panic in it ends only the task, so it must report to [`Violations`].
 pub fn spawn(task: impl Future<Output = ()> + Send + 'static) {
-    let _detached = SimRuntime::spawn(task);
+    let _detached = SimRuntime::spawn(wake_order::task(task));
 }
 
 /// The virtual time since the start of the world.

@@ -76,7 +76,7 @@ pub fn soak(kills: u32, seeds: u32) -> Result<()> {
         cargo(&["test", "--package", "consensus", "--", "at_full_size", "--nocapture"]);
     run(volume.env("RUTTER_VOLUME", "1000000"))?;
     let mut simulation = cargo(&["test", "--package", "cluster", "--", "sim::", "--nocapture"]);
-    run(simulation.env("RUTTER_SEARCH", "600").env("RUTTER_CLUSTER_SEEDS", seeds.to_string()))
+    run(simulation.env("RUTTER_SEARCH", "1").env("RUTTER_CLUSTER_SEEDS", seeds.to_string()))
 }
 
 /// Builds for release, installs the peers and runs these benchmarks.

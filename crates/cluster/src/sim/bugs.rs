@@ -1,35 +1,54 @@
-//! Whether the simulation finds faults: `cargo xtask soak` searches a seed for each planted one.
+//! Whether the simulation finds faults: a recorded seed for each planted one, or a search for such seeds.
+//!
+//! A change of the servers or of the simulation changes what happens with a seed. If a recorded one no longer finds
+//! its fault, `RUTTER_SEARCH=1 cargo test -p cluster sim::bugs -- --nocapture` prints new rows for [`recorded`].
 
 use super::world::run_seed;
 use consensus::planted::Bug;
 use consensus::sim::{in_parallel, number};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 /// How many seeds the search tries for each fault.
-const SEARCHED: u64 = 100_000;
+const SEARCHED: u64 = 2000;
 
-/// Runs only for `cargo xtask soak`, with `RUTTER_SEARCH=n`: at most `n` seconds for each fault.
-#[test]
-fn a_search_finds_each_planted_fault() {
-    let Some(longest) = number("RUTTER_SEARCH").map(Duration::from_secs) else { return };
-    let mut missed = Vec::new();
-    for bug in Bug::ALL {
-        let (began, found) = (Instant::now(), Mutex::new(None));
-        in_parallel(0..SEARCHED, |seed| {
-            if let Err(problem) = run_seed(seed, Some(bug)) {
-                let mut found = found.lock().unwrap();
-                if found.as_ref().is_none_or(|(first, _)| seed < *first) {
-                    *found = Some((seed, problem));
-                }
-                return false;
-            }
-            began.elapsed() < longest
-        });
-        match found.into_inner().unwrap() {
-            Some((seed, problem)) => println!("(Bug::{bug:?}, {seed}), // {problem}"),
-            None => missed.push(bug),
-        }
+/// A seed that finds the fault.
+fn recorded(bug: Bug) -> u64 {
+    match bug {
+        Bug::EarlyAcknowledgement => 2,
+        Bug::LeaseReads => 130,
+        Bug::EveryoneFounds => 0,
+        Bug::EarlyReadiness => 0,
+        Bug::SlowClock => 102,
+        Bug::NewRequestKey => 7,
+        Bug::NewFirstTry => 169,
+        Bug::RefusedAlthoughUnknown => 79,
+        Bug::UnconfirmedRead => 28,
+        Bug::UnappliedRead => 1,
+        Bug::UnequalObject => 0,
+        Bug::UnpublishedSnapshot => 0,
     }
-    assert_eq!(missed, [], "not found");
+}
+
+/// The violation that the fault causes with this seed, which must pass without it.
+fn violation(bug: Bug, seed: u64) -> Option<String> {
+    run_seed(seed, Some(bug)).err().filter(|_| run_seed(seed, None).is_ok())
+}
+
+#[test]
+fn the_simulation_finds_each_planted_fault() {
+    let is_missed = |bug: &Bug| {
+        let (seed, found) = (recorded(*bug), Mutex::new(BTreeMap::new()));
+        let seeds = if number("RUTTER_SEARCH").is_some() { 0..SEARCHED } else { seed..seed + 1 };
+        in_parallel(seeds, |seed| {
+            let Some(problem) = violation(*bug, seed) else { return true };
+            found.lock().unwrap().insert(seed, problem);
+            false
+        });
+        let Some((seed, problem)) = found.into_inner().unwrap().pop_first() else { return true };
+        println!("Bug::{bug:?} => {seed}, // {}", problem.lines().next().unwrap_or_default());
+        false
+    };
+    let missed: Vec<Bug> = Bug::ALL.into_iter().filter(is_missed).collect();
+    assert_eq!(missed, [], "not found; the top of this file says how to search for other seeds");
 }

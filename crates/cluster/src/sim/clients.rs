@@ -6,7 +6,7 @@
 use super::invariants::{Fate, Invariants, Op, Response};
 use super::server::Server;
 use catalog::{Claim, Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply, View};
-use consensus::sim::{Random, Running, SERVERS, note, sleep, within};
+use consensus::sim::{Random, Running, SERVERS, note, sleep, spawn, within};
 use model::{Author, Index, KvKey, Owner, Tenant};
 use seams::{Committed, Consistency, Proposal, ReadError, WriteError};
 use std::collections::BTreeMap;
@@ -20,6 +20,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// A client, which sends one request at a time.
 pub(super) struct Client {
     pub number: u64,
+    /// After this time it cancels a request. Without such clients, all would wait while a server fails.
+    pub timeout: Option<Duration>,
     pub random: Random,
     pub running: Running<Server>,
     pub invariants: Invariants,
@@ -71,12 +73,25 @@ impl Client {
         let fate = match written {
             Written::Done(committed) => {
                 self.invariants.applied_once.check(&key, &committed);
+                self.read_elsewhere(committed.index.0);
                 Fate::Written(committed.index.0)
             }
             Written::Refused => Fate::Refused,
             Written::Unknown => Fate::Unknown,
         };
         self.invariants.nothing_lost.record(key, fate);
+    }
+
+    /// Has another client read at any server, directly after a write.
+    fn read_elsewhere(&mut self, written: u64) {
+        let Some(server) = self.choose() else { return };
+        let invariant = self.invariants.reads_are_current.clone();
+        spawn(async move {
+            let read = server.access.reader.current(Consistency::Consistent).await;
+            if let Some(view) = read.ok().filter(|_| server.is_on()) {
+                invariant.check(server.nth, &view, written);
+            }
+        });
     }
 
     /// Writes a common key, mostly under the condition that it did not change.
@@ -107,7 +122,8 @@ impl Client {
             false => Consistency::Default,
         };
         let number = self.invariants.linearizable.begin(key, Op::Read);
-        let read = within(LIMIT, server.access.reader.current(consistency)).await;
+        let read =
+            within(self.timeout.unwrap_or(LIMIT), server.access.reader.current(consistency)).await;
         let Some(view) = self.in_time("a read", server, read) else { return };
         let Ok(view) = view.inspect_err(|error| self.expect_no_leader(error)) else { return };
         let (value, index) = self.look(server, &view, key);
@@ -139,7 +155,8 @@ impl Client {
     /// Writes a value that is unique. The result is unknown if the server crashed meanwhile.
     async fn propose(&self, server: &Server, key: &str, condition: KvCondition) -> Written {
         let proposal = put(key, self.value(), condition);
-        let written = within(LIMIT, server.access.writer.propose(proposal)).await;
+        let written =
+            within(self.timeout.unwrap_or(LIMIT), server.access.writer.propose(proposal)).await;
         let written = self.in_time("a write", server, written);
         note(|| format!("client {} writes {key} at {}: {written:?}", self.number, server.nth));
         match written {
@@ -154,7 +171,7 @@ impl Client {
         if !server.is_on() {
             return None;
         }
-        self.invariants.violations.check(response.is_some(), || {
+        self.invariants.violations.check(response.is_some() || self.timeout.is_some(), || {
             format!("{what} at server {} has no response after {LIMIT:?}", server.nth)
         });
         response

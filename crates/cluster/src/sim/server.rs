@@ -128,8 +128,14 @@ pub(super) async fn start(machine: Machine, invariants: Invariants) -> Result<Se
     }));
     let is_ready = Arc::<AtomicBool>::default();
     let (caught_up, ready) = (consensus.caught_up(), Arc::clone(&is_ready));
+    let (reader, index_never_falls) =
+        (connected.access.reader.clone(), invariants.index_never_falls);
+    let is_running = Arc::clone(&is_on);
     sim::spawn(async move {
         caught_up.await;
+        if is_running.load(Relaxed) {
+            index_never_falls.check(nth, reader.view().index().0);
+        }
         ready.store(true, Relaxed);
     });
     Ok(Server { nth, access: connected.access, consensus, is_on, is_ready })

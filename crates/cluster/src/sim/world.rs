@@ -56,9 +56,10 @@ async fn one_world(mut random: Random, violations: Violations) -> Counts {
     );
     fleet.start_all().await;
     let (stop, busy) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-    for number in 1..=1 + random.below(4) {
+    for number in 1..=2 + random.below(3) {
         let client = Client {
             number,
+            timeout: (number == 1).then(|| Duration::from_millis(10 + random.below(100))),
             random: random.split(),
             running: fleet.running.clone(),
             invariants: invariants.clone(),
@@ -130,7 +131,7 @@ fn whole_servers_keep_all_invariants() {
     if let Some(seed) = number("RUTTER_CLUSTER_SEED") {
         let bug = std::env::var("RUTTER_PLANTED").ok();
         let bug = bug.map(|name| Bug::find(&name).unwrap_or_else(|| panic!("no fault {name}")));
-        println!("{:#?}", run_seed(seed, bug));
+        println!("{:#?}", run_seed(seed, bug).unwrap());
         return;
     }
     let seeds = number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS);
@@ -162,4 +163,13 @@ fn whole_servers_keep_all_invariants() {
     for (what, count) in own.into_iter().chain(total.events.all()) {
         assert!(count > 20, "{what}: {count}");
     }
+}
+
+#[test]
+fn a_seed_always_has_the_same_result() {
+    in_parallel(0..number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS) / 30, |seed| {
+        let [first, second] = [(); 2].map(|()| format!("{:?}", run_seed(seed, None)));
+        assert_eq!(first, second, "seed {seed}");
+        true
+    });
 }

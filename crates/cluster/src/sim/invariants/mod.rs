@@ -4,6 +4,7 @@ mod applied_once;
 mod index_never_falls;
 mod linearizable;
 mod nothing_lost;
+mod reads_are_current;
 mod same_state;
 
 use consensus::sim::Violations;
@@ -12,6 +13,7 @@ pub(super) use applied_once::AppliedOnce;
 pub(super) use index_never_falls::IndexNeverFalls;
 pub(super) use linearizable::{Linearizable, Op, Response};
 pub(super) use nothing_lost::{Fate, NothingLost};
+pub(super) use reads_are_current::ReadsAreCurrent;
 pub(super) use same_state::SameState;
 
 /// All invariants of one world. Clones share what they have seen.
@@ -22,6 +24,7 @@ pub(super) struct Invariants {
     pub index_never_falls: IndexNeverFalls,
     pub linearizable: Linearizable,
     pub nothing_lost: NothingLost,
+    pub reads_are_current: ReadsAreCurrent,
     pub same_state: SameState,
 }
 
@@ -32,6 +35,7 @@ impl Invariants {
             index_never_falls: IndexNeverFalls::new(violations.clone()),
             linearizable: Linearizable::new(violations.clone()),
             nothing_lost: NothingLost::new(violations.clone()),
+            reads_are_current: ReadsAreCurrent(violations.clone()),
             same_state: SameState::new(violations.clone()),
             violations,
         }

@@ -3,7 +3,7 @@
 //! | a server | what the leader does |
 //! |---|---|
 //! | is alive and not in the log | adds it without a vote; it gets one when it has caught up |
-//! | has left in order | removes it |
+//! | has left in order, or gossip has forgotten it (`force-leave -prune`) | removes it |
 //! | returned under its name or address with an empty data directory | adds it in place of the former one |
 //! | failed, and there is a replacement: an even number has votes | removes it after [`FAILED_FOR`] |
 //! | failed without a replacement | keeps it: removing it would make a second failure no less harmful |
@@ -312,6 +312,10 @@ impl Situation {
         let shown = || name.cloned().unwrap_or_else(|| server.address.clone());
         if seen.is_some_and(|seen| seen.member.status == Status::Left) {
             return Some((shown(), "it has left"));
+        }
+        let is_forgotten = seen.is_none() && name.is_some();
+        if is_forgotten && !servers.iter().any(|new| self.replaces(new, server)) {
+            return Some((shown(), "it is no member any more"));
         }
         let other = |seen: &Seen<'_>| seen.tags.cluster.is_some_and(|id| id != self.cluster);
         if seen.is_some_and(other) {

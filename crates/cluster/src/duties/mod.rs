@@ -194,8 +194,12 @@ impl Runner {
                 .flatten()
                 .fold(schedule.next(), Instant::min);
             let sleep_start = Instant::now();
+            let sessions_changed = async {
+                subscription.changed().await;
+                self.sessions.collect_changes().await;
+            };
             tokio::select! {
-                () = subscription.changed() => continue,
+                () = sessions_changed => continue,
                 () = next_change(&mut members) => schedule.members = Instant::now(),
                 () = critical_duty.nodes_changed() => {
                     critical_duty.recheck_at = Some(critical_duty.last_recheck + critical::PAUSE);

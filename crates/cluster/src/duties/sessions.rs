@@ -20,6 +20,9 @@ const GRACE: u32 = 2;
 /// The maximum extension of a session's deadline.
 const MAX_EXTENSION: Duration = Duration::from_secs(60);
 
+/// The pause between two updates for each thousand timers.
+const PAUSE_PER_THOUSAND: Duration = Duration::from_millis(20);
+
 /// The timers of all sessions that have a TTL. They start when this server becomes leader.
 #[derive(Debug, Default)]
 pub(crate) struct SessionTimers(Mutex<Timers>);
@@ -42,6 +45,15 @@ impl SessionTimers {
         let mut timers = self.lock();
         timers.update(&sessions.value, now);
         timers.next()
+    }
+
+    /// Waits until further changes are worth an [`update`](Self::update), which reads all sessions. A timer may
+    /// start late, because a TTL is a lower bound.
+    pub async fn collect_changes(&self) {
+        let thousands = u32::try_from(self.lock().deadlines.len() / 1000).unwrap_or(u32::MAX);
+        if thousands > 0 {
+            tokio::time::sleep(PAUSE_PER_THOUSAND * thousands).await;
+        }
     }
 
     /// Gives a session its full time again; returns false if it has expired.

@@ -109,7 +109,7 @@ async fn remember(this: &Arc<Members>, members: &[Member]) {
     });
     let others: Vec<SocketAddr> = others.map(|member| member.address).collect();
     // After a restart, the others are not known yet.
-    if others.is_empty() {
+    if members.len() <= 1 {
         return;
     }
     let this = Arc::clone(this);
@@ -117,8 +117,9 @@ async fn remember(this: &Arc<Members>, members: &[Member]) {
     let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;
 }
 
+/// Logs which other server leads. This one logs its own election when it takes up the duties.
 fn report_leader(now: &consensus::Leadership, members: &[Member]) {
-    let Some(leader) = &now.leader else { return };
+    let Some(leader) = now.leader.as_ref().filter(|_| !now.is_leader) else { return };
     let is_leader =
         |member: &&Member| ServerTags::of(member).is_some_and(|tags| tags.log == leader.id);
     let node = members.iter().find(is_leader).map_or(&leader.address, |member| &member.name);

@@ -3,6 +3,9 @@
 //! All addresses are tried in each attempt, and all addresses of a DNS name. It is enough that one node responds: it
 //! knows the others. A node that has only itself as an address has nothing to join.
 //!
+//! Servers are often started together, so the first attempts follow each other sooner than the configured interval.
+//! Only one attempt in each interval counts for the configured maximum.
+//!
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
 use crate::options::Join;
@@ -11,11 +14,13 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
-/// The first and the longest time between two attempts to find the members of the last run.
+/// The time after the first attempt, which doubles with each one.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest time between two attempts to find the members of the last run.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// The result of an attempt.
@@ -29,22 +34,26 @@ struct Attempt {
 
 /// Joins the nodes; returns an error for the operator if all attempts failed.
 pub(crate) async fn join(gossip: &Gossip, join: &Join) -> Result<(), String> {
-    let mut attempts = 0;
+    let (mut attempts, mut counts_at, mut pause) = (0, Instant::now(), FIRST_PAUSE);
     while !join.addresses.is_empty() {
         let Attempt { joined, problems } = attempt(gossip, join).await;
         if joined > 0 || problems.is_empty() {
             info!(nodes = joined, "joined the configured nodes");
             return Ok(());
         }
-        attempts += 1;
-        let reason = problems.join("; ");
-        if join.max_attempts > 0 && attempts >= join.max_attempts {
-            return Err(format!(
-                "no node could be joined in {attempts} attempts (-retry-max): {reason}; check -retry-join"
-            ));
+        if Instant::now() >= counts_at {
+            attempts += 1;
+            counts_at = Instant::now() + join.interval;
+            let reason = problems.join("; ");
+            if join.max_attempts > 0 && attempts >= join.max_attempts {
+                return Err(format!(
+                    "no node could be joined in {attempts} attempts (-retry-max): {reason}; check -retry-join"
+                ));
+            }
+            warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
         }
-        warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
-        sleep(join.interval).await;
+        sleep_until(counts_at.min(Instant::now() + pause)).await;
+        pause = (pause * 2).min(join.interval);
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tracing::{error, warn};
+use tracing::{error, info, warn};
 
 /// The parts of a server that others reach or that reach others.
 pub(crate) struct Neighbours<'s> {
@@ -63,6 +63,7 @@ impl Neighbours<'_> {
             timing: network.timing,
         };
         let gossip = network.gossip.map(|sockets| gossip::start(options, sockets)).transpose()?;
+        info!(node = own.name, address = %own.address, "member joined");
         let members = Arc::new(self.members(own, gossip.clone()));
         let answers = Answers {
             consensus: members.consensus.clone(),

@@ -6,6 +6,7 @@ use super::line::Line;
 /// rutter's message, the field that it is about, and Consul's lines.
 const WORDS: &[(&str, &str, &[&str])] = &[
     ("leadership taken up", "node", &["cluster leadership acquired", "New leader elected: {}"]),
+    ("leader elected", "node", &["New leader elected: {}"]),
     ("cluster founded", "servers", &["Attempting bootstrap with nodes: {}"]),
     ("member joined", "node", &["serf: EventMemberJoin: {}"]),
     ("member alive", "node", &["member '{}' joined, marking health alive"]),

@@ -2,7 +2,7 @@
 # The other targets are those of `cargo xtask`.
 
 # The programs that the tests call, each with its Debian package.
-TOOLS = dig=bind9-dnsutils curl=curl python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go cc=gcc c++=g++ ip=iproute2
+TOOLS = dig=bind9-dnsutils curl=curl python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go cc=gcc c++=g++ ip=iproute2 nft=nftables
 # Programs that find services through rutter. `uwsgi_python3` is the command that uWSGI's Python plugin installs.
 TOOLS += haproxy=haproxy dnsmasq=dnsmasq-base named=bind9 unbound=unbound uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3
 TOOLS += nginx=nginx redis-server=redis-server wrk=wrk

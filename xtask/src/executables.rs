@@ -20,7 +20,7 @@ const LONGEST: &[&str] =
 
 /// Tests of the blackbox crate that put a machine under full load. They run last and alone, so that nothing else adds
 /// to the load.
-const ALONE: &str = "storm::";
+const ALONE: [&str; 2] = ["storm::", "servers::outage::"];
 
 /// One test executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,8 +64,8 @@ fn executable(line: &str) -> Option<Executable> {
 pub fn run(mut all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Tally> {
     let mut alone = Vec::new();
     for one in all.iter_mut().filter(|one| one.is_blackbox()) {
-        one.words = &["--skip", ALONE];
-        alone.push(Executable { words: &[ALONE], ..one.clone() });
+        one.words = &["--skip", ALONE[0], "--skip", ALONE[1]];
+        alone.push(Executable { words: &ALONE, ..one.clone() });
     }
     let mut tally = run_together(all, settings)?;
     for one in alone {
@@ -173,8 +173,8 @@ mod tests {
         assert_eq!(run(vec![one], &[]).unwrap().passed, 2);
         let calls = std::fs::read_to_string(home.join("calls")).unwrap();
         let lines: Vec<&str> = calls.lines().collect();
-        assert!(lines[0].ends_with(" --skip storm::"), "{calls}");
-        assert_eq!(lines[1..], ["1 storm::"]);
+        assert!(lines[0].ends_with(" --skip storm:: --skip servers::outage::"), "{calls}");
+        assert_eq!(lines[1..], ["1 storm:: servers::outage::"]);
         std::fs::remove_dir_all(root).unwrap();
     }
 

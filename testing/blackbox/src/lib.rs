@@ -6,6 +6,7 @@
 pub mod addresses;
 pub mod binary;
 pub mod clock;
+pub mod cluster;
 pub mod commands;
 pub mod disk;
 pub mod edge;

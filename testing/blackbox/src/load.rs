@@ -68,7 +68,7 @@ impl Load {
     pub fn prepare(&self, addr: SocketAddr) -> Result<()> {
         let mut rivals = self.rivals.lock().expect("no thread panics while it holds this");
         while rivals.len() < 2 {
-            let body = r#"{"LockDelay":"0s","Name":"fighter"}"#;
+            let body = r#"{"LockDelay":"0s","Name":"fighter","NodeChecks":[]}"#;
             let made = Http::new(addr).put_ok("/v1/session/create", body)?.json()?;
             rivals.push(made["ID"].as_str().unwrap_or_default().to_owned());
         }
@@ -77,9 +77,11 @@ impl Load {
 
     /// Writes with all clients until `wait` returns or the server has gone. `wait` runs on the caller's thread. A heavy
     /// load has large values, so that log files are rotated and snapshots are taken.
+    ///
+    /// The clients are distributed over the servers; services are registered with the first one's agent.
     pub fn storm(
         &self,
-        addr: SocketAddr,
+        servers: &[SocketAddr],
         seed: u64,
         heavy: bool,
         wait: impl FnOnce() -> Result<()>,
@@ -87,6 +89,7 @@ impl Load {
         let over = AtomicBool::new(false);
         let several: Work = if heavy { clients::blobs } else { clients::compete };
         let works: [Work; 9] = [
+            clients::services,
             several,
             several,
             several,
@@ -95,13 +98,12 @@ impl Load {
             clients::ledger,
             clients::sessions,
             clients::nodes,
-            clients::services,
         ];
         std::thread::scope(|scope| {
             for (n, work) in works.into_iter().enumerate() {
                 let rng = Rng::new(seed.wrapping_add(n as u64 * 7919));
-                let mut client =
-                    Client { load: self, number: n, http: Http::new(addr), rng, over: &over };
+                let http = Http::new(servers[n % servers.len()]);
+                let mut client = Client { load: self, number: n, http, rng, over: &over };
                 scope.spawn(move || {
                     while !client.over.load(Ordering::SeqCst) && work(&mut client).is_ok() {}
                 });

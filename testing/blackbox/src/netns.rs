@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
-use crate::tools::printed;
+use crate::tools::{self, printed};
 
 /// Sets the host name, the loopback interface and the files for name resolution, and then waits.
 ///
@@ -99,6 +99,39 @@ impl Host {
         printed(self.command(words))
     }
 
+    /// Changes the rules of the host's packet filter.
+    pub fn nft(&self, commands: &str) -> Result<()> {
+        let nft = tools::find("nft").context("nft is not installed")?;
+        self.run(&[&nft.display().to_string(), commands]).map(drop)
+    }
+
+    /// A container on this host, connected as Docker does it: it is 172.17.0.2, its packets leave with the host's
+    /// address, and these ports of the host lead to it. Needs root, or a machine of the test's own.
+    pub fn container(&self, name: &str, published: &[u16]) -> Result<Host> {
+        let container = Host::alone(name)?;
+        let outside = format!(
+            "ip link add docker0 type veth peer name eth0 netns {}
+             ip address add 172.17.0.1/16 dev docker0
+             ip link set docker0 up
+             echo 1 > /proc/sys/net/ipv4/ip_forward",
+            container.pid()
+        );
+        self.run(&["sh", "-ec", &outside])?;
+        let inside = "ip address add 172.17.0.2/16 dev eth0
+                      ip link set eth0 up
+                      ip route add default via 172.17.0.1";
+        container.run(&["sh", "-ec", inside])?;
+        let ports = published.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+        self.nft(&format!(
+            "add table ip nat
+             add chain ip nat incoming {{ type nat hook prerouting priority -100; }}
+             add chain ip nat outgoing {{ type nat hook postrouting priority 100; }}
+             add rule ip nat incoming iifname eth0 meta l4proto {{ tcp, udp }} th dport {{ {ports} }} dnat to 172.17.0.2
+             add rule ip nat outgoing oifname eth0 masquerade"
+        ))?;
+        Ok(container)
+    }
+
     /// The body that `curl` receives on this host, with status 200.
     pub fn curl(&self, args: &[&str]) -> Result<String> {
         let curl = ["curl", "--noproxy", "*", "--silent", "--show-error", "--fail-with-body"];
@@ -138,13 +171,29 @@ impl Network {
         }
         unshare.arg("-nmu");
         let host = Host::keep(unshare, name, self.switch.as_root)?;
-        let pid = host.keeper.id().to_string();
+        self.connect(name, host.pid(), address, |words| host.run(words))?;
+        Ok(host)
+    }
+
+    /// Gives the calling process an address in the network. Only for a test on a machine of its own.
+    pub fn connect_this_process(&self, address: Ipv4Addr) -> Result<()> {
+        ensure!(crate::own_machine::is_inside(), "this would change the real machine's network");
+        self.connect("test", std::process::id(), address, tools::run)
+    }
+
+    /// Connects the namespace of a process, in which `run` runs programs, to the bridge.
+    fn connect(
+        &self,
+        name: &str,
+        pid: u32,
+        address: Ipv4Addr,
+        run: impl Fn(&[&str]) -> Result<String>,
+    ) -> Result<()> {
         let port = format!("to-{name}");
         let pair = ["ip", "link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns"];
-        self.switch.run(&[&pair[..], &[&pid]].concat())?;
+        self.switch.run(&[&pair[..], &[&pid.to_string()]].concat())?;
         self.switch.run(&["ip", "link", "set", &port, "master", "br0", "up"])?;
-        host.run(&["ip", "address", "add", &format!("{address}/24"), "dev", "eth0"])?;
-        host.run(&["ip", "link", "set", "eth0", "up"])?;
-        Ok(host)
+        run(&["ip", "address", "add", &format!("{address}/24"), "dev", "eth0"])?;
+        run(&["ip", "link", "set", "eth0", "up"]).map(drop)
     }
 }

@@ -45,7 +45,7 @@ wait $!
 /// Runs the test that calls this function on a machine of its own, or skips it if these programs or namespaces are
 /// missing. The name of the test is that of the function in which the closure is written.
 pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S) -> Result<()> {
-    if std::env::var_os(INSIDE).is_some() {
+    if is_inside() {
         return scenario();
     }
     let name = std::any::type_name::<S>().trim_end_matches("::{{closure}}");
@@ -70,6 +70,11 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
         bail!("{test} on its own machine: {}\n{out}\n{err}", ended.status);
     }
     Ok(())
+}
+
+/// Whether this process runs on a machine of its own.
+pub(crate) fn is_inside() -> bool {
+    std::env::var_os(INSIDE).is_some()
 }
 
 fn namespaces() -> Command {
@@ -103,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_failure_on_a_machine_of_its_own_is_a_failure_of_the_test() {
-        let inside = std::env::var_os(INSIDE).is_some();
+        let inside = is_inside();
         let ended = on_own_machine(&[], || bail!("with this reason"));
         if inside {
             ended.unwrap();

@@ -44,7 +44,8 @@ pub fn answers(answer: &[u8]) -> u16 {
 
 /// A UDP socket connected to a server.
 pub fn udp(server: SocketAddr, timeout: Duration) -> Result<UdpSocket> {
-    let socket = UdpSocket::bind("127.0.0.1:0")?;
+    let socket =
+        UdpSocket::bind(if server.ip().is_loopback() { "127.0.0.1:0" } else { "0.0.0.0:0" })?;
     socket.connect(server)?;
     socket.set_read_timeout(Some(timeout))?;
     Ok(socket)

@@ -30,11 +30,13 @@ fn once(built: &'static Built, name: &str) -> Result<&'static Path> {
 }
 
 /// Compiles into the directory of this build. Two test processes may compile at the same time, so each writes to its
-/// own file name and renames the file.
+/// own directory and renames the file.
 fn compile(name: &str) -> Result<PathBuf> {
     let dir =
         std::env::current_exe()?.parent().expect("an executable has a parent directory").to_owned();
-    let own = dir.join(format!("{name}-{}.so", std::process::id()));
+    // Process ids are not unique among tests on machines of their own.
+    let scratch = tempfile::TempDir::new_in(&dir)?;
+    let own = scratch.path().join(name);
     let shared = dir.join(format!("lib{name}.so"));
     let mut cc = Command::new("cc");
     cc.args(["-O1", "-Wall", "-fPIC", "-shared", "-o"]).arg(&own);

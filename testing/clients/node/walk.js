@@ -41,7 +41,9 @@ const ids = (rows) => rows.map((row) => row.Service.ID).sort();
 /** @param {Client} c */
 async function status(c) {
   assert.match(String(await c.status.leader()), /:\d+$/);
-  assert.deepStrictEqual(await c.status.peers(), [await c.status.leader()]);
+  const peers = await c.status.peers();
+  assert(peers.includes(await c.status.leader()));
+  assert.strictEqual(peers.length, (await c.agent.members()).length);
 }
 
 /** @param {Client} c */
@@ -67,7 +69,7 @@ async function catalog(c) {
 async function agent(c) {
   const me = await c.agent.self();
   assert.strictEqual(me.Config.Datacenter, "dc1");
-  assert.deepStrictEqual((await c.agent.members()).map((member) => member.Name), [me.Config.NodeName]);
+  assert.strictEqual((await c.agent.members()).filter((member) => member.Name === me.Config.NodeName).length, 1);
   const check = { ttl: "30s", status: "critical" };
   await c.agent.service.register({ name: "api", id: "api-1", address: "10.9.0.1", port: 8080, tags: ["a"], meta: { k: "v" }, check });
   const mine = (await c.agent.service.list())["api-1"];

@@ -55,7 +55,8 @@ def finish(running: Running) -> Any:
 
 def status(c: consul.Consul) -> None:
     assert ":" in c.status.leader()
-    assert c.status.peers() == [c.status.leader()]
+    assert c.status.leader() in c.status.peers()
+    assert len(c.status.peers()) == len(c.agent.members())
 
 
 def catalog(c: consul.Consul) -> None:
@@ -105,7 +106,7 @@ def catalog_blocking(c: consul.Consul) -> None:
 def agent_services(c: consul.Consul) -> None:
     me = c.agent.self()
     assert me["Config"]["Datacenter"] == "dc1" and me["Config"]["Server"] is True
-    assert [member["Name"] for member in c.agent.members()] == [me["Config"]["NodeName"]]
+    assert [member["Name"] for member in c.agent.members()].count(me["Config"]["NodeName"]) == 1
     check = consul.Check.ttl("30s")
     assert c.agent.service.register("api", service_id="api-1", address="10.9.0.1", port=8080, tags=["a", "b"], meta={"k": "v"},
                                     weights={"Passing": 5, "Warning": 2}, check=check)

@@ -174,7 +174,7 @@ pub(super) fn blob(name: &str) -> String {
     format!("{name} ").repeat(400_000 / (name.len() + 1))
 }
 
-/// Creates and destroys sessions.
+/// Creates and destroys sessions, which outlast a failure of their node.
 pub(super) fn sessions(client: &mut Client) -> Result<()> {
     let load = client.load;
     let name = format!("s{}", load.number());
@@ -183,7 +183,7 @@ pub(super) fn sessions(client: &mut Client) -> Result<()> {
         &name,
         Some(true),
         "/v1/session/create",
-        json!({ "Name": name }),
+        json!({ "Name": name, "NodeChecks": [] }),
     )?;
     if client.rng.below(20) > 0 {
         let made: Value = serde_json::from_str(&made)?;

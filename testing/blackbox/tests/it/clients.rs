@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
+use blackbox::cluster::three_on_loopback;
 use blackbox::server::Launch;
 use blackbox::tools::{present, printed, skip};
 
@@ -17,10 +18,10 @@ pub(crate) fn installed(test: &str, kind: &str) -> Option<PathBuf> {
     if missing && skip(test, &why) { None } else { Some(dir) }
 }
 
-/// Runs a program against a server in memory and one on disk. It must reach its last line.
+/// Runs a program against a server in memory, one on disk, and one that does not lead. It must reach its last line.
 fn walk(program: impl Fn() -> Command) -> Result<()> {
-    for launch in [Launch::dev(), Launch::durable()] {
-        let server = launch.start()?;
+    let [_leader, follower, _other] = three_on_loopback()?;
+    for server in [Launch::dev().start()?, Launch::durable().start()?, follower] {
         let mut command = program();
         command.arg(server.http.ip().to_string()).arg(server.http.port().to_string());
         let output = printed(command)?;

@@ -70,6 +70,7 @@ mod power_failures;
 mod prometheus_sd;
 mod read_your_writes;
 mod resolver;
+mod servers;
 mod simulated_power_failure;
 mod snapshots_under_load;
 mod sources;

@@ -5,7 +5,7 @@
 //! `reserve`, in `answers.json` its responses before it was stopped, and in `services.d` the files of its source.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use blackbox::server::{Launch, Server};
@@ -13,7 +13,12 @@ use blackbox::wait::{SOON, until};
 use fakes::{Fault, Marathon, Mesos};
 use serde_json::Value;
 
-fn copy(from: &Path, to: &Path) -> Result<()> {
+/// The directory with the files of a format.
+pub(crate) fn fixture(format: u32) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../fixtures/data/format-{format}"))
+}
+
+pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -27,6 +32,20 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Waits until the selected paths have the responses that were recorded with the data of a format.
+pub(crate) fn is_served(server: &Server, format: u32, selects: fn(&str) -> bool) -> Result<()> {
+    let mut http = server.client();
+    let answers: Value = serde_json::from_slice(&fs::read(fixture(format).join("answers.json"))?)?;
+    let answers = answers.as_object().expect("answers by path");
+    answers.iter().filter(|(path, _)| selects(path)).try_for_each(|(path, expected)| {
+        until(path, SOON, || {
+            let response = http.get_json(path)?;
+            ensure!(response == *expected, "{response}\ninstead of\n{expected}");
+            Ok(())
+        })
+    })
+}
+
 /// Opens the data of a format and compares all responses.
 fn check(format: u32) -> Result<Server> {
     check_with(format, "")
@@ -34,8 +53,7 @@ fn check(format: u32) -> Result<Server> {
 
 /// The same with more configuration.
 fn check_with(format: u32, blocks: &str) -> Result<Server> {
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fixtures/data");
-    let kept = data.join(format!("format-{format}"));
+    let kept = fixture(format);
     let launch = Launch::durable();
     let data = launch.dir().join("data");
     copy(&kept.join("data"), &data)?;
@@ -47,15 +65,7 @@ fn check_with(format: u32, blocks: &str) -> Result<Server> {
         _ => launch.args(&["-hcl", blocks]),
     };
     let server = launch.start()?;
-    let mut http = server.client();
-    let answers: Value = serde_json::from_slice(&fs::read(kept.join("answers.json"))?)?;
-    for (path, expected) in answers.as_object().expect("answers by path") {
-        until(path, SOON, || {
-            let response = http.get_json(path)?;
-            ensure!(response == *expected, "{response}\ninstead of\n{expected}");
-            Ok(())
-        })?;
-    }
+    is_served(&server, format, |_| true)?;
     let identity = fs::read_to_string(data.join("identity"))?;
     let kept = format!("\nformat {format}\n");
     ensure!(identity.contains(&kept), "the older program could not go back: {identity}");
@@ -97,10 +107,20 @@ fn data_of_format_4_is_served_unchanged_while_marathon_and_mesos_are_down() -> R
     check_with(4, &blocks).map(drop)
 }
 
-#[test]
-fn data_of_format_5_is_served_unchanged_while_marathon_is_down() -> Result<()> {
+fn check_without_marathon(format: u32) -> Result<()> {
     let marathon = Marathon::recorded(1)?;
     marathon.http.fault("/", Fault::Status(503));
     let block = format!("source \"marathon\" \"main\" {{ urls = [{:?}] }}\n", marathon.url());
-    check_with(5, &block).map(drop)
+    check_with(format, &block).map(drop)
+}
+
+#[test]
+fn data_of_format_5_is_served_unchanged_while_marathon_is_down() -> Result<()> {
+    check_without_marathon(5)
+}
+
+/// Its cluster had two more servers, which forwarded writes and then left. Its source has a lease.
+#[test]
+fn data_of_format_6_is_served_unchanged_while_marathon_is_down() -> Result<()> {
+    check_without_marathon(6)
 }

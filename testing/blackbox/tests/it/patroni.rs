@@ -15,6 +15,7 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use blackbox::binary::workspace;
+use blackbox::cluster::three_on_loopback;
 use blackbox::server::{Launch, Process, Server};
 use blackbox::tools::{curl, present, printed, skip};
 use blackbox::wait::{SOON, until_at_ease, until_true};
@@ -33,21 +34,7 @@ const FOLLOWER: &str = "replica.orders.service.consul";
 #[test]
 fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Result<()> {
     let test = "patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover";
-    if !present(test, &["curl", "dig", "psql", "python3"]) {
-        return Ok(());
-    }
-    let Some(packages) = crate::clients::installed(test, "patroni") else { return Ok(()) };
-    let Some(postgresql) = newest_postgresql() else {
-        skip(test, "no server of PostgreSQL in /usr/lib/postgresql");
-        return Ok(());
-    };
-    let user = if geteuid().is_root() { User::from_name("postgres")? } else { None };
-    if geteuid().is_root() && user.is_none() {
-        skip(test, "PostgreSQL does not run as root, and there is no user postgres");
-        return Ok(());
-    }
-    let host = Host { packages: readable(&packages)?, postgresql, user };
-
+    let Some(host) = Host::find(test)? else { return Ok(()) };
     let data = TempDir::with_prefix("rutter-")?;
     let ports = [free_port()?.to_string(), free_port()?.to_string()];
     let launch = Launch::durable_at(data.path());
@@ -55,11 +42,36 @@ fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Resul
     let server = launch.start()?;
     let mut pair = Pair {
         members: [host.member("orders1", server.http)?, host.member("orders2", server.http)?],
-        launch,
         server: Some(server),
     };
-    let outcome = live(&mut pair);
+    let outcome = live(&mut pair, &launch);
     outcome.with_context(|| pair.output())
+}
+
+/// On loopback, because a namespace that is made without root has no user for PostgreSQL.
+#[test]
+fn patroni_keeps_its_leader_when_that_of_three_servers_dies() -> Result<()> {
+    let test = "patroni_keeps_its_leader_when_that_of_three_servers_dies";
+    let Some(host) = Host::find(test)? else { return Ok(()) };
+    let [leader, one, other] = three_on_loopback()?;
+    let mut pair = Pair {
+        members: [host.member("orders1", one.http)?, host.member("orders2", other.http)?],
+        server: Some(one),
+    };
+    let outcome = outlive(&mut pair, leader);
+    outcome.with_context(|| pair.output())
+}
+
+/// Kills the leader of the servers, which changes nothing for the members; then they switch over without it.
+fn outlive(pair: &mut Pair, leader: Server) -> Result<()> {
+    let first = pair.start()?;
+    leader.kill()?;
+    awaits("another leader of the servers", || pair.server()?.client().put_ok("/v1/kv/x", ""))?;
+    pair.still_holds(&first)?;
+    pair.settles(&first.name, "00000001", "insert into kept values ('two servers')")?;
+    let other = pair.other(&first.name)?.name;
+    pair.switch_over(&first.name, other)?;
+    pair.settles(other, "00000002", "insert into kept values ('switched')")
 }
 
 /// Waits for a state, with long pauses: probes that start programs take processor time from the programs that they wait
@@ -69,14 +81,9 @@ fn awaits<T>(what: &str, probe: impl FnMut() -> Result<T>) -> Result<T> {
 }
 
 /// The whole scenario. Each step waits for a state and checks what must hold meanwhile.
-fn live(pair: &mut Pair) -> Result<()> {
-    for member in &mut pair.members {
-        member.start()?;
-    }
-    let first = awaits("a first leader", || pair.hold())?;
-    pair.settles(&first.name, "00000001", "create table kept (step text)")?;
-
-    restart_without_a_change(pair, &first)?;
+fn live(pair: &mut Pair, launch: &Launch) -> Result<()> {
+    let first = pair.start()?;
+    restart_without_a_change(pair, launch, &first)?;
     pair.settles(&first.name, "00000001", "insert into kept values ('restarted')")?;
 
     // Other timeouts make Patroni create another session and move its key to it.
@@ -106,13 +113,7 @@ fn live(pair: &mut Pair) -> Result<()> {
     pair.member_mut(&second.name)?.start()?;
     pair.settles(other, "00000002", "insert into kept values ('killed')")?;
 
-    let wish = format!(r#"{{"leader": "{other}", "candidate": "{}"}}"#, first.name);
-    pair.patroni(other, "POST", "/switchover", &wish)?;
-    awaits("the requested leader", || {
-        let hold = pair.hold()?;
-        ensure!(hold.name == first.name, "{hold:?}");
-        Ok(())
-    })?;
+    pair.switch_over(other, &first.name)?;
     pair.settles(&first.name, "00000003", "insert into kept values ('switched')")?;
     let kept = pair.member(other)?.sql("select string_agg(step, ', ') from kept")?;
     ensure!(kept == "while away, restarted, other times, killed, switched", "{kept}");
@@ -121,23 +122,13 @@ fn live(pair: &mut Pair) -> Result<()> {
 }
 
 /// Restarts rutter on the same data. The leader keeps its key, and stays leader meanwhile.
-fn restart_without_a_change(pair: &mut Pair, before: &Hold) -> Result<()> {
+fn restart_without_a_change(pair: &mut Pair, launch: &Launch, before: &Hold) -> Result<()> {
     let at = pair.server()?.http;
     pair.server.take().context("it runs")?.stop()?;
     turn_away(at, 6)?;
     pair.member(&before.name)?.sql("insert into kept values ('while away')")?;
-    pair.server = Some(pair.launch.start()?);
-    let again = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    for member in &pair.members {
-        awaits("a member that has seen the server since", || {
-            let seen = member.patroni("GET", "/patroni", "")?["dcs_last_seen"].as_u64();
-            ensure!(seen > Some(again), "{}: {seen:?}, restarted at {again}", member.name);
-            Ok(())
-        })?;
-    }
-    let after = pair.hold()?;
-    ensure!(*before == after, "{before:?} became {after:?}");
-    Ok(())
+    pair.server = Some(launch.start()?);
+    pair.still_holds(before)
 }
 
 /// Takes the place of the stopped server and closes this many connections, so that members notice that it is missing.
@@ -173,11 +164,43 @@ struct Hold {
 /// The two members and their rutter.
 struct Pair {
     members: [Member; 2],
-    launch: Launch,
     server: Option<Server>,
 }
 
 impl Pair {
+    /// Starts both members, and waits until one replicates from the other.
+    fn start(&mut self) -> Result<Hold> {
+        self.members.iter_mut().try_for_each(Member::start)?;
+        let first = awaits("a first leader", || self.hold())?;
+        self.settles(&first.name, "00000001", "create table kept (step text)")?;
+        Ok(first)
+    }
+
+    /// Waits until both members have read their keys again, and requires that the leader's is unchanged.
+    fn still_holds(&self, before: &Hold) -> Result<()> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+        for member in &self.members {
+            awaits("a member that has seen the server since", || {
+                let seen = member.patroni("GET", "/patroni", "")?["dcs_last_seen"].as_u64();
+                ensure!(seen > Some(now), "{}: {seen:?}, not after {now}", member.name);
+                Ok(())
+            })?;
+        }
+        let after = self.hold()?;
+        ensure!(*before == after, "{before:?} became {after:?}");
+        Ok(())
+    }
+
+    fn switch_over(&self, from: &str, to: &str) -> Result<()> {
+        let request = format!(r#"{{"leader": "{from}", "candidate": "{to}"}}"#);
+        self.patroni(from, "POST", "/switchover", &request)?;
+        awaits("the requested leader", || {
+            let hold = self.hold()?;
+            ensure!(hold.name == to, "{hold:?}");
+            Ok(())
+        })
+    }
+
     fn server(&self) -> Result<&Server> {
         self.server.as_ref().context("rutter is stopped just now")
     }
@@ -331,6 +354,24 @@ struct Host {
 }
 
 impl Host {
+    /// The programs, or `None` (a skipped test) if one is missing.
+    fn find(test: &str) -> Result<Option<Host>> {
+        if !present(test, &["curl", "dig", "psql", "python3"]) {
+            return Ok(None);
+        }
+        let Some(packages) = crate::clients::installed(test, "patroni") else { return Ok(None) };
+        let Some(postgresql) = newest_postgresql() else {
+            skip(test, "no server of PostgreSQL in /usr/lib/postgresql");
+            return Ok(None);
+        };
+        let user = if geteuid().is_root() { User::from_name("postgres")? } else { None };
+        if geteuid().is_root() && user.is_none() {
+            skip(test, "PostgreSQL does not run as root, and there is no user postgres");
+            return Ok(None);
+        }
+        Ok(Some(Host { packages: readable(&packages)?, postgresql, user }))
+    }
+
     fn member(&self, name: &'static str, server: SocketAddr) -> Result<Member> {
         let (port, api) = (free_port()?, SocketAddr::from(([127, 0, 0, 1], free_port()?)));
         let mut launch = Launch::bare(&["-B", "-m", "patroni", "patroni.yml"])

@@ -24,7 +24,7 @@ fn launch(disk: &Disk) -> Result<Launch> {
 }
 
 /// An environment variable as a number.
-fn setting(name: &str) -> Option<u64> {
+pub(crate) fn setting(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
@@ -52,7 +52,7 @@ impl Run {
     /// Writes until the process is killed by the shim or its time is over.
     fn storm(&mut self, load: &Load, mut server: Server, seed: u64, limit: Duration) -> Result<()> {
         let died_of_itself = &mut self.killed_at_a_call;
-        load.storm(server.http, seed, seed.is_multiple_of(3), move || {
+        load.storm(&[server.http], seed, seed.is_multiple_of(3), move || {
             let died = until("its end", limit, || {
                 server.process.ended()?.ok_or_else(|| anyhow!("it runs"))
             });

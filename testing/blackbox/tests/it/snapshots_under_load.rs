@@ -50,7 +50,7 @@ fn snapshots_under_full_load_lose_and_delay_no_write() -> Result<()> {
     let server = launch.start()?;
     let load = Load::default();
     load.prepare(server.http)?;
-    load.storm(server.http, 7, true, || write_beside(&server))?;
+    load.storm(&[server.http], 7, true, || write_beside(&server))?;
     let refused = load.take_refused();
     ensure!(refused.is_empty(), "{refused:?}");
     load.verify(server.http).context("after the load")?;

@@ -42,9 +42,14 @@ func newSlot(c *consul.Client, prefix string) (*consul.Semaphore, string) {
 func hold(kind, address, name string) {
 	c := client(address)
 	var lost <-chan struct{}
-	if kind == "hold-lock" {
+	switch kind {
+	case "hold-lock":
 		lost = must(newLock(c, name).Lock(nil))
-	} else {
+	case "lead":
+		// Without retries, so that a single failed request loses the lock.
+		options := consul.LockOptions{Key: name, SessionTTL: "10s", LockDelay: time.Millisecond}
+		lost = must(must(c.LockOpts(&options)).Lock(nil))
+	default:
 		slot, session := newSlot(c, name)
 		go c.Session().RenewPeriodic(heldTTL, session, nil, nil)
 		lost = must(slot.Acquire(nil))

@@ -4,7 +4,8 @@
 //
 // Each scenario prints PASS or FAIL and its name; the exit status is 1 if one failed. `api list` prints all names. The
 // agent needs a `session_ttl_min` of 1 s, so that the session of a killed holder expires soon. With `hold-lock` or
-// `hold-slot` as its first argument, this program is the holder that a scenario kills.
+// `hold-slot` as its first argument, this program is the holder that a scenario kills. With `lead HOST:PORT KEY` it holds
+// a lock as applications do, for tests of clusters.
 package main
 
 import (
@@ -126,7 +127,7 @@ func main() {
 			fmt.Println(one.name)
 		}
 		return
-	case "hold-lock", "hold-slot":
+	case "hold-lock", "hold-slot", "lead":
 		hold(words[0], words[1], words[2])
 		return
 	}

@@ -1,0 +1,40 @@
+//! Clusters of real servers, each in a network namespace of its own, on disks that lose what was not synced.
+
+mod clients;
+mod disks;
+mod forming;
+mod operating;
+mod outage;
+mod partitions;
+mod reads;
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::{Node, eventually};
+use blackbox::http::Response;
+use serde_json::json;
+
+/// Registers an instance of `web` on a node that is no server, so that it is healthy whichever server fails.
+fn register_web(at: &Node) -> Result<()> {
+    let service = json!({ "Service": "web", "Port": 80 });
+    let body = json!({ "Node": "outside", "Address": "10.0.77.50", "Service": service });
+    at.http().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+}
+
+/// Writes a key as soon as that is possible.
+fn write(at: &Node, key: &str, value: &str) -> Result<()> {
+    eventually("a write", || at.http().put_ok(&format!("/v1/kv/{key}"), value).map(drop))
+}
+
+/// Requires that a default read returns this value.
+fn has(at: &Node, key: &str, value: &str) -> Result<()> {
+    let read = at.http().get(&format!("/v1/kv/{key}?raw"))?;
+    ensure!(read.text() == value, "{key} at {}: {} {:.200}", at.name, read.status, read.text());
+    Ok(())
+}
+
+/// Requires Consul's response of a server without a leader.
+fn has_no_leader(response: &Response) -> Result<()> {
+    let (status, text) = (response.status, response.text());
+    ensure!(status == 500 && text == "No cluster leader", "{status} {text}");
+    Ok(())
+}

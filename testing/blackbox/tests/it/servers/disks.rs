@@ -1,0 +1,166 @@
+//! Servers that lose power, and disks that are wiped, full or slow.
+//!
+//! `RUTTER_SEED` repeats the choices of a run.
+
+use std::net::SocketAddr;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::{Cluster, TOOLS, eventually, while_reading};
+use blackbox::load::Load;
+use blackbox::own_machine::on_own_machine;
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use super::{has, register_web, write};
+use crate::older_data::copy;
+use crate::power_failures::setting;
+
+/// How many times the leader is killed.
+const KILLS: u64 = 20;
+
+/// Waits until the load's clients have made progress.
+fn acknowledges(load: &Load, writes: usize) -> Result<()> {
+    let enough = load.acknowledged() + writes;
+    eventually("acknowledged writes", || {
+        ensure!(load.acknowledged() >= enough, "{} of {enough}", load.acknowledged());
+        Ok(())
+    })
+}
+
+/// Kills the leader during writes at all servers. Each fifth time the two others lose power soon after it, so that
+/// only synced data is left anywhere.
+fn kill_the_leader(cluster: &mut Cluster, load: &Load, seed: u64) -> Result<()> {
+    let all: Vec<SocketAddr> = cluster.nodes.iter().map(|node| node.server().http).collect();
+    load.storm(&all, seed, seed.is_multiple_of(7), || {
+        acknowledges(load, 30 + seed as usize % 40)?;
+        let leader = cluster.leader_of(&[0, 1, 2])?;
+        let others = cluster.others(leader);
+        while_reading(cluster, &others, "stale", |cluster| {
+            cluster.nodes[leader].lose_power(seed)?;
+            write(&cluster.nodes[others[0]], "seed", &seed.to_string())
+        })?;
+        if seed.is_multiple_of(5) {
+            let kill = |nth: &usize| cluster.nodes[*nth].server().process.signal(Signal::SIGKILL);
+            others.iter().try_for_each(kill)?;
+            others.iter().try_for_each(|nth| cluster.nodes[*nth].lose_power(0))?;
+        }
+        Ok(())
+    })?;
+    cluster.start_all()?;
+    has(&cluster.nodes[0], "seed", &seed.to_string())?;
+    load.verify(all[0]).map(drop)
+}
+
+#[test]
+fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let now = std::time::UNIX_EPOCH.elapsed()?.as_secs();
+            let (load, seed) = (Load::default(), setting("RUTTER_SEED").unwrap_or(now));
+            register_web(&cluster.nodes[0])?;
+            load.prepare(cluster.nodes[0].server().http)?;
+            cluster.settled()?;
+            (0..KILLS).try_for_each(|kill| {
+                let killed = kill_the_leader(cluster, &load, seed + kill);
+                let refused = load.take_refused();
+                killed.with_context(|| format!("kill {kill}, RUTTER_SEED={seed}; {refused:?}"))
+            })
+        })
+    })
+}
+
+#[test]
+fn a_wiped_leader_returns_under_its_name_and_receives_a_snapshot() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            register_web(&cluster.nodes[0])?;
+            let (value, mut written) = ("x".repeat(500_000), 0);
+            eventually("all servers to purge the beginning of their log", || {
+                for _ in 0..10 {
+                    written += 1;
+                    write(&cluster.nodes[0], &format!("large/{}", written % 10), &value)?;
+                }
+                let first = "log/r-00_000_000_000_000_000_000.wal";
+                ensure!(!cluster.nodes.iter().any(|node| node.data().join(first).exists()));
+                Ok(())
+            })?;
+            ensure!(written > 10, "the first file of a log has another name");
+            let wiped = cluster.settled()?;
+            let others = cluster.others(wiped);
+            while_reading(cluster, &others, "stale", |cluster| {
+                cluster.nodes[wiped].wipe()?;
+                cluster.start_all()
+            })?;
+            // The majority needs the new server, with what it has synced of the snapshot.
+            cluster.nodes[wiped].lose_power(0)?;
+            cluster.nodes[others[0]].lose_power(0)?;
+            cluster.nodes[wiped].start()?;
+            write(&cluster.nodes[wiped], "after", "1")?;
+            has(&cluster.nodes[wiped], "large/3", &value)
+        })
+    })
+}
+
+#[test]
+fn a_server_with_an_older_copy_of_its_data_catches_up() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let [restored, other] = cluster.others(cluster.settled()?);
+            let (data, backup) = (cluster.nodes[restored].data(), tempfile::tempdir()?);
+            cluster.nodes[restored].take().stop()?;
+            copy(&data, backup.path())?;
+            cluster.start_all()?;
+            write(&cluster.nodes[other], "later", "1")?;
+            cluster.settled()?;
+            cluster.nodes[restored].wipe()?;
+            copy(backup.path(), &cluster.nodes[restored].data())?;
+            cluster.start_all()?;
+            has(&cluster.nodes[restored], "later", "1")
+        })
+    })
+}
+
+#[test]
+fn writes_go_on_when_the_disk_of_the_leader_fills() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_hosts(3, |cluster| {
+            let small = &mut cluster.nodes[0];
+            let data = small.data().display().to_string();
+            small.host.run(&["mount", "--mkdir", "-t", "tmpfs", "-osize=96m", "tmpfs", &data])?;
+            small.start_with(&["-bootstrap"])?;
+            cluster.start_all()?;
+
+            let fill = format!("cat /dev/zero > {data}/ballast; truncate -s -1M {data}/ballast");
+            cluster.nodes[0].host.run(&["sh", "-c", &fill])?;
+            let value = "x".repeat(100_000);
+            for key in 0..30 {
+                write(&cluster.nodes[1 + key % 2], &format!("full/{key}"), &value)?;
+            }
+            let mut full = cluster.nodes[0].take().process;
+            let (status, output) = (full.wait_end(blackbox::wait::SOON)?, full.output());
+            ensure!(status.code() == Some(1) && output.contains("space"), "{status}\n{output}");
+
+            cluster.nodes[0].host.run(&["rm", &format!("{data}/ballast")])?;
+            cluster.start_all()?;
+            (0..30).try_for_each(|key| has(&cluster.nodes[0], &format!("full/{key}"), &value))
+        })
+    })
+}
+
+#[test]
+fn a_large_entry_is_replicated_to_disks_that_are_slower_than_a_heartbeat() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_hosts(3, |cluster| {
+            let limits = json!({ "limits": { "kv_max_value_size": 4 << 20 } });
+            for node in &mut cluster.nodes {
+                node.env.push(("SHIM_SYNC_US", "120000".to_owned()));
+                node.start_by(&node.launch()?.config(&limits))?;
+            }
+            let [one, other] = cluster.others(cluster.settled()?);
+            let value = "x".repeat(4 << 20);
+            write(&cluster.nodes[one], "large", &value)?;
+            cluster.settled()?;
+            has(&cluster.nodes[other], "large", &value)
+        })
+    })
+}

@@ -319,7 +319,8 @@ fn rage(server: &Server, beats: &Beats, readers: usize) -> Result<Gaps> {
     // On a machine so slow that most cached lists take long, each heartbeat may wait as long too.
     let slow = percentile(&kept.took, 0.9) * u32::try_from(CHECKS / BEATERS)?;
     println!("{gaps:?}; {slow:?} if heartbeats took as long as lists");
-    let stalled = gaps.by_server > IN_TIME.max(slow);
+    // The same factor as in `compare`: both wait in the same queue, so either may be a little slower.
+    let stalled = gaps.by_server > IN_TIME.max(2 * slow);
     ensure!(!stalled, "the server delayed heartbeats longer than lists: {gaps:?}, {slow:?}");
     if gaps.longest <= IN_TIME {
         ensure!(lost.is_empty(), "{} lost, such as {:?}", lost.len(), lost[0]);

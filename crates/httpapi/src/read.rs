@@ -117,7 +117,7 @@ pub struct ReadOptions {
     pub index: u64,
     /// The longest time to wait.
     pub wait: Duration,
-    /// Whether the client accepts a cached response.
+    /// Whether the client accepts a cached response. Without a leader it gets this node's view.
     pub cached: bool,
 }
 
@@ -137,6 +137,12 @@ impl Default for ReadOptions {
 impl ReadOptions {
     /// A view that is as up to date as required.
     pub async fn view(&mut self, reader: &dyn Reader) -> Result<Arc<View>, ReadError> {
+        if self.cached && self.consistency.is_some() && reader.is_complete() {
+            if let Some(view) = confirmed(reader).await {
+                return Ok(view);
+            }
+            self.consistency = None;
+        }
         if self.consistency.is_none() && !self.accepts_view_of(reader) {
             // From now on this is a default read, as in Consul, and the response says so.
             self.consistency = Some(Consistency::Default);
@@ -160,6 +166,12 @@ impl ReadOptions {
             Some(_) => (true, Duration::ZERO),
         }
     }
+}
+
+/// The current view; `None` without a leader, at once if that is known.
+async fn confirmed(reader: &dyn Reader) -> Option<Arc<View>> {
+    let (has_leader, _) = reader.contact();
+    if has_leader { reader.current(Consistency::Default).await.ok() } else { None }
 }
 
 /// How requests for a read are parsed, and how its result is sent. The defaults are for an API without

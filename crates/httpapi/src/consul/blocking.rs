@@ -17,8 +17,8 @@ use std::time::Duration;
 pub enum ReadKind {
     /// Catalog and health: with the consistency.
     Catalog,
-    /// The same for endpoints that Consul caches. Responses are always current here. If the client accepts a
-    /// cached one, `X-Cache` states whether it sent the same request before.
+    /// The same for endpoints that Consul caches. Responses are current while there is a leader. If the client
+    /// accepts a cached one, `X-Cache` states whether it sent the same request before.
     Cached,
     /// `health/service`: the same. Consul answers its blocking queries from the streaming backend, which
     /// reports no leader. Clients see this, so it is reproduced.
@@ -36,7 +36,9 @@ const IGNORED_PARAMETERS: &[&str] =
 
 impl ReadFormat for ReadKind {
     fn options(&self, call: &Call) -> Result<ReadOptions, Problem> {
-        params::read_options(call)
+        let mut options = params::read_options(call)?;
+        options.cached &= matches!(self, ReadKind::Cached | ReadKind::Streamed);
+        Ok(options)
     }
 
     fn access<'c>(&self, call: &'c Call) -> Result<&'c CatalogAccess, Problem> {
@@ -76,8 +78,8 @@ impl ReadFormat for ReadKind {
         if matches!(self, ReadKind::Catalog | ReadKind::Cached | ReadKind::Streamed) {
             answer = answer.with(CONSISTENCY, HeaderValue::from_static(consistency_name(options)));
         }
-        if options.cached && matches!(self, ReadKind::Cached | ReadKind::Streamed) {
-            answer = with_cache(answer, call);
+        if options.cached {
+            answer = with_cache(answer, call, contact.1.as_secs());
         }
         if found.filtered && !call.token.is_anonymous() {
             let header = name("x-consul-results-filtered-by-acls");
@@ -108,15 +110,15 @@ impl ReadKind {
     }
 }
 
-/// Adds `X-Cache`: whether the client sent the same request before. The response is current in any case, so
-/// it satisfies every `Cache-Control`.
-fn with_cache(answer: Answer, call: &Call) -> Answer {
+/// Adds `X-Cache`: whether the client sent the same request before. A response that is not current always
+/// counts as a hit, because only those have an age.
+fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
     let Call { shared, request, query, token, .. } = call;
-    match shared.recent.is_repeated(request.head.uri.path(), query, token) {
+    match shared.recent.is_repeated(request.head.uri.path(), query, token) || age_s > 0 {
         false => answer.with(name("x-cache"), HeaderValue::from_static("MISS")),
         true => answer
             .with(name("x-cache"), HeaderValue::from_static("HIT"))
-            .with(name("age"), HeaderValue::from_static("0")),
+            .with(name("age"), HeaderValue::from(age_s)),
     }
 }
 

@@ -16,7 +16,7 @@ use crate::answer::{Answer, Content, json};
 use crate::call::Call;
 use crate::context::Settings;
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, MOST_HOLDS, ReadOutput};
+use crate::read::{Body, MOST_HOLDS, ReadOptions, ReadOutput};
 use crate::scheduler::{OnOverload, RequestInfo, Work};
 use bytes::Bytes;
 use catalog::{
@@ -160,7 +160,7 @@ fn shown(replies: Vec<Reply>) -> Vec<Shown> {
 }
 
 async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<Answer, Problem> {
-    let mut options = read_options(call)?;
+    let mut options = ReadOptions { cached: false, ..read_options(call)? };
     let access = call.access()?;
     let mut view = options.view(&*access.reader).await?;
     let auth = view.authorizer(&call.token);

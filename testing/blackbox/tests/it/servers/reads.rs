@@ -72,6 +72,8 @@ fn servers_without_a_leader_state_their_age_and_obey_its_limits() -> Result<()> 
             }
             let mut http = cluster.nodes[0].http();
             ensure!(http.get_json("/v1/catalog/service/web?max_stale=1h")?[0].is_object());
+            let cached = http.get("/v1/health/service/web?cached")?.expect_status(200)?;
+            ensure!(cached.header("age").context("no age")?.parse::<u64>()? >= 3, "{cached:?}");
             has_no_leader(&http.get("/v1/catalog/service/web?max_stale=2s")?)?;
             dns_status(&cluster.nodes[0], "NOERROR")?;
             cluster.nodes[1..].iter().try_for_each(|node| dns_status(node, "SERVFAIL"))?;

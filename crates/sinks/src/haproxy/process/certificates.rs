@@ -88,6 +88,21 @@ impl Copies {
         good.flat_map(|path| self.files(path)).try_for_each(|file| file.keep())
     }
 
+    /// Copies the good certificates that have no copy yet, before HAProxy loads them: one may disappear as soon as it
+    /// is served. Other copies must stay as HAProxy has loaded them, in case the reload fails.
+    pub fn keep_new(
+        &self,
+        used: &BTreeSet<String>,
+        bad: &BTreeMap<String, BadCertificate>,
+    ) -> io::Result<()> {
+        create(&self.directory)?;
+        let is_new = |path: &&String| !bad.contains_key(*path) && !self.place(path).exists();
+        used.iter()
+            .filter(is_new)
+            .flat_map(|path| self.files(path))
+            .try_for_each(|file| file.keep())
+    }
+
     /// The files of a certificate: itself, or those of a directory. None if it does not exist.
     pub fn files(&self, certificate: &str) -> Vec<CertificateFile> {
         let (path, copy) = (PathBuf::from(certificate), self.place(certificate));
@@ -192,5 +207,21 @@ mod tests {
         assert!(found[&never].has_changed(&never) && !found[&file].has_changed(&file));
         copies.keep(&BTreeSet::new(), &BTreeMap::new()).unwrap();
         assert_eq!(fs::read_dir(place.path().join("copies")).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_new_certificate_that_disappears_during_the_reload_has_a_copy() {
+        let place = tempfile::tempdir().unwrap();
+        let file = place.path().join("a.pem").to_str().unwrap().to_owned();
+        let copies = Copies::new(place.path().join("copies"));
+        let (used, none) = (BTreeSet::from([file.clone()]), BTreeMap::new());
+        for version in ["first", "not loaded"] {
+            fs::write(&file, version).unwrap();
+            copies.keep_new(&used, &none).unwrap();
+        }
+        fs::remove_file(&file).unwrap();
+        copies.keep(&used, &none).unwrap();
+        let found = copies.bad([file.as_str()].into_iter(), &BTreeMap::new());
+        assert_eq!(fs::read_to_string(found[&file].copy.as_ref().unwrap()).unwrap(), "first");
     }
 }

@@ -132,6 +132,8 @@ impl Inner {
         }
         let mut complaints = candidate.complaints();
         complaints.extend(running.and_then(|running| self.superfluous(running)));
+        // A failure is reported after the reload, when all are copied.
+        let _ = self.copies.keep_new(&candidate.certificates, &candidate.unusable.certificates);
         match self.apply(running, previous.as_ref()) {
             Ok(complaint) => {
                 lock(&self.state).is_missing = complaint.is_some();

@@ -15,7 +15,7 @@ pub enum Fault {
         /// The number of bytes that are sent.
         after: usize,
     },
-    /// The body is followed by an endless series of blanks.
+    /// The body is followed by an endless series of blanks. When the fault is removed, the connection is closed.
     Endless,
     /// This status instead of the response, with a JSON message.
     Status(u16),

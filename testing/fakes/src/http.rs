@@ -214,13 +214,12 @@ async fn serve(stream: TcpStream, shared: Arc<Shared>) {
 
 async fn respond(
     request: hyper::Request<Incoming>,
-    shared: &Shared,
+    shared: &Arc<Shared>,
 ) -> Result<Response<Pieces>, Infallible> {
     let path = request.uri().path().to_owned();
     *shared.requests.lock().expect("no holder panics").entry(path.clone()).or_default() += 1;
-    let fault = shared.faults.of(&path);
-    let reply = match &fault {
-        Some(Fault::Status(status)) => Reply::message(*status, "an injected fault"),
+    let reply = match shared.faults.of(&path) {
+        Some(Fault::Status(status)) => Reply::message(status, "an injected fault"),
         _ if !shared.admits(&request) => Reply::message(401, "Invalid username or password.")
             .header("www-authenticate", "Basic realm=\"Mesosphere\""),
         _ => match read(request).await {
@@ -228,7 +227,7 @@ async fn respond(
             Err(error) => Reply::message(400, &format!("{error:#}")),
         },
     };
-    Ok(shared.response(reply, fault))
+    Ok(shared.response(reply, path))
 }
 
 async fn read(request: hyper::Request<Incoming>) -> Result<Request> {
@@ -250,7 +249,10 @@ impl Shared {
         required.is_none() || given == required.as_deref()
     }
 
-    fn response(&self, reply: Reply, fault: Option<Fault>) -> Response<Pieces> {
+    /// The fault of a body is chosen after its content, so that it applies to all changes that were made after it.
+    fn response(self: &Arc<Self>, reply: Reply, path: String) -> Response<Pieces> {
+        let shared = Arc::clone(self);
+        let fault = move || shared.faults.of(&path);
         let mut response = Response::builder().status(reply.status);
         for (name, value) in &reply.headers {
             response = response.header(*name, value);

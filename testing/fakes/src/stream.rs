@@ -110,23 +110,29 @@ impl Cutter {
     }
 }
 
-/// Sends a body, with the effect of its fault.
-pub(crate) async fn send_all(body: Bytes, fault: Option<Fault>, seed: u64, to: Pieces) {
-    let mut cutter = Cutter::new(seed, to);
-    let end = match fault {
+/// Sends a body, with the effect of its fault. `fault` returns the present one.
+pub(crate) async fn send_all(
+    body: Bytes,
+    fault: impl Fn() -> Option<Fault>,
+    seed: u64,
+    to: Pieces,
+) {
+    let (mut cutter, first) = (Cutter::new(seed, to), fault());
+    let end = match first {
         Some(Fault::Cut { after } | Fault::Stall { after }) => after.min(body.len()),
         _ => body.len(),
     };
     if !cutter.send(body.slice(..end)).await {
         return;
     }
-    match fault {
+    match first {
         Some(Fault::Cut { .. }) => drop(cutter.to.send(Err(Broken)).await),
         Some(Fault::Stall { .. }) => cutter.to.closed().await,
         Some(Fault::Endless) => {
-            while cutter.send(Bytes::from_static(&[b' '; 64])).await {
+            while fault() == first && cutter.send(Bytes::from_static(&[b' '; 64])).await {
                 tokio::time::sleep(TRICKLE).await;
             }
+            drop(cutter.to.send(Err(Broken)).await);
         }
         _ => {}
     }

@@ -11,12 +11,16 @@ use blackbox::wait::{SOON, until};
 use fakes::{Agent, Cluster, Fault, Marathon, Mesos, fixtures};
 use serde_json::{Value, json};
 
-/// How `curl` ends when it waits half a second for a body: its exit code, and what it got.
-fn cut_short(server: SocketAddr, path: &str) -> Result<(i32, Vec<u8>)> {
-    let mut curl = Command::new("curl");
-    curl.args(["--silent", "--max-time", "0.5", &format!("http://{server}{path}")]);
-    let output = curl.output()?;
-    Ok((output.status.code().context("no signal ended it")?, output.stdout))
+/// How `curl` ends when it waits half a second for a body: its exit code, and what it got. On a busy machine it needs
+/// several attempts to get the `least` number of bytes in this time.
+fn cut_short(server: SocketAddr, path: &str, least: usize) -> Result<(i32, Vec<u8>)> {
+    until("the beginning of the body", SOON, || {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--max-time", "0.5", &format!("http://{server}{path}")]);
+        let output = curl.output()?;
+        ensure!(output.stdout.len() >= least, "{} bytes", output.stdout.len());
+        Ok((output.status.code().context("no signal ended it")?, output.stdout))
+    })
 }
 
 /// A cluster of so many agents, on loopback addresses of this test's own, and its Marathon.
@@ -40,12 +44,12 @@ fn bodies_arrive_whole_in_pieces_or_go_wrong_on_command() -> Result<()> {
         ensure!(status == 200 && body.as_bytes() == expected, "seed {seed}: {body}");
         marathon.http.fault("/v2/apps", Fault::Cut { after: 1000 });
         // 18 is a transfer that ended early, 28 the time that ran out.
-        ensure!(cut_short(server, path)? == (18, expected[..1000].to_vec()), "seed {seed}");
+        ensure!(cut_short(server, path, 1000)? == (18, expected[..1000].to_vec()), "seed {seed}");
         marathon.http.fault("/v2/apps", Fault::Stall { after: 1000 });
-        ensure!(cut_short(server, path)? == (28, expected[..1000].to_vec()), "seed {seed}");
+        ensure!(cut_short(server, path, 1000)? == (28, expected[..1000].to_vec()), "seed {seed}");
         marathon.http.fault("/v2/apps", Fault::Endless);
-        let (code, endless) = cut_short(server, path)?;
-        ensure!(code == 28 && endless.len() > expected.len(), "seed {seed}: {code}");
+        let (code, endless) = cut_short(server, path, expected.len() + 1)?;
+        ensure!(code == 28 && endless.starts_with(&expected), "seed {seed}: {code}");
         marathon.http.fault("/v2/apps", Fault::Status(503));
         ensure!(curl(server, path, &[])?.1 == 503, "seed {seed}");
         ensure!(curl(server, "/ping", &[])?.0 == "pong", "another path is as it was");

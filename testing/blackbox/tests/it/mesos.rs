@@ -50,6 +50,12 @@ impl Recorded {
         let recorded = Recorded { server, marathon, _mesos: mesos };
         recorded.becomes("redis", &["192.168.59.3:31379"])?;
         recorded.becomes("broker-0", &["192.168.59.2:9092"])?;
+        // Mesos lists these tasks too.
+        until("the tasks of Marathon", SOON, || {
+            let report = recorded.report("marathon")?;
+            ensure!(report["InCatalog"].as_u64().is_some_and(|rows| rows > 0), "{report}");
+            Ok(())
+        })?;
         Ok(recorded)
     }
 

@@ -107,13 +107,14 @@ fn survives(seed: u64, fault: Fault) -> Result<()> {
     let recorded = Recorded::start(seed)?;
     let (marathon, event) = (&recorded.marathon, "scheduler_reregistered_event");
     let reads = || marathon.http.requests("/v2/apps") + marathon.http.requests("/v2/apps/redis");
+    // A read can begin at any time, and none follows while one does not end.
+    let before = reads();
     marathon.http.fault("/v2/apps", fault);
     marathon.edit(|apps| {
         apps.retain(|app| app["id"] != "/nginx2");
         let redis = apps.iter_mut().find(|app| app["id"] == "/redis").expect("it is recorded");
         redis["tasks"][0]["ports"] = json!([31380]);
     });
-    let before = reads();
     marathon.send(json!({ "eventType": event, "master": "" }));
     until("another read", SOON, || {
         ensure!(reads() > before, "none after {event}");

@@ -92,6 +92,8 @@ fn answer(mut stream: &TcpStream, body: &str) -> Result<()> {
 #[derive(Debug)]
 pub struct Traffic {
     seen: Arc<Mutex<Vec<Result<String, String>>>>,
+    /// Held during each request.
+    sending: Arc<Mutex<()>>,
     stop: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -101,18 +103,26 @@ impl Traffic {
     pub fn start(proxy: SocketAddr) -> Traffic {
         let (stop, stopped) = mpsc::channel();
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let book = seen.clone();
+        let sending = Arc::new(Mutex::new(()));
+        let (book, turn) = (seen.clone(), sending.clone());
         let send_requests = move || {
             let mut http = Http::new(proxy).timeout(Duration::from_secs(20));
             // The end is noticed during the pause between two requests.
             let pause = Duration::from_millis(2);
             while stopped.recv_timeout(pause) == Err(mpsc::RecvTimeoutError::Timeout) {
+                let _turn = turn.lock().expect("no thread panics while it holds this");
                 let answer = http.get("/").and_then(|answer| answer.expect_status(200));
                 let answer = answer.map(|a| a.text()).map_err(|error| format!("{error:#}"));
                 book.lock().expect("no thread panics while it holds this").push(answer);
             }
         };
-        Traffic { seen, stop: Some(stop), thread: Some(std::thread::spawn(send_requests)) }
+        Traffic { seen, sending, stop: Some(stop), thread: Some(std::thread::spawn(send_requests)) }
+    }
+
+    /// Ends a backend between two requests. A request that it had accepted would be lost with any proxy.
+    pub fn loses(&self, backend: &mut Backend) {
+        let _turn = self.sending.lock().expect("no thread panics while it holds this");
+        backend.die();
     }
 
     /// How often each backend responded since this request. Returns the first failure, if there was one.

@@ -34,10 +34,12 @@ impl Haproxy {
         request(&self.directory.join("haproxy.sock"), command)
     }
 
-    /// The process id of the master.
+    /// The process id of the master, which removes and writes its file at each reload.
     pub fn pid(&self) -> Result<Pid> {
-        let text = std::fs::read_to_string(self.directory.join("haproxy.pid"))?;
-        Ok(Pid::from_raw(text.trim().parse()?))
+        until("the file with HAProxy's process id", SOON, || {
+            let text = std::fs::read_to_string(self.directory.join("haproxy.pid"))?;
+            Ok(Pid::from_raw(text.trim().parse()?))
+        })
     }
 
     /// The process id of the worker that accepts connections. Each reload starts another one.
@@ -49,11 +51,14 @@ impl Haproxy {
 
     /// How many times it was reloaded.
     pub fn reloads(&self) -> Result<u64> {
-        let processes = request(&self.directory.join("master.sock"), "show proc")?;
-        let master =
-            processes.lines().find(|line| line.split_whitespace().nth(1) == Some("master"));
-        let reloads = master.and_then(|line| line.split_whitespace().nth(2)?.parse().ok());
-        reloads.with_context(|| format!("no master in {processes:?}"))
+        // The master closes its connections when a reload begins.
+        until("a response of the master", SOON, || {
+            let processes = request(&self.directory.join("master.sock"), "show proc")?;
+            let master =
+                processes.lines().find(|line| line.split_whitespace().nth(1) == Some("master"));
+            let reloads = master.and_then(|line| line.split_whitespace().nth(2)?.parse().ok());
+            reloads.with_context(|| format!("no master in {processes:?}"))
+        })
     }
 
     /// The servers of a backend that get requests, as `ADDRESS:PORT`, sorted.

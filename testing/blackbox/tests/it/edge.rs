@@ -4,6 +4,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::edge::{CONFIG, Edge, NGINX2, ROUTER, TOOLS, Tutorial, end, refuses, serves};
@@ -176,6 +177,9 @@ fn ping(mut client: BufReader<TcpStream>) -> Result<BufReader<TcpStream>> {
     Ok(client)
 }
 
+/// HAProxy checks a service every ten seconds, and takes a server out after three failures.
+const THREE_CHECKS: Duration = Duration::from_secs(30);
+
 #[test]
 fn h12_without_the_agent_haproxy_leaves_out_a_dead_task() -> Result<()> {
     on_own_machine(TOOLS, || {
@@ -195,8 +199,8 @@ fn h12_without_the_agent_haproxy_leaves_out_a_dead_task() -> Result<()> {
         tutorial.is_current()?;
         let haproxy = tutorial.haproxy.clone();
         tutorial.agent.kill()?;
-        web[0].die();
-        until("only one server", FOLLOWED, || {
+        traffic.loses(&mut web[0]);
+        until("only one server", THREE_CHECKS + FOLLOWED, || {
             let used = haproxy.servers("web_10000")?;
             ensure!(used == [web[1].addr.to_string()], "{used:?}");
             Ok(())

@@ -71,8 +71,12 @@ fn e9_port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
             check(&far, path, 403, "")?;
         }
         check("127.0.0.1", "/another", 404, "")?;
-        let config = get("127.0.0.1", "/_haproxy_getconfig")?.0;
-        ensure!(config == std::fs::read_to_string(CONFIG)?);
+        // The reload after the signal may replace the file between both reads.
+        until("the file's text", FOLLOWED, || {
+            let config = get("127.0.0.1", "/_haproxy_getconfig")?.0;
+            ensure!(config == std::fs::read_to_string(CONFIG)?, "{config}");
+            Ok(())
+        })?;
         let pids = get("127.0.0.1", "/_haproxy_getpids")?.0;
         let master = tutorial.edge.haproxy.pid()?.to_string();
         ensure!(pids.split_whitespace().any(|pid| pid == master), "{pids:?} without {master}");

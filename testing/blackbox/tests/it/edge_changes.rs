@@ -71,6 +71,8 @@ fn e3_only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()>
         tutorial.new_tasks("/sticky", 2, &[])?;
         has_all(&tutorial, "/sticky", "sticky_10001")?;
         reloads += 1;
+        // The agent records the reload after HAProxy has its servers.
+        tutorial.edge.is_current()?;
         ensure!(haproxy.reloads()? == reloads, "{:#}", tutorial.edge.status()?);
         reason("sticky_10001")?;
         tutorial.put("sticky", &json!({ "instances": 1 }))?;

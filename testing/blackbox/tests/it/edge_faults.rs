@@ -6,11 +6,13 @@ use anyhow::{Result, ensure};
 use blackbox::edge::{CONFIG, NGINX2, ROUTER, TOOLS, Tutorial, end, serves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
+use blackbox::tasks::endpoints;
 use blackbox::tools::run;
 use blackbox::traffic::FOLLOWED;
 use blackbox::wait::{let_pass, until};
 use blackbox::wrk::Wrk;
 use fakes::Fault;
+use fakes::cluster::Running;
 use nix::sys::signal::{Signal, kill};
 use serde_json::json;
 
@@ -19,13 +21,25 @@ fn is_valid() -> Result<()> {
     run(&["haproxy", "-c", "-f", CONFIG]).map(drop)
 }
 
+/// The file, once it has the first of these tasks: it follows changes of servers a moment later.
+fn file_with(tasks: &[Running]) -> Result<String> {
+    until("the task in the file", FOLLOWED, || {
+        let text = std::fs::read_to_string(CONFIG)?;
+        ensure!(
+            text.contains(&endpoints(tasks)[0].to_string()) && !text.contains(".new"),
+            "{text}"
+        );
+        Ok(text)
+    })
+}
+
 #[test]
 fn e7_without_marathon_the_last_configuration_stays() -> Result<()> {
     on_own_machine(TOOLS, || {
         let mut tutorial = Tutorial::start("")?;
         let tasks = tutorial.nginx2()?;
         tutorial.edge.is_current()?;
-        let before = std::fs::read_to_string(CONFIG)?;
+        let before = file_with(&tasks)?;
         let clients = Wrk::start(NGINX2, 4, &[])?;
         for fault in [Fault::Status(503), Fault::Cut { after: 100 }, Fault::Status(404)] {
             tutorial.marathon.http.fault("/v2", fault.clone());
@@ -64,8 +78,10 @@ fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()
                 _ => drop(tutorial.moves("/moving")?),
             }
             let_pass(Duration::from_millis(random.below(500)));
-            tutorial.edge = tutorial.edge.restart()?;
+            // A running agent may replace a map between HAProxy's reads of the file and of the map.
+            tutorial.edge.agent.kill()?;
             is_valid()?;
+            tutorial.edge.agent = tutorial.edge.launch.start()?;
             ensure!(tutorial.edge.haproxy.pid()? == pid, "the same HAProxy runs");
         }
         for round in [0, 2, 4, 6] {
@@ -75,9 +91,13 @@ fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()
         let moved = tutorial.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
         clients.lost_nothing()?;
-        let files = std::fs::read_dir("/etc/haproxy")?.map(|file| Ok(file?.file_name()));
-        let files = files.collect::<Result<Vec<_>>>()?;
-        ensure!(files.iter().all(|name| !name.to_string_lossy().contains("new")), "{files:?}");
+        // The file follows the servers a moment later.
+        until("no temporary file to remain", FOLLOWED, || {
+            let files = std::fs::read_dir("/etc/haproxy")?.map(|file| Ok(file?.file_name()));
+            let files = files.collect::<Result<Vec<_>>>()?;
+            ensure!(files.iter().all(|name| !name.to_string_lossy().contains("new")), "{files:?}");
+            Ok(())
+        })?;
         end(pid)
     })
 }

@@ -139,7 +139,7 @@ fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
     traffic.comes_to(&web.iter().collect::<Vec<_>>())?;
     traffic.unharmed("weights")?;
 
-    web[1].die();
+    traffic.loses(&mut web[1]);
     traffic.comes_to(&[&web[0], &web[2], &web[3], &web[4]])?;
     traffic.unharmed("a crash")?;
 

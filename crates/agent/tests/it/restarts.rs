@@ -129,6 +129,8 @@ async fn a_store_with_repeated_reports_has_a_limited_size() {
         let limit = Instant::now() + Duration::from_secs(20);
         while length() == last {
             assert!(Instant::now() < limit, "reports are not stored in round {round}");
+            // The store has a real thread. Without real time, the paused clock would pass the TTL while it waits.
+            std::thread::sleep(Duration::from_millis(5));
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         last = length();

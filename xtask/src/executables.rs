@@ -11,6 +11,7 @@ use std::sync::Mutex;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
+use crate::failures::Failures;
 use crate::shell::{self, cargo};
 use crate::suite::Tally;
 
@@ -18,9 +19,16 @@ use crate::suite::Tally;
 const LONGEST: &[&str] =
     &["testing/blackbox", "crates/cluster", "crates/consensus", "crates/catalog"];
 
-/// Tests of the blackbox crate that put a machine under full load. They run last and alone, so that nothing else adds
-/// to the load.
+/// Tests of the blackbox crate that put a machine under full load. They run last, one at a time, so that only simulations
+/// add to the load.
 const ALONE: [&str; 2] = ["storm::", "servers::outage::"];
+
+/// Tests that use all processors for minutes, on a simulated clock. They run beside all others with the lowest priority,
+/// so they use the time in which those wait, and delay none that has a time limit.
+const SIMULATIONS: [&str; 1] = ["sim::"];
+
+/// The crates that have such tests.
+const SIMULATING: &[&str] = &["crates/cluster", "crates/consensus", "crates/gossip"];
 
 /// One test executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,76 +68,115 @@ fn executable(line: &str) -> Option<Executable> {
     Some(Executable { program, words: &[], home: built.manifest_path.parent()?.to_owned() })
 }
 
+/// The results of executables.
+#[derive(Debug, Default)]
+pub struct Results {
+    pub tally: Tally,
+    pub failures: Failures,
+}
+
+impl Results {
+    fn and(mut self, other: Results) -> Results {
+        self.tally.add(other.tally);
+        self.failures.add(other.failures);
+        self
+    }
+}
+
 /// Runs all executables and returns the sum of their results.
-pub fn run(mut all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Tally> {
-    let mut alone = Vec::new();
-    for one in all.iter_mut().filter(|one| one.is_blackbox()) {
-        one.words = &["--skip", ALONE[0], "--skip", ALONE[1]];
-        alone.push(Executable { words: &ALONE, ..one.clone() });
+pub fn run(mut all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Results> {
+    let (mut alone, mut simulations) = (Vec::new(), Vec::new());
+    for one in &mut all {
+        if one.is_blackbox() {
+            one.words = &["--skip", ALONE[0], "--skip", ALONE[1]];
+            alone.push(Executable { words: &ALONE, ..one.clone() });
+        } else if SIMULATING.iter().any(|home| one.home.ends_with(home)) {
+            one.words = &["--skip", SIMULATIONS[0]];
+            simulations.push(Executable { words: &SIMULATIONS, ..one.clone() });
+        }
     }
-    let mut tally = run_together(all, settings)?;
-    for one in alone {
-        tally.add(one.run(settings, 1)?);
-    }
-    Ok(tally)
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let simulated = scope.spawn(|| run_each(simulations.into_iter(), settings, processors));
+        let together = run_together(all, settings, processors)?;
+        let alone = run_each(alone.into_iter(), settings, 1)?;
+        Ok(together.and(alone).and(simulated.join().expect("no worker panics")?))
+    })
 }
 
 /// Runs as many at a time as there are processors.
-fn run_together(all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Tally> {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let (waiting, tally) = (Mutex::new(all.into_iter()), Mutex::new(Ok(Tally::default())));
+fn run_together(
+    all: Vec<Executable>,
+    settings: &[(&str, PathBuf)],
+    processors: usize,
+) -> Result<Results> {
+    let waiting = Mutex::new(all.into_iter());
     let next = || waiting.lock().expect("no worker panics").next();
+    let work = || run_each(std::iter::from_fn(next), settings, processors);
     std::thread::scope(|scope| {
-        for _ in 0..processors {
-            scope.spawn(|| {
-                while let Some(one) = next() {
-                    // Tests of the whole program mostly wait for other processes.
-                    let threads = if one.is_blackbox() { 2 * processors } else { processors };
-                    let ended = one.run(settings, threads);
-                    let mut tally = tally.lock().expect("no worker panics");
-                    match (&mut *tally, ended) {
-                        (Ok(tally), Ok(more)) => tally.add(more),
-                        (tally, Err(error)) => *tally = Err(error),
-                        (Err(_), _) => {}
-                    }
-                }
-            });
-        }
-    });
-    tally.into_inner().expect("no worker panics")
+        let workers: Vec<_> = (0..processors).map(|_| scope.spawn(work)).collect();
+        let mut ended = workers.into_iter().map(|worker| worker.join().expect("no worker panics"));
+        ended.try_fold(Results::default(), |sum, results| Ok(sum.and(results?)))
+    })
+}
+
+/// Runs one after another, each on so many processors.
+fn run_each(
+    mut all: impl Iterator<Item = Executable>,
+    settings: &[(&str, PathBuf)],
+    processors: usize,
+) -> Result<Results> {
+    all.try_fold(Results::default(), |sum, one| Ok(sum.and(one.run(settings, processors)?)))
 }
 
 impl Executable {
-    /// Prints the result of each test at once, and all other output at the end, so that the reports of two executables
-    /// are not mixed.
-    fn run(&self, settings: &[(&str, PathBuf)], threads: usize) -> Result<Tally> {
-        let name = self.program.display();
+    fn command(&self, settings: &[(&str, PathBuf)], processors: usize) -> Command {
         let mut test = Command::new(&self.program);
+        if self.words == SIMULATIONS {
+            test = Command::new("nice");
+            test.args(["-n", "19"]).arg(&self.program);
+        }
+        // Tests of the whole program mostly wait for other processes.
+        let mostly_waits = self.is_blackbox() && self.words != ALONE;
+        let threads = if mostly_waits { 2 * processors } else { processors };
         test.args(self.words).current_dir(&self.home).env("CARGO_MANIFEST_DIR", &self.home);
         test.envs(settings.iter().map(|(name, value)| (name, value)));
         test.env("RUST_TEST_THREADS", threads.to_string());
-        let mut child = test.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
-        let child = child.as_mut().map_err(|error| anyhow::anyhow!("start {name}: {error}"))?;
+        test
+    }
+
+    /// Prints the result of each test at once, and all other output at the end, so that the reports of two executables
+    /// are not mixed.
+    fn run(&self, settings: &[(&str, PathBuf)], processors: usize) -> Result<Results> {
+        let name = self.program.display().to_string();
+        let mut test = self.command(settings, processors);
+        let child = test.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
+        let mut child = child.with_context(|| format!("start {name}"))?;
         let stdout = child.stdout.take().context("stdout is piped")?;
-        let (mut tally, mut report) = (Tally::default(), format!("\n{name}\n"));
+        let (mut report, mut are_tests_over) = (format!("\n{name}\n"), false);
         for line in BufReader::new(stdout).split(b'\n') {
             let line = line.with_context(|| format!("read the output of {name}"))?;
             let line = String::from_utf8_lossy(&line);
-            tally.read(&line);
-            if line.starts_with("test ") && !line.starts_with("test result") {
+            are_tests_over |= line == "failures:";
+            if line.starts_with("test ") && !line.starts_with("test result") && !are_tests_over {
                 println!("{line}");
             } else {
                 report.push_str(&format!("{line}\n"));
             }
         }
         let status = child.wait().with_context(|| format!("wait for {name}"))?;
-        if !status.success() && tally.failed == 0 {
+        let mut results = Results { tally: Tally::default(), failures: Failures::read(&report) };
+        // Earlier ones are output of tests that run their own executable again.
+        let result = report.lines().rfind(|line| line.starts_with("test result: "));
+        results.tally.read(result.unwrap_or_default());
+        if !status.success() && results.tally.failed == 0 {
             // It ended before it could print its result.
             report.push_str(&format!("{status}\n"));
-            tally.failed = 1;
+            results.tally.failed = 1;
+            results.failures = Failures::of_executable(&name, &report);
         }
         print!("{report}");
-        Ok(tally)
+        Ok(results)
     }
 
     fn is_blackbox(&self) -> bool {
@@ -140,8 +187,6 @@ impl Executable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs::Permissions;
-    use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn only_test_executables_are_run() {
@@ -158,31 +203,55 @@ mod tests {
         assert_eq!(executable(r#"{"reason":"build-finished","success":true}"#), None);
     }
 
-    /// A program that records its arguments and directory, and reports one test.
+    /// Runs a shell as the test executable of a crate. Returns the total, and what the script wrote to `calls`.
+    fn run_script(krate: &str, script: &str) -> (String, Vec<String>) {
+        let name = format!("xtask-executables-{}-{}", std::process::id(), krate.replace('/', "-"));
+        let root = std::env::temp_dir().join(name);
+        let (home, program) = (root.join(krate), root.join("it"));
+        std::fs::create_dir_all(&home).unwrap();
+        // A file that this process writes cannot be executed while a child of another test has it open.
+        let write = "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod +x \"$0\"";
+        shell::output(Command::new("sh").args(["-c", write]).arg(&program).arg(script)).unwrap();
+        let one = Executable { program, words: &[], home: home.clone() };
+        let tally = run(vec![one], &[]).unwrap().tally;
+        let calls = std::fs::read_to_string(home.join("calls")).unwrap_or_default();
+        std::fs::remove_dir_all(root).unwrap();
+        (tally.to_string(), calls.lines().map(str::to_owned).collect())
+    }
+
+    const PASSES: &str = "echo 'test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured'";
+
     #[test]
     fn a_load_test_runs_last_and_alone() {
-        let root = std::env::temp_dir().join(format!("xtask-executables-{}", std::process::id()));
-        let home = root.join(LONGEST[0]);
-        std::fs::create_dir_all(&home).unwrap();
-        let program = root.join("it");
-        let script = "#!/bin/sh\necho \"$RUST_TEST_THREADS $*\" >> calls\n\
-                      echo 'test result: ok. 1 passed; 0 failed; 0 ignored; 0 measured'\n";
-        std::fs::write(&program, script).unwrap();
-        std::fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-        let one = Executable { program, words: &[], home: home.clone() };
-        assert_eq!(run(vec![one], &[]).unwrap().passed, 2);
-        let calls = std::fs::read_to_string(home.join("calls")).unwrap();
-        let lines: Vec<&str> = calls.lines().collect();
-        assert!(lines[0].ends_with(" --skip storm:: --skip servers::outage::"), "{calls}");
-        assert_eq!(lines[1..], ["1 storm:: servers::outage::"]);
-        std::fs::remove_dir_all(root).unwrap();
+        let script = format!("echo \"$RUST_TEST_THREADS $*\" >> calls; {PASSES}");
+        let (tally, calls) = run_script(LONGEST[0], &script);
+        assert_eq!(tally, "2 passed, 0 failed, 0 skipped");
+        assert!(calls[0].ends_with(" --skip storm:: --skip servers::outage::"), "{calls:?}");
+        assert_eq!(calls[1..], ["1 storm:: servers::outage::"]);
+    }
+
+    #[test]
+    fn simulations_run_with_the_lowest_priority() {
+        let script = format!("echo \"$* $(nice)\" >> calls; {PASSES}");
+        let (tally, mut calls) = run_script(SIMULATING[0], &script);
+        calls.sort();
+        assert_eq!(tally, "2 passed, 0 failed, 0 skipped");
+        let own = shell::output(&mut Command::new("nice")).unwrap();
+        assert_eq!(calls, [format!("--skip sim:: {}", own.trim()), "sim:: 19".to_owned()]);
+    }
+
+    #[test]
+    fn a_result_in_the_output_of_a_test_is_not_counted() {
+        let fails = "echo 'test result: FAILED. 0 passed; 1 failed; 0 ignored'";
+        let (tally, _) = run_script("crates/a", &format!("{fails}; {fails}; exit 101"));
+        assert_eq!(tally, "0 passed, 1 failed, 0 skipped");
     }
 
     #[test]
     fn an_executable_that_ends_without_a_result_has_failed() {
         let run = |program: &str| {
             let one = Executable { program: program.into(), words: &[], home: "/".into() };
-            run(vec![one], &[]).map(|tally| tally.failed)
+            run(vec![one], &[]).map(|results| results.tally.failed)
         };
         assert_eq!(run("/bin/true").expect("it runs"), 0);
         assert_eq!(run("/bin/false").expect("it runs"), 1);

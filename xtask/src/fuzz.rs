@@ -48,6 +48,11 @@ pub fn fuzz(target: Option<&str>, length: &Length, input: Option<&Path>) -> Resu
     Ok(())
 }
 
+/// Builds the fuzzer, so that a later run begins at once.
+pub fn build() -> Result<()> {
+    Fuzzer::build().map(drop)
+}
+
 /// Adds to each corpus a minimal set of the inputs found here that reach new code.
 pub fn collect() -> Result<()> {
     let fuzzer = Fuzzer::build()?;

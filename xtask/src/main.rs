@@ -7,6 +7,7 @@ mod budgets;
 mod clients;
 mod commands;
 mod executables;
+mod failures;
 mod fuzz;
 mod linters;
 mod metadata;
@@ -69,6 +70,9 @@ enum Command {
         /// Add inputs found on this machine that reach new code to the committed ones
         #[arg(long)]
         collect: bool,
+        /// Only build the fuzzer
+        #[arg(long)]
+        build: bool,
     },
     /// Compare instruction counts under callgrind with `bench/budgets.toml`
     Budgets {
@@ -127,6 +131,7 @@ fn run(command: Command) -> Result<()> {
         Command::Golden { update, krate } => commands::golden(update, krate.as_deref()),
         Command::Sim { seeds } => commands::sim(seeds),
         Command::Fuzz { collect: true, .. } => fuzz::collect(),
+        Command::Fuzz { build: true, .. } => fuzz::build(),
         Command::Fuzz { target, length, input, .. } => {
             fuzz::fuzz(target.as_deref(), &length, input.as_deref())
         }

@@ -114,7 +114,11 @@ fn counted(krate: Option<&str>) -> Result<Tally> {
     let mut settings = vec![("RUTTER_BIN", binary), ("RUTTER_SKIP_LOG", skip_log.clone())];
     settings.extend(clients.map(|clients| ("RUTTER_CLIENTS", clients)));
     let mut tally = match all {
-        Some(all) => executables::run(all, &settings)?,
+        Some(all) => {
+            let results = executables::run(all, &settings)?;
+            print!("{}", results.failures);
+            results.tally
+        }
         None => stream(cargo_test(krate).envs(settings))?,
     };
     let log = std::fs::read_to_string(&skip_log)

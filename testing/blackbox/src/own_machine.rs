@@ -15,6 +15,9 @@ use crate::tools::{present, skip};
 /// Set inside, where the test itself runs.
 const INSIDE: &str = "RUTTER_OWN_MACHINE";
 
+/// How the lines of the test harness begin.
+const HARNESS: &[&str] = &["running 1 test", "test result: ", "failures:"];
+
 /// Options of `unshare`. The machine ends when `unshare` is killed, too.
 const NAMESPACES: &[&str] =
     &["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
@@ -67,7 +70,10 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (out, err) = (text(&ended.stdout), text(&ended.stderr));
     if !ended.status.success() || !out.contains("test result: ok. 1 passed") {
-        bail!("{test} on its own machine: {}\n{out}\n{err}", ended.status);
+        // The lines of the test harness would look like those of the outer one.
+        let is_own = |line: &&str| !HARNESS.iter().any(|start| line.starts_with(start));
+        let out: Vec<&str> = out.lines().filter(is_own).collect();
+        bail!("{test} on its own machine: {}\n{}\n{err}", ended.status, out.join("\n").trim());
     }
     Ok(())
 }
@@ -114,7 +120,11 @@ mod tests {
             ended.unwrap();
         } else {
             // Skipped tests succeed.
-            assert!(ended.err().is_none_or(|error| error.to_string().contains("with this reason")));
+            let Err(error) = ended.map_err(|error| error.to_string()) else { return };
+            assert!(
+                error.contains("with this reason") && !error.contains("test result"),
+                "{error}"
+            );
         }
     }
 }

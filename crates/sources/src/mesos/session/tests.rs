@@ -201,24 +201,10 @@ async fn a_stream_that_is_cut_in_a_record_loses_nothing() {
 
 #[tokio::test]
 async fn a_master_without_the_operator_api_is_polled() {
-    let script: Script = Arc::new(Mutex::new(vec![
-        state(&["t"], r#","recovered_slaves":[]"#),
-        state(&["v"], r#","recovered_slaves":[{"id":"b"}]"#),
-        state(&["t", "u", "v"], ""),
-    ]));
-    let states = Arc::clone(&script);
+    let present = Arc::new(Mutex::new(state(&["t", "u", "v"], "")));
+    let served = Arc::clone(&present);
     let master = StandIn::start(move |exchange: Exchange| {
-        let next = match &*exchange.path {
-            "/master/state.json" => {
-                let mut states = states.lock().unwrap();
-                let next = states.pop().expect("one state stays");
-                if states.is_empty() {
-                    states.push(next.clone());
-                }
-                Some(next)
-            }
-            _ => None,
-        };
+        let next = (exchange.path == "/master/state.json").then(|| served.lock().unwrap().clone());
         async move {
             match next {
                 Some(state) => exchange.respond("200 OK", "", &state).await,
@@ -229,10 +215,12 @@ async fn a_master_without_the_operator_api_is_polled() {
     .await;
     let mut source = start(&[&master.url], "", Duration::from_millis(20));
     source.until_tasks(&["t", "u", "v"]).await;
+    *present.lock().unwrap() = state(&["v"], r#","recovered_slaves":[{"id":"b"}]"#);
     source
         .until("partial", |published| published.set.as_ref().is_some_and(|set| set.is_partial))
         .await;
     assert_eq!(tasks(source.published.borrow().set.as_ref().unwrap()), ["t", "u", "v"]);
+    *present.lock().unwrap() = state(&["t"], r#","recovered_slaves":[]"#);
     source.until_tasks(&["t"]).await;
     let reads = source.published.borrow().reads;
     source.until("polled on", |published| published.reads > reads + 2).await;
@@ -283,11 +271,14 @@ async fn only_configured_masters_get_credentials() {
         ["other /master/state Basic dTpw", "leader /master/state Basic dTpw"]
     );
 
+    // Another password, because the last request of the first source may still arrive.
+    std::fs::write(&password, "q").unwrap();
     let mut source = start(&[&other.url], &login, NEVER);
     source.until_tasks(&["t"]).await;
     drop(source);
-    let unknown = take();
-    assert_eq!(unknown[..2], ["other /master/state Basic dTpw", "leader /master/state "]);
+    let mut unknown = take();
+    unknown.retain(|request| !request.ends_with("dTpw"));
+    assert_eq!(unknown[..2], ["other /master/state Basic dTpx", "leader /master/state "]);
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ TOOLS += javac=default-jdk-headless mvn=maven pg_ctlcluster=postgresql prometheu
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev test check fix fuzz budgets bench soak package ci cargo packages
+.PHONY: dev test check fix fuzz fuzzer budgets bench soak package ci cargo packages tools
 
 dev: cargo
 	@exec cargo run --bin rutter -- dev
@@ -23,10 +23,15 @@ test: cargo packages
 check fix bench soak: cargo
 	@cargo xtask $@
 
-# `make fuzz SEED=1` uses the same random numbers each time.
+# `make fuzz SEED=1` uses the same random numbers each time; `DURATION=5` runs each target for 5 seconds instead of 20.
 fuzz: cargo
 	@.ci/need c++=g++
-	@cargo xtask fuzz $(if $(SEED),--seed $(SEED))
+	@cargo xtask fuzz $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
+
+# Only builds what `make fuzz` runs.
+fuzzer: cargo
+	@.ci/need c++=g++
+	@cargo xtask fuzz --build
 
 budgets: cargo
 	@.ci/need valgrind=valgrind
@@ -47,6 +52,11 @@ cargo:
 	  echo "  curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y"; \
 	  exit 1; }
 	@command -v cc >/dev/null 2>&1 || .ci/need cc=gcc
+
+# What `.ci/run` needs before it runs steps side by side: two installations cannot run at the same time.
+tools: cargo packages
+	@.ci/need valgrind=valgrind
+	@cargo build --quiet --package xtask
 
 packages:
 	@.ci/need $(TOOLS)

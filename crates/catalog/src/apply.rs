@@ -127,6 +127,7 @@ impl Tx<'_> {
             Command::HoldInstance(node, id) => self.hold_instance(&node, &id),
             Command::EndHolds(since) => self.end_holds(since),
             Command::TakeLease(take) => return Ok(self.take_lease(take)),
+            Command::CloudMap(request) => return self.change_cloud_map(*request),
         }
         Ok(Reply::Done)
     }

@@ -4,10 +4,10 @@
 //! a CAS with a stale index) is not a refusal: the reply is [`Reply::ConditionFailed`], and the other
 //! commands are applied.
 
-use crate::{Operation, Refusal, Shown};
+use crate::{Operation, Refusal, Shown, cloud_map};
 use model::{
     Author, Check, CheckId, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner, RequestKey,
-    Session, SessionId, Tenant, Timestamp,
+    Session, SessionId, Tenant, Text, Timestamp,
 };
 use std::sync::Arc;
 
@@ -86,6 +86,8 @@ pub enum Command {
     EndHolds(Timestamp),
     /// Give the lease of the entry's owner to a server, if its term is still the expected one.
     TakeLease(TakeLease),
+    /// Change a resource of AWS Cloud Map.
+    CloudMap(Box<cloud_map::Request>),
 }
 
 /// A change of the lease of a source.
@@ -158,4 +160,6 @@ pub enum Reply {
     ConditionFailed,
     /// A transaction was applied; with the rows that its operations returned, in order.
     Shown(Vec<Shown>),
+    /// It was applied, or repeats one that was; with the id of its operation or service in Cloud Map.
+    Id(Text),
 }

@@ -7,10 +7,11 @@
 //! `why` decides which instances are withheld from a response, and why. DNS and HTTP use it both for
 //! their responses and to explain them.
 //!
-//! Decisions 0000, 0004, 0006, 0015.
+//! Decisions 0000, 0004, 0006, 0015, 0020.
 
 mod acl;
 mod apply;
+pub mod cloud_map;
 pub mod drain;
 mod entry;
 pub mod format;

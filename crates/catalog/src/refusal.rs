@@ -1,5 +1,6 @@
 //! Why the state machine refused an entry. `httpapi` has the texts for Consul's clients.
 
+use crate::cloud_map::Rejection;
 use crate::{Cause, Failure};
 use model::{CheckId, InstanceId, NodeId, NodeName, Owner, SessionId, Text};
 
@@ -72,6 +73,9 @@ pub enum Refusal {
     /// Operations of a transaction failed; in their order.
     #[error("{} operations of the transaction failed", .0.len())]
     Failed(Vec<Failure>),
+    /// A change of Cloud Map is against its rules. Its API has limited the length of all ids.
+    #[error(transparent)]
+    CloudMap(#[from] Rejection),
 }
 
 impl Refusal {
@@ -109,9 +113,10 @@ impl Refusal {
             Refusal::Failed(failures) => {
                 Refusal::Failed(failures.into_iter().map(Failure::shortened).collect())
             }
-            Refusal::SessionWithoutNode | Refusal::InvalidSession(_) | Refusal::TooLateToKnow => {
-                self
-            }
+            Refusal::SessionWithoutNode
+            | Refusal::InvalidSession(_)
+            | Refusal::TooLateToKnow
+            | Refusal::CloudMap(_) => self,
         }
     }
 }

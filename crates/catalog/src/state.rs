@@ -9,6 +9,7 @@
 use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::tables::Before;
+use crate::tables::cloud_map::CloudMap;
 use crate::tables::history::History;
 use crate::tables::leases::Lease;
 use crate::tables::owners::BySource;
@@ -47,6 +48,8 @@ pub struct State {
     pub(crate) node_sessions: OrdSet<(NodeKey, SessionId)>,
     pub(crate) check_sessions: OrdSet<(CheckKey, SessionId)>,
     pub(crate) session_keys: OrdSet<(Tenant, SessionId, KvKey)>,
+    /// Behind one pointer, because the state is cloned for each batch and most batches do not change it.
+    pub(crate) cloud_map: Arc<CloudMap>,
     pub(crate) requests: Requests,
     pub(crate) history: History,
 }

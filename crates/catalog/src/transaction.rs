@@ -357,7 +357,7 @@ impl Tx<'_> {
                 Err(Cause::LockDelayed)
             }
             Ok(Reply::ConditionFailed) => Err(Cause::ConditionFailed),
-            Ok(Reply::Done | Reply::Shown(_)) => Ok(()),
+            Ok(Reply::Done | Reply::Shown(_) | Reply::Id(_)) => Ok(()),
             Err(refusal) => Err(Cause::Refused(Box::new(refusal))),
         }
     }

@@ -54,6 +54,8 @@ pub enum Interest {
     Sessions(Tenant),
     /// All nodes, instances and checks of one owner.
     Owner(Tenant, Owner),
+    /// All resources of Cloud Map, with their instances.
+    CloudMap(Tenant),
 }
 
 /// The view does not hold the requested rows; they may exist.
@@ -177,7 +179,7 @@ impl View {
         Authorizer::new(self.acl, token)
     }
 
-    fn holds(&self, interest: impl FnOnce() -> Interest) -> Held<()> {
+    pub(crate) fn holds(&self, interest: impl FnOnce() -> Interest) -> Held<()> {
         let Holdings::Only(held) = &self.holdings else { return Ok(()) };
         let interest = interest();
         let covered = held.contains(&interest)

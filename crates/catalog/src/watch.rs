@@ -25,6 +25,10 @@ pub enum Watch {
     KvPrefix(KvRowKey),
     /// All sessions.
     Sessions(Tenant),
+    /// All namespaces of Cloud Map, with their zones.
+    Namespaces(Tenant),
+    /// All services of Cloud Map without their instances, and the custom statuses that are about to change.
+    CloudMapServices(Tenant),
 }
 
 /// The keys and rows that a batch changed, or everything after a snapshot was loaded.

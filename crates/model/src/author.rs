@@ -36,6 +36,7 @@ pub enum Origin {
 /// | owner | text |
 /// |---|---|
 /// | Consul's HTTP API | `http` |
+/// | the API of AWS Cloud Map | `cloud_map/NAMESPACE` |
 /// | an agent | `agent/NODE` |
 /// | a source that is read once for the whole cluster | `source/KIND/NAME` |
 /// | a source that each node reads on its own | `source/KIND/NAME/NODE` |
@@ -60,6 +61,11 @@ impl Owner {
     /// The owner of rows written through Consul's HTTP API.
     pub fn http() -> Owner {
         Owner::new("http")
+    }
+
+    /// The owner of rows written through the API of AWS Cloud Map, in the namespace of this name.
+    pub fn cloud_map(namespace: &str) -> Owner {
+        Owner::new(&format!("cloud_map/{}", escape(namespace)))
     }
 
     /// The owner of the rows that the leader maintains: those of the servers themselves.

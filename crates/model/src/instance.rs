@@ -1,5 +1,6 @@
 //! One running copy of a service.
 
+use crate::cloud_map::Membership;
 use crate::{
     App, Fields, InstanceId, Mesos, NamedPort, NodeName, Rare, ServiceName, Text, TextMap,
 };
@@ -52,8 +53,8 @@ pub struct InstanceDetails {
     pub connect: Option<Opaque>,
     /// The lifecycle phase of the source's task; DNS and some HTTP APIs filter by it.
     pub phase: Phase,
-    /// Its names in APIs and DNS naming schemes other than Consul's, which skip instances without one.
-    pub names: Option<Box<FaceNames>>,
+    /// Its names in AWS Cloud Map, if it belongs to a service there.
+    pub cloud_map: Option<Box<Membership>>,
     /// Its named ports, in the order given; `Instance::name_ports` sets them.
     pub ports: Vec<NamedPort>,
     /// What it is in a Mesos cluster, if it belongs to one.
@@ -71,7 +72,7 @@ impl Fields for InstanceDetails {
         proxy: None,
         connect: None,
         phase: Phase::Running,
-        names: None,
+        cloud_map: None,
         ports: Vec::new(),
         mesos: None,
     };
@@ -212,13 +213,4 @@ pub enum Phase {
     Draining,
     /// Being killed.
     Killing,
-}
-
-/// The names of an instance in the APIs and naming schemes that do not use its Consul service name.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct FaceNames {
-    /// Cloud Map: the namespace.
-    pub cloud_map_namespace: Option<Text>,
-    /// Cloud Map: the service in that namespace.
-    pub cloud_map_service: Option<Text>,
 }

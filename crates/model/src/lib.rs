@@ -12,6 +12,7 @@
 mod author;
 mod character;
 mod check;
+pub mod cloud_map;
 mod in_path;
 mod instance;
 mod kv;
@@ -33,8 +34,7 @@ pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_termi
 pub use check::{Check, CheckDefinition, CheckDetails, Status};
 pub use in_path::{LONGEST_IN_PATH, PathError, check_in_path};
 pub use instance::{
-    FaceNames, Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Weights,
-    empty_tags,
+    Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Weights, empty_tags,
 };
 pub use kv::{KvEntry, KvKey};
 pub use label::LabelRules;

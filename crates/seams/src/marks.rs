@@ -78,9 +78,12 @@ impl Marks {
         match watch {
             Watch::KvPrefix(row) => self.prefixes(row.tenant),
             Watch::Node(_) | Watch::Service(_) | Watch::Kv(_) => at(&self.keys, self.hash(watch)),
-            Watch::Nodes(_) | Watch::Services(_) | Watch::Checks(_) | Watch::Sessions(_) => {
-                at(&self.tables, self.hash(watch))
-            }
+            Watch::Nodes(_)
+            | Watch::Services(_)
+            | Watch::Checks(_)
+            | Watch::Sessions(_)
+            | Watch::Namespaces(_)
+            | Watch::CloudMapServices(_) => at(&self.tables, self.hash(watch)),
         }
     }
 

@@ -3,9 +3,10 @@
 use super::*;
 use crate::local::TtlState;
 use crate::time::WallTime;
+use model::cloud_map::Membership;
 use model::{
-    Check, CheckDefinition, CheckDetails, FaceNames, Instance, InstanceDetails, Locality,
-    NamedPort, Nanos, Opaque, Phase, Registration, ServiceAddress, Status, Text, Weights,
+    Check, CheckDefinition, CheckDetails, Instance, InstanceDetails, Locality, NamedPort, Nanos,
+    Opaque, Phase, Registration, ServiceAddress, Status, Text, Weights,
 };
 use proptest::prelude::*;
 use seams::ExistingChecks;
@@ -245,9 +246,9 @@ prop_compose! {
             port: numbers[0], meta: meta.map(|map| map.into_iter().collect()), details: InstanceDetails { kind: t(2), tagged_addresses: addresses.map(|by_tag| {
                 let at = |port| ServiceAddress { address: t(4), port };
                 by_tag.into_iter().map(|(tag, port)| (tag, at(port))).collect()
-            }), socket_path: t(5), weights: Weights { passing: numbers[1], warning: numbers[2] }, enable_tag_override: flags[0], locality: flags[1].then(|| Box::new(Locality { region: t(6), availability_zone: t(7) })), proxy: flags[2].then(|| Opaque(Arc::from("{\"Mode\":\"direct\"}"))), connect: flags[3].then(|| Opaque(Arc::from("{}"))), phase: phases[phase], names: flags[4].then(|| Box::new(FaceNames {
-                cloud_map_namespace: Some(t(9)),
-                cloud_map_service: None,
+            }), socket_path: t(5), weights: Weights { passing: numbers[1], warning: numbers[2] }, enable_tag_override: flags[0], locality: flags[1].then(|| Box::new(Locality { region: t(6), availability_zone: t(7) })), proxy: flags[2].then(|| Opaque(Arc::from("{\"Mode\":\"direct\"}"))), connect: flags[3].then(|| Opaque(Arc::from("{}"))), phase: phases[phase], cloud_map: flags[4].then(|| Box::new(Membership {
+                namespace: t(9),
+                ..Membership::default()
             })), ports: ports.into_iter().map(|(name, number, is_default)| NamedPort {
                 name, number, is_default, protocol: t(9),
             }).collect(), mesos: None }.into() }

@@ -8,10 +8,11 @@ use super::mesos::named_task;
 use super::wire::{
     self, optional_uuid, shared_tags, strings, text_list, text_map, texts, uuid, uuid_bytes,
 };
+use model::cloud_map::Membership;
 use model::{
-    Behavior, Check, CheckDefinition, CheckDetails, CheckId, FaceNames, Instance, InstanceDetails,
-    InstanceId, KvEntry, Locality, Mesos, NamedPort, Nanos, Node, NodeName, Opaque, Phase,
-    ServiceAddress, ServiceCheck, ServiceName, Session, Status, Text, Weights,
+    Behavior, Check, CheckDefinition, CheckDetails, CheckId, Instance, InstanceDetails, InstanceId,
+    KvEntry, Locality, Mesos, NamedPort, Nanos, Node, NodeName, Opaque, Phase, ServiceAddress,
+    ServiceCheck, ServiceName, Session, Status, Text, Weights,
 };
 use prost::Message;
 use std::sync::Arc;
@@ -135,7 +136,7 @@ impl From<&Instance> for wire::Instance {
             proxy: instance.proxy.as_ref().map(|opaque| opaque.0.to_string()),
             connect: instance.connect.as_ref().map(|opaque| opaque.0.to_string()),
             phase: phase_number(instance.phase),
-            names: instance.names.as_deref().map(Into::into),
+            names: instance.cloud_map.as_deref().map(Into::into),
             ports: instance.ports.iter().map(Into::into).collect(),
             mesos: instance.mesos.as_deref().map(Into::into),
         }
@@ -174,7 +175,7 @@ impl TryFrom<wire::Instance> for Instance {
                 proxy: instance.proxy.map(|text| Opaque(text.into())),
                 connect: instance.connect.map(|text| Opaque(text.into())),
                 phase: phase(instance.phase)?,
-                names: instance.names.map(|names| Box::new(names.into())),
+                cloud_map: instance.names.map(|names| Box::new(names.into())),
                 ports: instance.ports.into_iter().map(Into::into).collect(),
                 mesos: mesos.map(Arc::new),
             }
@@ -217,23 +218,28 @@ impl From<wire::NamedPort> for NamedPort {
     }
 }
 
-impl From<&FaceNames> for wire::FaceNames {
-    fn from(names: &FaceNames) -> Self {
-        let string = |name: &Option<Text>| name.as_ref().map(Text::to_string);
+impl From<&Membership> for wire::FaceNames {
+    fn from(names: &Membership) -> Self {
+        let string = |name: &Text| (!name.is_empty()).then(|| name.to_string());
         wire::FaceNames {
             mesos_task: None,
             mesos_framework: None,
-            cloud_map_namespace: string(&names.cloud_map_namespace),
-            cloud_map_service: string(&names.cloud_map_service),
+            cloud_map_namespace: string(&names.namespace),
+            cloud_map_service: string(&names.service),
+            cloud_map_instance: string(&names.instance),
+            cloud_map_request: string(&names.request),
         }
     }
 }
 
-impl From<wire::FaceNames> for FaceNames {
+impl From<wire::FaceNames> for Membership {
     fn from(names: wire::FaceNames) -> Self {
-        FaceNames {
-            cloud_map_namespace: names.cloud_map_namespace.map(Into::into),
-            cloud_map_service: names.cloud_map_service.map(Into::into),
+        let text = |name: Option<String>| Text::from(name.unwrap_or_default());
+        Membership {
+            namespace: text(names.cloud_map_namespace),
+            service: text(names.cloud_map_service),
+            instance: text(names.cloud_map_instance),
+            request: text(names.cloud_map_request),
         }
     }
 }

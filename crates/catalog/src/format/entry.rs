@@ -205,6 +205,7 @@ impl From<&Command> for wire::Command {
                 holder: take.holder.as_ref().map(NodeName::to_string),
                 expected: take.expected.map(|term| term.0),
             }),
+            Command::CloudMap(request) => CommandKind::CloudMap(Box::new((&**request).into())),
         };
         wire::Command { kind: Some(kind) }
     }
@@ -249,6 +250,7 @@ impl TryFrom<wire::Command> for Command {
                 holder: take.holder.map(NodeName::new),
                 expected: take.expected.map(Index),
             }),
+            CommandKind::CloudMap(request) => Command::CloudMap(Box::new((*request).try_into()?)),
         })
     }
 }
@@ -293,15 +295,21 @@ impl From<&Outcome> for wire::Outcome {
             Reply::Done => 0,
             Reply::ConditionFailed => 1,
             Reply::Shown(_) => 2,
+            Reply::Id(_) => 3,
         };
         let shown = |reply: &Reply| match reply {
             Reply::Shown(shown) => Some(shown.as_slice().into()),
-            Reply::Done | Reply::ConditionFailed => None,
+            _ => None,
+        };
+        let id = |reply: &Reply| match reply {
+            Reply::Id(id) => Some(id.to_string()),
+            _ => None,
         };
         let kind = match outcome {
             Outcome::Done(replies) => OutcomeKind::Done(wire::Replies {
                 replies: replies.iter().map(number).collect(),
                 results: replies.iter().filter_map(shown).collect(),
+                ids: replies.iter().filter_map(id).collect(),
             }),
             Outcome::Refused(refusal) => OutcomeKind::Refused(refusal.into()),
         };
@@ -315,11 +323,12 @@ impl TryFrom<wire::Outcome> for Outcome {
     fn try_from(outcome: wire::Outcome) -> Result<Self, Fault> {
         Ok(match outcome.kind.ok_or(Fault::Unknown("outcome"))? {
             OutcomeKind::Done(done) => {
-                let mut results = done.results.into_iter();
+                let (mut results, mut ids) = (done.results.into_iter(), done.ids.into_iter());
                 let reply = |number: u32| match number {
                     0 => Ok(Reply::Done),
                     1 => Ok(Reply::ConditionFailed),
                     2 => Ok(Reply::Shown(results.next().unwrap_or_default().try_into()?)),
+                    3 => Ok(Reply::Id(ids.next().unwrap_or_default().into())),
                     _ => Err(Fault::Unknown("reply")),
                 };
                 Outcome::Done(done.replies.into_iter().map(reply).collect::<Result<_, _>>()?)
@@ -359,6 +368,7 @@ impl From<&Refusal> for wire::Refusal {
                     owner: owner.to_string(),
                 })
             }
+            Refusal::CloudMap(rejection) => RefusalKind::CloudMap(rejection.into()),
             Refusal::TooLateToKnow => RefusalKind::TooLateToKnow(true),
             Refusal::Failed(failures) => RefusalKind::Failed(failures.as_slice().into()),
             Refusal::LeaseLost { owner, holder } => RefusalKind::LeaseLost(wire::LeaseLost {
@@ -397,6 +407,7 @@ impl TryFrom<wire::Refusal> for Refusal {
             RefusalKind::OwnedByOther(owned) => {
                 Refusal::OwnedByOther { what: owned.what, owner: Owner::new(&owned.owner) }
             }
+            RefusalKind::CloudMap(rejection) => Refusal::CloudMap(rejection.try_into()?),
             RefusalKind::TooLateToKnow(_) => Refusal::TooLateToKnow,
             RefusalKind::Failed(failures) => Refusal::Failed(failures.try_into()?),
             RefusalKind::LeaseLost(lost) => Refusal::LeaseLost {

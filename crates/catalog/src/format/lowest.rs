@@ -20,13 +20,13 @@ const MESOS: u32 = 4;
 const APPS: u32 = 5;
 /// The format since which several servers write: with leases, fences and forwarded requests.
 const SERVERS: u32 = 6;
+/// The format since which there are the resources of AWS Cloud Map.
+const CLOUD_MAP: u32 = 7;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
-    match entry.first_tried.is_some() || entry.fence.is_some() {
-        true => SERVERS,
-        false => highest(entry.commands.iter().map(of_command)),
-    }
+    let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
+    header.max(highest(entry.commands.iter().map(of_command)))
 }
 
 fn of_command(command: &Command) -> u32 {
@@ -34,6 +34,7 @@ fn of_command(command: &Command) -> u32 {
         Command::PutInstance(instance) => of_instance(instance),
         Command::HoldInstance(..) | Command::EndHolds(_) => HOLDS,
         Command::TakeLease(_) => SERVERS,
+        Command::CloudMap(_) => CLOUD_MAP,
         Command::Transact(operations) => {
             highest(operations.iter().filter_map(|one| one.does.as_deref()).map(of_command))
         }
@@ -55,7 +56,11 @@ fn of_command(command: &Command) -> u32 {
 }
 
 fn of_instance(instance: &Instance) -> u32 {
+    let names = instance.cloud_map.as_deref();
     match instance.mesos.as_deref() {
+        _ if names.is_some_and(|of| !(of.instance.is_empty() && of.request.is_empty())) => {
+            CLOUD_MAP
+        }
         Some(Mesos::Task(task)) if task.app.is_some() => APPS,
         Some(_) => MESOS,
         None if !instance.ports.is_empty() => PORTS,
@@ -68,6 +73,7 @@ pub(super) fn of_outcome(outcome: &Outcome) -> u32 {
     match outcome {
         Outcome::Done(replies) => highest(replies.iter().map(|reply| match reply {
             Reply::Done | Reply::ConditionFailed => 1,
+            Reply::Id(_) => CLOUD_MAP,
             Reply::Shown(shown) => highest(shown.iter().map(|shown| match &shown.row {
                 AnyRow::Instance(row) => of_instance(row),
                 AnyRow::Node(_) | AnyRow::Check(_) | AnyRow::Kv(..) => 1,
@@ -80,6 +86,7 @@ pub(super) fn of_outcome(outcome: &Outcome) -> u32 {
 fn of_refusal(refusal: &Refusal) -> u32 {
     match refusal {
         Refusal::LeaseLost { .. } => SERVERS,
+        Refusal::CloudMap(_) => CLOUD_MAP,
         Refusal::Failed(failures) => highest(failures.iter().map(|failure| match &failure.cause {
             Cause::Refused(refusal) => of_refusal(refusal),
             _ => 1,
@@ -91,9 +98,10 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
-    if !state.leases.is_empty() {
-        return SERVERS;
+    if !state.cloud_map.is_empty() {
+        return CLOUD_MAP;
     }
+    let leases = if state.leases.is_empty() { 1 } else { SERVERS };
     let holds = if state.holds.is_empty() { 1 } else { HOLDS };
     let instances = state.instances.iter().map(|(_, row)| of_instance(row));
     let outcomes = state.requests.iter().map(|(_, _, outcome)| of_outcome(outcome));
@@ -101,9 +109,16 @@ pub(super) fn of_state(state: &State) -> u32 {
         PastRow::Row(Before::Instance(_, Some(row))) => of_instance(row),
         PastRow::Row(Before::Hold(..)) => HOLDS,
         PastRow::Row(Before::Lease(..)) => SERVERS,
+        PastRow::Row(
+            Before::Namespace(..)
+            | Before::CloudMapService(..)
+            | Before::Revision(..)
+            | Before::Operation(..)
+            | Before::PendingHealth(..),
+        ) => CLOUD_MAP,
         PastRow::Row(_) | PastRow::Kv(..) => 1,
     });
-    holds.max(highest(instances.chain(outcomes).chain(past)))
+    leases.max(holds).max(highest(instances.chain(outcomes).chain(past)))
 }
 
 fn highest(formats: impl Iterator<Item = u32>) -> u32 {

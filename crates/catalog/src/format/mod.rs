@@ -8,6 +8,7 @@
 //! Decision 0006.
 
 mod claims;
+mod cloud_map;
 mod digest;
 mod entry;
 mod error;
@@ -26,4 +27,4 @@ pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;

@@ -10,7 +10,7 @@ use crate::past::ValueDigest;
 use crate::state::TableIndexes;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, each_table};
-use model::{Folded, Index, Owner, Row, SessionId, Tenant};
+use model::{Folded, Index, Owner, Row, SessionId, Tenant, Text};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -220,6 +220,16 @@ impl Key for (Tenant, Owner) {
 
     fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
         Ok((tenant, Owner::new(&key.name)))
+    }
+}
+
+impl Key for (Tenant, Text) {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((tenant, Text::new(&key.name)))
     }
 }
 

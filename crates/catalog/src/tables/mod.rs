@@ -21,12 +21,18 @@ macro_rules! each_table {
             10 Session: crate::tables::sessions::Sessions;
             14 Hold: crate::tables::holds::Holds;
             15 Lease: crate::tables::leases::Leases;
+            16 Namespace: crate::tables::cloud_map::Namespaces;
+            17 CloudMapService: crate::tables::cloud_map::Services;
+            18 Revision: crate::tables::cloud_map::Revisions;
+            19 Operation: crate::tables::cloud_map::Operations;
+            20 PendingHealth: crate::tables::cloud_map::PendingHealth;
         }
     };
 }
 pub(crate) use each_table;
 
 mod checks;
+pub(crate) mod cloud_map;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;

@@ -142,6 +142,10 @@ impl Tx<'_> {
             (Some(task), None) | (None, Some(task)) => Some(task),
             _ => None,
         };
+        if [&old, &row].into_iter().flatten().any(|row| row.cloud_map.is_some()) {
+            let [old, row] = [&old, &row].map(|row| row.as_ref().map(|row| &row.claim));
+            self.count_in_cloud_map(key, old, row);
+        }
         self.replace::<Instances>(key, old, row);
         if let Some(task) = changed {
             self.touch_same_task(&task);

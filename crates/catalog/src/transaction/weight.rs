@@ -70,7 +70,7 @@ impl Reply {
             Reply::Shown(shown) => {
                 shown.iter().map(|shown| PIECE_BYTES_V1 + shown.row.weight_v1()).sum()
             }
-            Reply::Done | Reply::ConditionFailed => 0,
+            Reply::Done | Reply::ConditionFailed | Reply::Id(_) => 0,
         }
     }
 }

@@ -121,6 +121,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             answer.sessions = sessions.value.into_iter().cloned().collect();
             answer.indexes = vec![sessions.index];
         }
+        Watch::Namespaces(_) | Watch::CloudMapServices(_) => unreachable!("not in `watches`"),
     }
     answer
 }

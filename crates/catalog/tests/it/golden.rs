@@ -36,7 +36,7 @@ fn path(format: u32, name: &str) -> PathBuf {
 /// Checks that these bytes are in this format and equal to its golden file.
 #[track_caller]
 #[allow(clippy::disallowed_methods, reason = "a test reads what is committed beside it")]
-fn check_bytes(format: u32, name: &str, now: &[u8]) {
+pub fn check_bytes(format: u32, name: &str, now: &[u8]) {
     if format == FORMAT && std::env::var_os("UPDATE_GOLDEN").is_some() {
         let path = path(format, name);
         fs::create_dir_all(path.parent().expect("it has a directory")).expect("made");

@@ -366,6 +366,7 @@ impl Writer {
             Reply::Done => "Done",
             Reply::ConditionFailed => "ConditionFailed",
             Reply::Shown(_) => "Shown",
+            Reply::Id(_) => "Id",
         };
         self.add(&format!("{} {word}", command_name(command)));
         match command {
@@ -460,6 +461,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::HoldInstance(..) => "HoldInstance",
         Command::EndHolds(_) => "EndHolds",
         Command::TakeLease(_) => "TakeLease",
+        Command::CloudMap(_) => "CloudMap",
     }
 }
 
@@ -477,6 +479,7 @@ fn refusal_name(refusal: &Refusal) -> &'static str {
         Refusal::LeaseLost { .. } => "lease lost",
         Refusal::TooLateToKnow => "taken for forgotten",
         Refusal::Failed(_) => "transaction failed",
+        Refusal::CloudMap(_) => "Cloud Map",
     }
 }
 

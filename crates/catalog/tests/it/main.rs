@@ -4,6 +4,7 @@
 mod alloc;
 mod answers;
 mod bytes;
+mod cloud_map;
 mod dedup;
 mod golden;
 mod judging;

@@ -5,10 +5,11 @@ use crate::bytes::{load, save};
 use crate::samples;
 use catalog::format::{decode_entry, encode_entry};
 use catalog::{Claim, Command, Entry, NodeKey, Outcome, View, apply};
+use model::cloud_map::Membership;
 use model::{
-    Author, Check, CheckDefinition, CheckDetails, CheckId, FaceNames, Index, Instance,
-    InstanceDetails, InstanceId, Locality, Mesos, NamedPort, Nanos, Node, NodeName, Opaque, Owner,
-    Phase, ServiceAddress, ServiceName, Status, Tenant, Text, TextMap, Timestamp, Weights,
+    Author, Check, CheckDefinition, CheckDetails, CheckId, Index, Instance, InstanceDetails,
+    InstanceId, Locality, Mesos, NamedPort, Nanos, Node, NodeName, Opaque, Owner, Phase,
+    ServiceAddress, ServiceName, Status, Tenant, Text, TextMap, Timestamp, Weights,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -60,11 +61,12 @@ fn phase() -> impl Strategy<Value = Phase> {
     ]
 }
 
-fn face_names() -> impl Strategy<Value = Option<Box<FaceNames>>> {
-    let name = || option::of(text());
-    option::of((name(), name()).prop_map(|names| {
-        Box::new(FaceNames { cloud_map_namespace: names.0, cloud_map_service: names.1 })
-    }))
+fn membership() -> impl Strategy<Value = Option<Box<Membership>>> {
+    option::of((text(), text(), text(), text()).prop_map(
+        |(namespace, service, instance, request)| {
+            Box::new(Membership { namespace, service, instance, request })
+        },
+    ))
 }
 
 fn role() -> impl Strategy<Value = Option<Arc<Mesos>>> {
@@ -101,7 +103,7 @@ fn instance() -> impl Strategy<Value = Instance> {
         opaque(),
         opaque(),
         phase(),
-        face_names(),
+        membership(),
         ports(),
         role(),
     );
@@ -123,7 +125,7 @@ fn instance() -> impl Strategy<Value = Instance> {
             proxy: rest.3,
             connect: rest.4,
             phase: rest.5,
-            names: rest.6,
+            cloud_map: rest.6,
             ports: rest.7,
             mesos: rest.8,
         }

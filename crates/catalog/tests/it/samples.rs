@@ -4,12 +4,13 @@ use catalog::{
     AnyRow, Cause, Claim, Command, Condition, Entry, Expectation, Failure, HistoryLimits,
     KvCondition, KvWrite, Operation, Outcome, Refusal, Reply, RowName, Selection, Shown, TakeLease,
 };
+use model::cloud_map::Membership;
 use model::{
     AddressSource, App, AppCheck, Author, Behavior, Check, CheckDefinition, CheckDetails, CheckId,
-    FaceNames, Index, Instance, InstanceDetails, InstanceId, KvEntry, KvKey, Locality, Mesos,
-    MesosAgent, MesosFramework, MesosMaster, MesosTask, NamedPort, Nanos, Node, NodeName, Opaque,
-    Origin, Owner, Phase, PortScope, RequestKey, Row, ServiceAddress, ServiceCheck, ServiceName,
-    Session, Status, TaskAddress, TaskPort, Tenant, Text, TextMap, Timestamp, Weights,
+    Index, Instance, InstanceDetails, InstanceId, KvEntry, KvKey, Locality, Mesos, MesosAgent,
+    MesosFramework, MesosMaster, MesosTask, NamedPort, Nanos, Node, NodeName, Opaque, Origin,
+    Owner, Phase, PortScope, RequestKey, Row, ServiceAddress, ServiceCheck, ServiceName, Session,
+    Status, TaskAddress, TaskPort, Tenant, Text, TextMap, Timestamp, Weights,
 };
 use std::sync::Arc;
 use uuid::Uuid;
@@ -77,9 +78,10 @@ pub fn instance() -> Instance {
             proxy: Some(Opaque(r#"{"Mode":"direct"}"#.into())),
             connect: Some(Opaque("{}".into())),
             phase: Phase::Draining,
-            names: Some(Box::new(FaceNames {
-                cloud_map_namespace: Some(Text::new("example.local")),
-                cloud_map_service: Some(Text::new("web")),
+            cloud_map: Some(Box::new(Membership {
+                namespace: Text::new("example.local"),
+                service: Text::new("web"),
+                ..Membership::default()
             })),
             ports: Vec::new(),
             mesos: Some(Arc::new(Mesos::Task(Box::new(MesosTask {

@@ -173,6 +173,7 @@ pub fn refusal_text(refusal: &Refusal) -> String {
         Refusal::OwnedByOther { .. }
         | Refusal::LeaseLost { .. }
         | Refusal::TooLateToKnow
+        | Refusal::CloudMap(_)
         | Refusal::Failed(_) => refusal.to_string(),
     }
 }

@@ -3,6 +3,7 @@
 //! Every enum is a `oneof`, and decoding fails if it is absent, so that a variant of a newer version is
 //! never taken for "none".
 
+use super::cloud_map;
 use super::rows::{Check, Instance, Node, Session};
 use super::transaction::{Failures, Results, Transaction};
 use prost::{Message, Oneof};
@@ -42,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -87,6 +88,8 @@ pub(in crate::format) enum CommandKind {
     EndHolds(u64),
     #[prost(message, tag = "19")]
     TakeLease(TakeLease),
+    #[prost(message, tag = "20")]
+    CloudMap(Box<cloud_map::Request>),
 }
 
 /// Since format 6.
@@ -183,16 +186,19 @@ pub(in crate::format) enum OutcomeKind {
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Replies {
-    /// 0 done, 1 condition failed, 2 a transaction: the next of `results`.
+    /// 0 done, 1 condition failed, 2 a transaction: the next of `results`, 3 the next of `ids`.
     #[prost(uint32, repeated, tag = "1")]
     pub replies: Vec<u32>,
     #[prost(message, repeated, tag = "2")]
     pub results: Vec<Results>,
+    /// Since format 7.
+    #[prost(string, repeated, tag = "3")]
+    pub ids: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Refusal {
-    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub kind: Option<RefusalKind>,
 }
 
@@ -220,6 +226,8 @@ pub(in crate::format) enum RefusalKind {
     Failed(Failures),
     #[prost(message, tag = "11")]
     LeaseLost(LeaseLost),
+    #[prost(message, tag = "12")]
+    CloudMap(cloud_map::Rejection),
 }
 
 /// Since format 6.

@@ -67,6 +67,12 @@ pub(in crate::format) struct FaceNames {
     pub cloud_map_namespace: Option<String>,
     #[prost(string, optional, tag = "4")]
     pub cloud_map_service: Option<String>,
+    /// Since format 7.
+    #[prost(string, optional, tag = "5")]
+    pub cloud_map_instance: Option<String>,
+    /// Since format 7.
+    #[prost(string, optional, tag = "6")]
+    pub cloud_map_request: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

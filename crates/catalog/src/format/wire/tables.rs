@@ -1,6 +1,7 @@
 //! The records of a snapshot, one message for each table, in the order of `frame::Table`.
 
 use super::super::error::Fault;
+use super::cloud_map;
 use super::log::{Author, HistoryLimits, Outcome, RequestKey};
 use super::rows::{Check, Instance, KvEntry, Node, Session};
 use crate::{state, tables};
@@ -75,14 +76,14 @@ pub(in crate::format) struct Record {
     pub key: Option<Key>,
     #[prost(message, optional, tag = "3")]
     pub stamp: Option<Stamp>,
-    #[prost(oneof = "Claim", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "Claim", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
     pub claim: Option<Claim>,
 }
 
 /// A key; which fields are used depends on the table.
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Key {
-    /// A folded node or service name.
+    /// A folded node or service name, an owner, or the id of a resource of Cloud Map.
     #[prost(string, tag = "1")]
     pub name: String,
     /// A folded instance or check id.
@@ -116,6 +117,15 @@ pub(in crate::format) enum Claim {
     /// Since format 6.
     #[prost(message, tag = "13")]
     Lease(Lease),
+    /// Since format 7, like the next three.
+    #[prost(message, tag = "14")]
+    Namespace(Box<cloud_map::Namespace>),
+    #[prost(message, tag = "15")]
+    CloudMapService(Box<cloud_map::Service>),
+    #[prost(message, tag = "16")]
+    Revision(cloud_map::Revision),
+    #[prost(message, tag = "17")]
+    Operation(Box<cloud_map::Operation>),
 }
 
 /// A value that a record can contain.
@@ -148,6 +158,10 @@ claims! {
     model::Check: Check(check) = Box::new(check.into()), Ok((*check).into());
     model::KvEntry: Kv(entry) = entry.into(), entry.try_into();
     model::Session: Session(it) = Box::new(it.into()), (*it).try_into();
+    model::cloud_map::Namespace: Namespace(it) = Box::new(it.into()), (*it).try_into();
+    model::cloud_map::Service: CloudMapService(it) = Box::new(it.into()), (*it).try_into();
+    model::cloud_map::Operation: Operation(it) = Box::new(it.into()), (*it).try_into();
+    crate::cloud_map::Revision: Revision(it) = it.into(), Ok(it.into());
     Index: NodeMark(index) = index.0, Ok(Index(index));
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));
     tables::leases::Lease: Lease(lease) =

@@ -1,0 +1,175 @@
+//! Converts Cloud Map's changes and rejections to and from their messages. The numbers of kinds never change.
+
+use super::{Numbered, optional, pair, pairs, read_health, tags, vpc, write_health};
+use crate::cloud_map::{Change, Quotas, Rejection, Request};
+use crate::format::error::Fault;
+use crate::format::wire::{cloud_map as wire, strings, text_list};
+use model::Text;
+
+impl From<&Request> for wire::Request {
+    fn from(request: &Request) -> Self {
+        let Quotas { namespaces, services, service_instances, namespace_instances } =
+            request.quotas;
+        wire::Request {
+            token: request.token.to_string(),
+            digest: request.digest,
+            delay_ms: request.delay_ms,
+            quotas: Some(wire::Quotas {
+                namespaces,
+                services,
+                service_instances,
+                namespace_instances,
+            }),
+            ..write_change(&request.change)
+        }
+    }
+}
+
+fn write_change(change: &Change) -> wire::Request {
+    use wire::Request as Message;
+    let of = |kind, id: &str| Message { kind, id: id.to_owned(), ..Message::default() };
+    match change {
+        Change::CreateNamespace(new) => Message { namespace: Some((&**new).into()), ..of(1, "") },
+        Change::UpdateNamespace { id, description, soa_ttl } => {
+            Message { description: optional(description), soa_ttl: *soa_ttl, ..of(2, id) }
+        }
+        Change::DeleteNamespace(id) => of(3, id),
+        Change::AssociateVpc(id, vpc) => {
+            Message { vpc: Some(pair(&vpc.id, &vpc.region)), ..of(4, id) }
+        }
+        Change::DisassociateVpc(id, vpc) => {
+            Message { vpc: Some(pair(&vpc.id, &vpc.region)), ..of(5, id) }
+        }
+        Change::CreateService(new) => Message { service: Some((&**new).into()), ..of(6, "") },
+        Change::UpdateService { id, description, dns, health } => Message {
+            description: optional(description),
+            dns: dns.as_ref().map(Into::into),
+            health: write_health(health),
+            ..of(7, id)
+        },
+        Change::DeleteService(id) => of(8, id),
+        Change::ChangeAttributes { id, set, remove } => {
+            Message { set: pairs(set.pairs()), remove: strings(remove), ..of(9, id) }
+        }
+        Change::Register(new) => Message { instance: Some((&**new).into()), ..of(10, "") },
+        Change::Deregister(id, instance) => {
+            Message { instance_id: instance.to_string(), ..of(11, id) }
+        }
+        Change::SetHealth { service, instance, is_healthy } => Message {
+            instance_id: instance.to_string(),
+            is_healthy: *is_healthy,
+            ..of(12, service)
+        },
+        Change::SettleHealth => of(13, ""),
+        Change::ChangeTags { of: tagged, id, set, remove } => Message {
+            tagged: tagged.number(),
+            set: pairs(set),
+            remove: strings(remove),
+            ..of(14, id)
+        },
+    }
+}
+
+impl TryFrom<wire::Request> for Request {
+    type Error = Fault;
+
+    fn try_from(mut request: wire::Request) -> Result<Self, Fault> {
+        let wire::Quotas { namespaces, services, service_instances, namespace_instances } =
+            request.quotas.unwrap_or_default();
+        Ok(Request {
+            token: std::mem::take(&mut request.token).into(),
+            digest: request.digest,
+            delay_ms: request.delay_ms,
+            quotas: Quotas { namespaces, services, service_instances, namespace_instances },
+            change: read_change(request)?,
+        })
+    }
+}
+
+fn read_change(from: wire::Request) -> Result<Change, Fault> {
+    let (id, instance) = (Text::from(from.id), Text::from(from.instance_id));
+    let description = from.description.map(Text::from);
+    let (set, remove) = (tags(from.set), text_list(from.remove));
+    Ok(match from.kind {
+        1 => Change::CreateNamespace(Box::new(from.namespace.unwrap_or_default().try_into()?)),
+        2 => Change::UpdateNamespace { id, description, soa_ttl: from.soa_ttl },
+        3 => Change::DeleteNamespace(id),
+        4 => Change::AssociateVpc(id, vpc(from.vpc.unwrap_or_default())),
+        5 => Change::DisassociateVpc(id, vpc(from.vpc.unwrap_or_default())),
+        6 => Change::CreateService(Box::new(from.service.unwrap_or_default().try_into()?)),
+        7 => {
+            let dns = from.dns.map(TryInto::try_into).transpose()?;
+            Change::UpdateService { id, description, dns, health: read_health(from.health)? }
+        }
+        8 => Change::DeleteService(id),
+        9 => Change::ChangeAttributes { id, set: set.into_iter().collect(), remove },
+        10 => Change::Register(Box::new(from.instance.unwrap_or_default().try_into()?)),
+        11 => Change::Deregister(id, instance),
+        12 => Change::SetHealth { service: id, instance, is_healthy: from.is_healthy },
+        13 => Change::SettleHealth,
+        14 => Change::ChangeTags { of: Numbered::of(from.tagged)?, id, set, remove },
+        _ => return Err(Fault::Unknown("change of Cloud Map")),
+    })
+}
+
+impl From<&Rejection> for wire::Rejection {
+    fn from(rejection: &Rejection) -> Self {
+        use wire::Rejection as Message;
+        let of = |kind, id: &str| Message { kind, id: id.to_owned(), ..Message::default() };
+        match rejection {
+            Rejection::NoNamespace(id) => of(1, id),
+            Rejection::NoService(id) => of(2, id),
+            Rejection::NoInstance(id) => of(3, id),
+            Rejection::NoCustomHealth(id) => of(4, id),
+            Rejection::NamespaceExists(id, request) => {
+                Message { request: request.to_string(), ..of(5, id) }
+            }
+            Rejection::ServiceExists(id, request) => {
+                Message { request: request.to_string(), ..of(6, id) }
+            }
+            Rejection::InProgress(kind, id) => Message { of: kind.number(), ..of(7, id) },
+            Rejection::TokenUsed(kind, id) => Message { of: kind.number(), ..of(8, id) },
+            Rejection::TokenUsedForService(id) => of(9, id),
+            Rejection::HasServices => of(10, ""),
+            Rejection::HasInstances => of(11, ""),
+            Rejection::OverQuota(quota, limit) => {
+                Message { of: quota.number(), limit: *limit, ..of(12, "") }
+            }
+            Rejection::TooManyTags => of(13, ""),
+            Rejection::TooManyAttributes => of(14, ""),
+            Rejection::NotPrivate => of(15, ""),
+            Rejection::VpcHasZone(id) => of(16, id),
+            Rejection::NoVpc => of(17, ""),
+            Rejection::LastVpc => of(18, ""),
+        }
+    }
+}
+
+impl TryFrom<wire::Rejection> for Rejection {
+    type Error = Fault;
+
+    fn try_from(from: wire::Rejection) -> Result<Self, Fault> {
+        let (id, request) = (Text::from(from.id), Text::from(from.request));
+        Ok(match from.kind {
+            1 => Rejection::NoNamespace(id),
+            2 => Rejection::NoService(id),
+            3 => Rejection::NoInstance(id),
+            4 => Rejection::NoCustomHealth(id),
+            5 => Rejection::NamespaceExists(id, request),
+            6 => Rejection::ServiceExists(id, request),
+            7 => Rejection::InProgress(Numbered::of(from.of)?, id),
+            8 => Rejection::TokenUsed(Numbered::of(from.of)?, id),
+            9 => Rejection::TokenUsedForService(id),
+            10 => Rejection::HasServices,
+            11 => Rejection::HasInstances,
+            12 => Rejection::OverQuota(Numbered::of(from.of)?, from.limit),
+            13 => Rejection::TooManyTags,
+            14 => Rejection::TooManyAttributes,
+            15 => Rejection::NotPrivate,
+            16 => Rejection::VpcHasZone(id),
+            17 => Rejection::NoVpc,
+            18 => Rejection::LastVpc,
+            _ => return Err(Fault::Unknown("rejection of Cloud Map")),
+        })
+    }
+}

@@ -1,0 +1,180 @@
+//! Registers and deregisters instances, counts them, and sets their custom health.
+
+use super::{PendingHealth, Revisions, Submission};
+use crate::cloud_map::{Quota, Quotas, Rejection, Revision, variant_id};
+use crate::keys::InstanceKey;
+use crate::state::Tx;
+use crate::{Refusal, Watch};
+use model::cloud_map::{HealthConfig, OperationKind, Service, attribute};
+use model::{Instance, Row, Status, Text, Timestamp};
+use std::sync::Arc;
+
+impl Tx<'_> {
+    /// Registers an instance, or replaces the one with its id.
+    pub(super) fn register(&mut self, mut new: Instance, by: &Submission) -> Result<Text, Refusal> {
+        let service = self.need_service(new.node.text())?;
+        let namespace = self.need_namespace(&service.namespace)?;
+        let id = new.id.text().clone();
+        let draft = self.draft(OperationKind::RegisterInstance, &namespace, (&service.id, &id), by);
+        if let Some(earlier) = self.admit(&draft)? {
+            return Ok(earlier);
+        }
+        let old = self.directory().instance(&service.id, &id).cloned();
+        match &old {
+            Some(old) => new.id = old.id.clone(),
+            None => {
+                self.check_quotas(&service, by.quotas)?;
+                if self.is_taken(&new) {
+                    new.id = variant_id(&id);
+                }
+            }
+        }
+        if let Some(names) = &mut new.cloud_map {
+            names.request = by.token.clone();
+        }
+        let before = self.directory().revision(&service.id);
+        self.ensure_node(service.node());
+        self.put_instance(new.clone())?;
+        self.begin_check(&service, &new, old.is_some())?;
+        // A registration counts even if it changes nothing.
+        let revision =
+            Revision { number: before.number + 1, ..self.directory().revision(&service.id) };
+        self.mark::<Revisions>(&self.key(&service.id), Some(revision));
+        Ok(self.record(draft, service.dns.is_some()))
+    }
+
+    pub(super) fn deregister(
+        &mut self,
+        service: &Text,
+        id: &Text,
+        by: &Submission,
+    ) -> Result<Text, Rejection> {
+        let service = self.need_service(service)?;
+        let namespace = self.need_namespace(&service.namespace)?;
+        let draft =
+            self.draft(OperationKind::DeregisterInstance, &namespace, (&service.id, id), by);
+        if let Some(earlier) = self.admit(&draft)? {
+            return Ok(earlier);
+        }
+        let instance = self.need_instance(&service, id)?;
+        self.remove_instance(&instance.node, &instance.id);
+        Ok(self.record(draft, service.dns.is_some()))
+    }
+
+    /// Sets a custom status, now or after a delay.
+    ///
+    /// The same status again does not change the delay, and the opposite one cancels the change. Source: Cloud Map
+    /// API Reference, `HealthCheckCustomConfig`.
+    pub(super) fn set_health(
+        &mut self,
+        service: &Text,
+        id: &Text,
+        is_healthy: bool,
+        delay_ms: u64,
+    ) -> Result<(), Refusal> {
+        let service = self.need_service(service)?;
+        if service.health != HealthConfig::Custom {
+            return Err(Rejection::NoCustomHealth(service.id.clone()).into());
+        }
+        let instance = self.need_instance(&service, id)?;
+        if delay_ms == 0 || is_healthy == self.is_passing(&instance) {
+            return self.write_health(&instance, is_healthy);
+        }
+        let key = self.instance_key(&instance);
+        if !self.state.cloud_map.pending_health.contains_key(&key) {
+            self.write::<PendingHealth>(
+                &key,
+                Some(Timestamp(self.time.0.saturating_add(delay_ms))),
+            );
+            self.touched.touch(Watch::CloudMapServices(self.tenant));
+        }
+        Ok(())
+    }
+
+    pub(super) fn settle_health(&mut self) -> Result<(), Refusal> {
+        let due = self.directory().pending_health().filter(|(_, due)| *due <= self.time);
+        let due: Vec<_> = due.filter_map(|(key, _)| self.state.instance(key).cloned()).collect();
+        due.iter().try_for_each(|row| self.write_health(row, !self.is_passing(row)))
+    }
+
+    /// Updates the revision of the service after any change of one of its rows, also by a source or by Consul's API.
+    #[cold]
+    pub(in crate::tables) fn count_in_cloud_map(
+        &mut self,
+        key: &InstanceKey,
+        old: Option<&Instance>,
+        new: Option<&Instance>,
+    ) {
+        let [old, new] =
+            [old, new].map(|row| row.filter(|row| row.listed_in_cloud_map().is_some()));
+        if new.is_none() {
+            self.mark::<PendingHealth>(key, None);
+        }
+        let service = self.key(key.node.text());
+        let Some(revision) = self.state.cloud_map.revisions.get(&service) else { return };
+        if old.map(|row| &row.meta) != new.map(|row| &row.meta) {
+            let added = i64::from(new.is_some()) - i64::from(old.is_some());
+            let instances = revision.instances.saturating_add_signed(added);
+            let revision = Revision { number: revision.number + 1, instances };
+            self.write::<Revisions>(&service, Some(revision));
+        }
+    }
+
+    /// Gives a registered instance its first status. A custom status is kept unless the registration has one.
+    fn begin_check(
+        &mut self,
+        service: &Service,
+        new: &Instance,
+        is_known: bool,
+    ) -> Result<(), Refusal> {
+        let initial = new.meta.as_ref().and_then(|meta| meta.get(attribute::INITIAL_HEALTH));
+        match (&service.health, initial) {
+            (HealthConfig::None, _) => Ok(()),
+            (HealthConfig::Custom, None) if is_known => Ok(()),
+            (HealthConfig::Custom, Some(status)) => {
+                self.write_health(new, status.as_str() != "UNHEALTHY")
+            }
+            _ => self.write_health(new, true),
+        }
+    }
+
+    fn write_health(&mut self, instance: &Instance, is_healthy: bool) -> Result<(), Refusal> {
+        self.mark::<PendingHealth>(&self.instance_key(instance), None);
+        let output = if is_healthy { "HEALTHY" } else { "UNHEALTHY" };
+        self.put_check(instance.cloud_map_check(is_healthy, output.into()))
+    }
+
+    fn is_passing(&self, instance: &Instance) -> bool {
+        let key = self.instance_key(instance).node_key().check(&instance.cloud_map_check_id());
+        self.state.check(&key).is_none_or(|check| check.status != Status::Critical)
+    }
+
+    /// Whether the row with this id is that of an instance whose id differs in case.
+    fn is_taken(&self, new: &Instance) -> bool {
+        let row = self.state.instance(&self.instance_key(new));
+        row.is_some_and(|row| row.cloud_map.is_some() && row.id != new.id)
+    }
+
+    fn check_quotas(&self, service: &Service, quotas: Quotas) -> Result<(), Rejection> {
+        let count = |id: &Text| self.directory().revision(id).instances;
+        if count(&service.id) >= quotas.service_instances {
+            return Err(Rejection::OverQuota(Quota::ServiceInstances, quotas.service_instances));
+        }
+        let limit = quotas.namespace_instances;
+        if limit > 0
+            && self.directory().service_ids(&service.namespace).map(count).sum::<u64>() >= limit
+        {
+            return Err(Rejection::OverQuota(Quota::NamespaceInstances, limit));
+        }
+        Ok(())
+    }
+
+    fn need_instance(&self, service: &Service, id: &Text) -> Result<Arc<Row<Instance>>, Rejection> {
+        let row = self.directory().instance(&service.id, id);
+        row.cloned().ok_or_else(|| Rejection::NoInstance(id.clone()))
+    }
+
+    fn instance_key(&self, instance: &Instance) -> InstanceKey {
+        self.directory().node(instance.node.as_str()).instance(&instance.id)
+    }
+}

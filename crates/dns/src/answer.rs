@@ -5,6 +5,7 @@
 //! | outside all zones | REFUSED, or the recursors |
 //! | the apex of a zone, or a name that does not exist | `authority` |
 //! | a service | `service` |
+//! | any name in a zone with a scope, such as a Cloud Map namespace | `scoped` |
 //! | a node, an address | `node` |
 //! | a reverse look-up | `reverse` |
 //!
@@ -17,6 +18,7 @@ mod hosts;
 mod node;
 mod reason;
 mod reverse;
+mod scoped;
 mod service;
 
 pub use detour::DetourReason;
@@ -29,7 +31,7 @@ use crate::naming::{Lookup, ResponseRules};
 use crate::options::Options;
 use crate::pick::Scratch;
 use crate::recurse::Hosts;
-use crate::zone::{Apex, Zone, ZoneMatch};
+use crate::zone::{Apex, Viewer, Zone, ZoneMatch};
 use catalog::why::Absence;
 use dnswire::{Edns, Head, Mark, Name, Owner, Question, Section, Verdict, Writer, rcode, rtype};
 use std::net::IpAddr;
@@ -49,6 +51,8 @@ pub(crate) struct Context<'a> {
     pub options: &'a Options,
     pub encoded: &'a EncodedView,
     pub channel: Channel,
+    /// The client, which decides which hosted zones exist.
+    pub viewer: &'a Viewer,
     /// Seconds since 1970, for the SOA's serial.
     pub now: u32,
     /// Whether names that we have no records for are left to the recursors.
@@ -149,7 +153,7 @@ fn respond<'q, 'b>(
     out: &'b mut [u8],
     scratch: &'b mut Scratch,
 ) -> Result<Reply, Detour<'q>> {
-    let place = context.encoded.zones.find(&question.name);
+    let place = context.encoded.zones.find_for(&question.name, context.viewer);
     let rules = match place {
         ZoneMatch::Inside(zone, _) => &zone.rules,
         _ => &ResponseRules::CONSUL,
@@ -289,6 +293,9 @@ impl<'a> Answer<'a, '_, '_> {
         if self.rules.apex_in_authority && matches!(self.question.qtype, rtype::SOA | rtype::NS) {
             return Ok(self.apex_in_authority());
         }
+        if zone.apex.scope.is_some() {
+            return self.scoped(zone, before);
+        }
         if before == 0 {
             return self.apex();
         }
@@ -304,7 +311,7 @@ impl<'a> Answer<'a, '_, '_> {
     #[inline(never)]
     fn without_asterisks(self, zone: &'a Zone, before: usize) -> Result<Reply, Detour<'a>> {
         let question = self.question;
-        match zone.shorter(&question.name, before) {
+        match zone.rewritten(&question.name, before) {
             None => self.below_apex(zone, &question.name, before),
             Some((name, before)) => {
                 self.below_apex(zone, &name, before).map_err(Detour::into_owned)

@@ -5,16 +5,19 @@ use crate::answer::{self, Channel, Context, Detour, Reply, Why};
 use crate::encoded::{CONSUL, Chunk, Draft, EncodedView, Encoder, port_of};
 use crate::listing::parse;
 use crate::live::Live;
-use crate::naming::Lookup;
+use crate::naming::{Lookup, Selection};
 use crate::options::Options;
 use crate::pick::{Scratch, Want};
 use crate::recurse::Hosts;
-use crate::zone::ZoneMatch;
+use crate::zone::{Viewer, ZoneMatch};
 use catalog::why::{Absence, Cause, Causes, Family};
 use catalog::{InstanceKey, View};
 use dnswire::{Name, Question, rtype};
 use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
-use seams::{Meaning, NameAnswer, NameQuestion, Names, Presence, ZoneRecord};
+use seams::{
+    BoxFuture, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names, Presence,
+    ZoneRecord,
+};
 use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::sync::Arc;
@@ -42,7 +45,7 @@ impl Names for Live {
         let encoded = self.table.load();
         let text = name;
         let name = parse(text)?;
-        let (zone, before) = match encoded.zones.find(&name) {
+        let (zone, before) = match encoded.zones.find_for(&name, &Viewer::Operator) {
             ZoneMatch::Inside(zone, before) => (zone, before),
             ZoneMatch::Reverse { .. } => return Some(Meaning::Reverse),
             // `web` is a service, and `web@n1` one on a node; a name with a dot may also be a domain name.
@@ -74,12 +77,16 @@ impl Names for Live {
         let stricter = asked.passing.then(|| encoder.only_passing());
         let encoder = stricter.as_ref().unwrap_or(&encoder);
         let current = self.table.load();
-        let mut shorter = None;
-        let (scheme, lookup) = match current.zones.find(&question.name) {
+        let viewer = asked.client.map_or(Viewer::Operator, |client| Viewer::Client(Some(client)));
+        let is_in_a_zone =
+            |viewer| !matches!(current.zones.find_for(&question.name, viewer), ZoneMatch::Foreign);
+        let is_hidden = !is_in_a_zone(&viewer) && is_in_a_zone(&Viewer::Operator);
+        let mut rewritten = None;
+        let (scheme, lookup) = match current.zones.find_for(&question.name, &viewer) {
             ZoneMatch::Inside(zone, before) => {
                 let name = (question.name.clone(), before);
                 let (name, before) =
-                    shorter.insert(zone.shorter(&question.name, before).unwrap_or(name));
+                    rewritten.insert(zone.rewritten(&question.name, before).unwrap_or(name));
                 (zone.number, zone.look_up(name, *before, asked.qtype))
             }
             _ => (CONSUL, Lookup::NoSuchName),
@@ -91,16 +98,21 @@ impl Names for Live {
                 .map_or_else(|_| Arc::new(encoder.empty()), Arc::new),
             _ => Arc::clone(&current),
         };
-        let (reply, out) = match compose(&options, &encoded, &question, asked.tcp) {
+        let (reply, out) = match compose((&options, &encoded), &question, asked.tcp, &viewer) {
+            Ok((reply, _)) if is_hidden => return Some(hidden(code_name(reply.rcode), None)),
             Ok(composed) => composed,
-            Err(Forwarded) => return Some(forwarded(&options, &question)),
+            Err(Forwarded) => {
+                let answer = forwarded(&options, &question);
+                return Some(if is_hidden { hidden("", answer.reason) } else { answer });
+            }
         };
         let instances = match lookup {
             Lookup::Rows { key, tag, datacenter }
                 if datacenter.is_none_or(|named| *named == *encoded.datacenter)
                     && reply.why != Why::Empty(Absence::Unreachable) =>
             {
-                let service = OfService::new(view, encoder, (scheme, key), tag);
+                let mut service = OfService::new(view, encoder, (scheme, key), tag);
+                service.fall_back_by_type(asked.qtype);
                 service.instances(asked.qtype, asked.on)
             }
             _ => Vec::new(),
@@ -129,6 +141,10 @@ impl Names for Live {
     fn records_of(&self, name: &str) -> Vec<ZoneRecord> {
         self.records_at(name)
     }
+
+    fn resolve<'a>(&'a self, question: HostedQuestion<'a>) -> BoxFuture<'a, Option<HostedAnswer>> {
+        Box::pin(self.resolve_hosted(question))
+    }
 }
 
 impl Live {
@@ -141,7 +157,7 @@ impl Live {
 }
 
 /// The query as a packet.
-fn packet(asked: &NameQuestion<'_>) -> Option<Vec<u8>> {
+pub(crate) fn packet(asked: &NameQuestion<'_>) -> Option<Vec<u8>> {
     let edns = u8::from(asked.edns.is_some());
     let mut packet = vec![0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, edns];
     let mut name = Vec::new();
@@ -170,15 +186,16 @@ struct Forwarded;
 /// Makes the response; a SERVFAIL if rows would have to be obtained first. Host names that recursors would have to
 /// resolve have no addresses in it.
 fn compose(
-    options: &Options,
-    encoded: &EncodedView,
+    (options, encoded): (&Options, &EncodedView),
     question: &Question<'_>,
     tcp: bool,
+    viewer: &Viewer,
 ) -> Result<(Reply, Vec<u8>), Forwarded> {
     let channel = if tcp { Channel::Tcp } else { Channel::Udp };
     let forwards = options.routes.find(&question.name).is_some();
     let hosts = Hosts::unresolved();
-    let context = Context { options, encoded, channel, now: 0, forwards, hosts: Some(&hosts) };
+    let context =
+        Context { options, encoded, channel, viewer, now: 0, forwards, hosts: Some(&hosts) };
     let mut out = vec![0; 1 << 16];
     let mut scratch = Scratch::new();
     let reply = match answer::question_into(context, question, &mut out, &mut scratch) {
@@ -202,6 +219,12 @@ fn forwarded(options: &Options, question: &Question<'_>) -> NameAnswer {
         absence: Some(Absence::Forwarded),
         instances: Vec::new(),
     }
+}
+
+/// The explanation for a name in a private zone that the client does not see.
+fn hidden(code: &'static str, reason: Option<String>) -> NameAnswer {
+    let absence = Some(Absence::PrivateZone);
+    NameAnswer { code, records: 0, reason, absence, instances: Vec::new() }
 }
 
 /// The queried instances of a service.
@@ -236,6 +259,21 @@ impl<'v> OfService<'v> {
         // Consul's scheme has no fallback.
         service.uses_fallback = scheme != CONSUL && !service.has_served(|_| true);
         service
+    }
+
+    /// Uses the fallback if the key has a routing policy, and only unhealthy instances have records of this type.
+    fn fall_back_by_type(&mut self, qtype: u16) {
+        let has_policy =
+            self.encoder.selection(self.view, self.scheme, &self.key) != Selection::All;
+        if !has_policy || self.uses_fallback {
+            return;
+        }
+        let want = self.want(qtype);
+        let has = |chunk: &Chunk| chunk.wanted(want) != 0 || want.may_be_alias() && chunk.host != 0;
+        if !self.has_served(has) {
+            self.uses_fallback = true;
+            self.uses_fallback = self.has_served(has);
+        }
     }
 
     /// The service's instances, perhaps only those on one node, with their rows.
@@ -371,7 +409,7 @@ fn family(want: Want, qtype: u16) -> Family {
     }
 }
 
-fn code_name(code: u8) -> &'static str {
+pub(crate) fn code_name(code: u8) -> &'static str {
     use dnswire::rcode::{BADVERS, FORMERR, NOERROR, NOTIMP, NXDOMAIN, REFUSED};
     match code {
         NOERROR => "NOERROR",

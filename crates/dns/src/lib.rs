@@ -8,11 +8,12 @@
 //! |---|---|
 //! | `config`, `options` | the configuration; the same, prepared for the hot path |
 //! | `naming` | what a name means and which rows answer it, one file per naming scheme |
-//! | `zone` | finds the zone of a name, and with it the naming scheme |
+//! | `zone` | finds the zone of a name for a client, and with it the naming scheme |
 //! | `encoded`, `table` | the catalog's rows in wire form, and how they follow the catalog |
 //! | `pick`, `answer` | random selection of instances; the response as a pure function |
 //! | `listing` | lists the records of a zone for HTTP |
 //! | `recurse` | recursors, for names outside our zones |
+//! | `resolve` | answers a query as a client in a hosted zone would see it, for HTTP |
 //! | `explain` | explains a response for the `why` command and API |
 //! | `responder` | what each thread needs to answer: table, settings, scratch memory |
 //! | `serve`, `tcp`, `slow`, `server` | sockets, threads and tasks |
@@ -37,6 +38,7 @@ mod listing;
 mod live;
 mod meters;
 mod presence;
+mod resolve;
 mod responder;
 mod serve;
 mod server;
@@ -50,11 +52,11 @@ pub use live::Live;
 pub use meters::{Answers, Count, Meters, Path, Snapshot, Transport};
 pub use naming::mesos::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 pub use naming::{
-    Entry, Listed, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Served, Srv, Subject,
-    Ttl,
+    Entry, Listed, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Served, Srv,
+    Subject, Ttl,
 };
 pub use responder::{Responder, Round};
 pub use server::{Readers, Server, Sockets, StartError, bind, start};
 pub use slow::plain;
 pub use table::{Table, table};
-pub use zone::{Apex, BadDomain, Labels};
+pub use zone::{Apex, Audience, BadDomain, Labels, MOST_NAME_SERVERS};

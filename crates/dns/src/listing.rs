@@ -1,4 +1,4 @@
-//! Lists the records of a zone or of a name, for clients that do not query them by DNS.
+//! Lists the records of a zone or of a name, for clients that do not query them by DNS. Hosted zones are not listed.
 
 use crate::encoded::{EncodedView, RecordKinds, Row, ServiceRow, Target};
 use crate::live::Live;
@@ -25,7 +25,7 @@ impl Live {
         let encoded = self.table.load();
         let Some(name) = parse(name) else { return Vec::new() };
         let ZoneMatch::Inside(zone, before) = encoded.zones.find(&name) else { return Vec::new() };
-        let (looked_up, before) = zone.shorter(&name, before).unwrap_or((name.clone(), before));
+        let (looked_up, before) = zone.rewritten(&name, before).unwrap_or((name.clone(), before));
         match zone.look_up(&looked_up, before, rtype::ANY) {
             Lookup::NameServer => of_server(&zone.apex).collect(),
             Lookup::Rows { key, tag, .. } => match encoded.rows(zone.number).service(key) {
@@ -51,11 +51,11 @@ fn of_server(apex: &Apex) -> impl Iterator<Item = ZoneRecord> {
     let server = apex.server.iter();
     server.flat_map(|server| {
         let address = |ip: &IpAddr| ZoneRecord {
-            name: dotted(&server.name),
+            name: dotted(&server.primary.name),
             data: RecordData::Address(*ip),
             instance: None,
         };
-        server.addresses.iter().map(address)
+        server.addresses.iter().filter(|_| server.primary.below.is_some()).map(address)
     })
 }
 
@@ -92,7 +92,8 @@ fn of_rows(
 /// The data of a row's address and SRV records.
 fn data_of(zone: &Zone, row: &Row, srv: &[u8]) -> impl Iterator<Item = RecordData> {
     let addresses = [row.v4.map(IpAddr::V4), row.v6.map(IpAddr::V6)].into_iter().flatten();
-    let addresses = addresses.filter(|_| row.kinds != RecordKinds::Srv).map(RecordData::Address);
+    let has_addresses = row.kinds != RecordKinds::Srv && row.target != Target::Alias;
+    let addresses = addresses.filter(move |_| has_addresses).map(RecordData::Address);
     let has_srv = row.kinds != RecordKinds::Addresses && row.target != Target::Nothing;
     let service = has_srv.then(|| {
         let number = |at: usize| u16::from_be_bytes([srv[at], srv[at + 1]]);

@@ -23,6 +23,7 @@ mod rules;
 pub use rows::{Entry, Listed, RowInput, Rows, Served, Srv, Subject};
 pub use rules::ResponseRules;
 
+use crate::answer::Cut;
 use crate::zone::Apex;
 use catalog::{Held, Offer, Touched, View};
 use dnswire::Name;
@@ -35,7 +36,8 @@ pub trait Scheme: fmt::Debug + Send + Sync {
     /// The scheme's zones, given a catalog view; before the first one, the view is empty.
     fn zones(&self, view: &View) -> Vec<Apex>;
 
-    /// What a name refers to. Its first `before` labels, at least one, are below the apex.
+    /// What a name refers to. Its first `before` labels, at least one, are below the apex. In a zone with
+    /// a scope ([`Apex::scoped`]), the last of them is the scope.
     ///
     /// Called for each packet, so it must not allocate, lock or wait. No label contains a dot. If the scheme
     /// has no row for `ns` below the apex, that name has the servers' addresses.
@@ -49,6 +51,12 @@ pub trait Scheme: fmt::Debug + Send + Sync {
 
     /// The TTLs of the records under a key.
     fn ttl(&self, view: &View, key: &Folded) -> Ttl;
+
+    /// How many of the rows under a key a response has; all that fit by default.
+    fn selection(&self, view: &View, key: &Folded) -> Selection {
+        let _ = (view, key);
+        Selection::All
+    }
 
     /// The records of an instance, of a node, or of neither, as a listing of the zone has them, also those that
     /// cannot be queried. `None`, the default, if the scheme's zones cannot be listed.
@@ -152,6 +160,31 @@ pub enum Renewal {
     Zones,
     /// Its zones and all its rows.
     Rows,
+}
+
+/// How many of the records under a key a response has. They are selected at random.
+///
+/// With a routing policy, which is any value but `All`, each record type has its own health: if no healthy
+/// instance has a record of the queried type, unhealthy ones are returned ([`Served::HealthyFirst`]).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Selection {
+    /// All that fit.
+    All,
+    /// At most this many.
+    Multivalue(u32),
+    /// One.
+    Weighted,
+}
+
+impl Selection {
+    /// The limit that a response with `count` records has reached, if any.
+    pub(crate) fn reached(self, count: usize) -> Option<Cut> {
+        match self {
+            Selection::Multivalue(most) if count >= most as usize => Some(Cut::Multivalue),
+            Selection::Weighted if count >= 1 => Some(Cut::Weighted),
+            _ => None,
+        }
+    }
 }
 
 /// The TTLs of a service's records, in seconds.

@@ -27,7 +27,7 @@ mod recursor;
 mod routes;
 mod transport;
 
-pub(crate) use hosts::Hosts;
+pub(crate) use hosts::{HostRecord, Hosts};
 pub(crate) use meters::Meters;
 pub(crate) use routes::{Route, Routes};
 

@@ -7,8 +7,9 @@ use crate::live::Settings;
 use crate::options::Options;
 use crate::pick::Scratch;
 use crate::table::Table;
-use crate::zone::BadDomain;
+use crate::zone::{BadDomain, Viewer};
 use arc_swap::Guard;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -63,11 +64,24 @@ impl Responder {
 
 impl Round<'_> {
     /// Writes the response to `packet` into `out`, which must have at least [`dnswire::MAX_PLAIN_QUESTION`]
-    /// bytes.
+    /// bytes. The client is in no network of a private zone.
     pub fn answer(&mut self, channel: Channel, packet: &[u8], out: &mut [u8]) -> Outcome {
+        self.answer_from(None, channel, packet, out)
+    }
+
+    /// The same for a client with this address, if it is known.
+    pub fn answer_from(
+        &mut self,
+        client: Option<IpAddr>,
+        channel: Channel,
+        packet: &[u8],
+        out: &mut [u8],
+    ) -> Outcome {
+        let viewer = &Viewer::Client(client);
         let Round { options, encoded, now, .. } = self;
         let forwards = options.recurses;
-        let context = Context { options, encoded, channel, now: *now, forwards, hosts: None };
+        let context =
+            Context { options, encoded, channel, viewer, now: *now, forwards, hosts: None };
         match answer::packet(context, packet, out, self.scratch) {
             Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotHeld),
             outcome => outcome,

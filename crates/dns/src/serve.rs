@@ -67,12 +67,13 @@ impl Worker {
     fn answer(&mut self, batch: &mut Batch) {
         let mut round = self.responder.round();
         for slot in 0..batch.received() {
+            let client = batch.client(slot);
             let (packet, out) = batch.exchange(slot);
             let Some(packet) = packet else {
                 self.tally.count(Count::Oversized);
                 continue;
             };
-            match round.answer(Channel::Udp, packet, out) {
+            match round.answer_from(client, Channel::Udp, packet, out) {
                 Outcome::Reply(reply) => {
                     self.tally.answered(&reply);
                     batch.reply(slot, reply.length);

@@ -13,6 +13,7 @@ use crate::pick::Scratch;
 use crate::recurse::{self, Forwarded, Hosts, Recursion};
 use crate::responder::now;
 use crate::table::Table;
+use crate::zone::Viewer;
 use catalog::{Held, NotHeld, View};
 use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
@@ -104,7 +105,7 @@ struct Obtained {
 }
 
 /// How often a response is made again because it contains further host names.
-const HOST_ROUNDS: usize = 3;
+pub(crate) const HOST_ROUNDS: usize = 3;
 
 impl Slow {
     /// Handles jobs, `most` at a time, until all senders are dropped.
@@ -133,12 +134,18 @@ impl Slow {
     }
 
     /// Answers without waiting if possible, like the hot path.
-    pub fn try_answer(&self, channel: Channel, packet: &[u8]) -> Result<Answered, DetourReason> {
+    pub fn try_answer(
+        &self,
+        channel: Channel,
+        packet: &[u8],
+        client: IpAddr,
+    ) -> Result<Answered, DetourReason> {
         let needs_leader = self.settings.staleness.needs_leader();
         let encoded = self.table.load();
         let options = self.settings.load();
         let context = context(&options, channel, &encoded);
-        let context = Context { forwards: options.recurses, ..context };
+        let viewer = &Viewer::Client(Some(client));
+        let context = Context { forwards: options.recurses, viewer, ..context };
         self.pool.with(|buffers| {
             match answer::packet(context, packet, &mut buffers.out, &mut buffers.scratch) {
                 Outcome::Reply(_) if needs_leader => Err(DetourReason::NotHeld),
@@ -177,8 +184,8 @@ impl Slow {
         loop {
             // The encoded view is released before anything is awaited.
             let composed = match &rows {
-                Some(encoded) => self.compose(channel, encoded, question, &obtained),
-                None => self.compose(channel, &self.table.load(), question, &obtained),
+                Some(encoded) => self.compose((channel, ip), encoded, question, &obtained),
+                None => self.compose((channel, ip), &self.table.load(), question, &obtained),
             };
             match composed {
                 // A name outside our zones is refused whatever the catalog contains.
@@ -248,7 +255,7 @@ impl Slow {
     /// A response from an encoded view, or else what is missing.
     fn compose(
         &self,
-        channel: Channel,
+        (channel, client): (Channel, IpAddr),
         encoded: &EncodedView,
         question: &Question<'_>,
         obtained: &Obtained,
@@ -257,8 +264,9 @@ impl Slow {
         self.pool.with(|buffers| {
             let options = self.settings.load();
             let forwards = options.recurses && !obtained.is_local;
-            let hosts = Some(&obtained.hosts);
-            let context = Context { forwards, hosts, ..context(&options, channel, encoded) };
+            let (hosts, viewer) = (Some(&obtained.hosts), &Viewer::Client(Some(client)));
+            let context =
+                Context { forwards, hosts, viewer, ..context(&options, channel, encoded) };
             let Buffers { scratch, out } = buffers;
             let random = obtained.random.unwrap_or(*scratch.random());
             *scratch.random() = random;
@@ -312,7 +320,8 @@ impl Slow {
 }
 
 fn context<'a>(options: &'a Options, channel: Channel, encoded: &'a EncodedView) -> Context<'a> {
-    Context { options, encoded, channel, now: now(), forwards: false, hosts: None }
+    let viewer = &Viewer::Client(None);
+    Context { options, encoded, channel, viewer, now: now(), forwards: false, hosts: None }
 }
 
 fn refused(packet: &[u8], code: u8) -> Answered {

@@ -59,6 +59,13 @@ impl Table {
     }
 
     fn replace(&self, publisher: &mut Publisher, next: EncodedView) {
+        let before = Arc::clone(&self.current.load().zones);
+        if !Arc::ptr_eq(&before, &next.zones) {
+            let known = before.hidden();
+            for zone in next.zones.hidden().into_iter().filter(|zone| !known.contains(zone)) {
+                tracing::warn!(zone, "hosted zone is not served: it is in a zone of the agent");
+            }
+        }
         let old = self.current.swap(Arc::new(next));
         publisher.retired.push(old);
         // No new reader can get a retired view, so a count of one is final.

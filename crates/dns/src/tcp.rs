@@ -83,7 +83,7 @@ impl Acceptor {
             if !self.in_time(receive(&mut reader, &mut packet)).await? {
                 return Ok(());
             }
-            let (answered, tally) = match self.slow.try_answer(Channel::Tcp, &packet) {
+            let (answered, tally) = match self.slow.try_answer(Channel::Tcp, &packet, client) {
                 Ok(answered) => (answered, &self.tally),
                 Err(reason) => {
                     self.tally.detoured(reason);

@@ -1,8 +1,14 @@
 //! Zones: their apexes and SOA records, and finding the zone of a name.
 
+mod hosted;
+
+pub use hosted::Audience;
+pub(crate) use hosted::Viewer;
+
 use crate::config::Soa;
 use crate::naming::{Lookup, ResponseRules, Scheme};
 use dnswire::{MAX_NAME, Name};
+use hosted::HostedZones;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -23,20 +29,38 @@ pub struct Apex {
     pub(crate) names_nodes: bool,
     /// The name server, if it is not one of Consul's servers.
     pub(crate) server: Option<Arc<NameServer>>,
+    /// The label that stands for the zone in its keys, if they have one.
+    pub(crate) scope: Option<Box<[u8]>>,
+    /// The clients that see it, if it is a hosted zone.
+    audience: Option<Audience>,
 }
 
-/// A name server that a zone names itself.
+/// The name servers that a zone names itself.
 #[derive(Debug)]
 pub(crate) struct NameServer {
-    /// Its name in wire form.
-    pub name: Box<[u8]>,
-    /// Its name below the apex, lower-cased; `None` if it is in another zone.
-    below: Option<Box<[u8]>>,
+    /// The one in the SOA record.
+    pub primary: Host,
+    /// The targets of the NS records.
+    pub all: Box<[Host]>,
+    /// The TTL of the NS records.
+    pub ttl: u32,
     /// The mailbox in the SOA record, in wire form.
     pub mailbox: Box<[u8]>,
-    /// Its addresses, which are those of `name` if that is in the zone.
+    /// The addresses of those that are in the zone.
     pub addresses: Box<[IpAddr]>,
 }
+
+/// The name of a name server.
+#[derive(Debug)]
+pub(crate) struct Host {
+    /// In wire form.
+    pub name: Box<[u8]>,
+    /// Below the apex, lower-cased; `None` if it is in another zone.
+    pub below: Option<Box<[u8]>>,
+}
+
+/// The most NS records of a zone that names its servers itself.
+pub const MOST_NAME_SERVERS: usize = 8;
 
 /// The domain is invalid, or so long that `HEX.addr` names would not fit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -78,14 +102,29 @@ impl Apex {
             min_ttl: soa.min_ttl,
             names_nodes: false,
             server: None,
+            scope: None,
+            audience: None,
         })
     }
 
     /// Sets the name server and the mailbox of the SOA record. A name server in the zone has these addresses.
     pub fn with_server(
-        mut self,
+        self,
         name: &str,
         mailbox: &str,
+        addresses: &[IpAddr],
+    ) -> Result<Apex, BadDomain> {
+        let (all, primary, mailbox) = (vec![name.to_owned()], name.to_owned(), mailbox.to_owned());
+        let ttl = self.min_ttl;
+        self.with_servers(&seams::Authority { all, primary, mailbox }, ttl, addresses)
+    }
+
+    /// The same for several name servers, whose NS records have the TTL `ttl`. The first
+    /// [`MOST_NAME_SERVERS`] are used.
+    pub fn with_servers(
+        mut self,
+        authority: &seams::Authority,
+        ttl: u32,
         addresses: &[IpAddr],
     ) -> Result<Apex, BadDomain> {
         let wire = |name: &str| {
@@ -93,19 +132,42 @@ impl Apex {
             let is_name = dnswire::to_wire(name.as_bytes(), &mut wire);
             is_name.then(|| wire.into_boxed_slice()).ok_or_else(|| BadDomain(name.to_owned()))
         };
-        let (wire_name, mailbox) = (wire(name)?, wire(mailbox)?);
-        let parsed = Name::parse(&wire_name).map_err(|_| BadDomain(name.to_owned()))?;
-        let before = parsed.before_suffix(&self.dotted, self.labels).filter(|before| *before > 0);
-        let below = before.map(|before| parsed.joined(0, before).into());
-        let addresses = if below.is_some() { addresses.into() } else { Box::default() };
-        self.server = Some(Arc::new(NameServer { name: wire_name, below, mailbox, addresses }));
+        let host = |dotted: &String| {
+            let name = wire(dotted)?;
+            let parsed = Name::parse(&name).map_err(|_| BadDomain(dotted.clone()))?;
+            let before = parsed.before_suffix(&self.dotted, self.labels);
+            let below = before.filter(|before| *before > 0).map(|to| parsed.joined(0, to).into());
+            Ok(Host { name, below })
+        };
+        let all = authority.all.iter().take(MOST_NAME_SERVERS).map(host);
+        self.server = Some(Arc::new(NameServer {
+            primary: host(&authority.primary)?,
+            all: all.collect::<Result<_, _>>()?,
+            ttl,
+            mailbox: wire(&authority.mailbox)?,
+            addresses: addresses.into(),
+        }));
         Ok(self)
+    }
+
+    /// Gives the zone keys of its own, so that a scheme may have several zones with the same names below them, or
+    /// of the same name. The scheme looks up names in which `label` stands for the apex, also the apex itself.
+    pub fn scoped(self, label: &str) -> Apex {
+        Apex { scope: Some(label.to_ascii_lowercase().into_bytes().into()), ..self }
+    }
+
+    /// Makes it a hosted zone: one that a client of an API has created. It is served only to its audience, and
+    /// never for a name in a configured zone or in a reverse zone.
+    pub fn hosted(self, audience: Audience) -> Apex {
+        Apex { audience: Some(audience), ..self }
     }
 
     /// Whether a name below the apex, in lower case, is that of the zone's own name server.
     pub fn is_server(&self, below: &[u8]) -> bool {
-        let server = self.server.as_ref().and_then(|server| server.below.as_deref());
-        server.is_some_and(|server| server == below)
+        self.server.as_ref().is_some_and(|server| {
+            let mut hosts = server.all.iter().chain([&server.primary]);
+            hosts.any(|host| host.below.as_deref() == Some(below))
+        })
     }
 
     /// Whether a dotted name can be below the apex: no label is empty or longer than 63 bytes, and the name is
@@ -130,10 +192,10 @@ impl Apex {
         dots.zip(below).map(|((at, _), labels)| (labels, self.dotted[at + 1..].into()))
     }
 
-    /// The five numbers of the SOA record. The serial is the current time.
-    pub(crate) fn soa_numbers(&self, now: u32) -> [u8; 20] {
+    /// The five numbers of the SOA record.
+    pub(crate) fn soa_numbers(&self, serial: u32) -> [u8; 20] {
         let mut numbers = [0; 20];
-        numbers[..4].copy_from_slice(&now.to_be_bytes());
+        numbers[..4].copy_from_slice(&serial.to_be_bytes());
         numbers[4..].copy_from_slice(&self.soa_tail);
         numbers
     }
@@ -154,8 +216,13 @@ impl Zone {
         Zone { apex, scheme: Arc::clone(scheme), number, rules: scheme.response_rules() }
     }
 
-    /// The name that is looked up instead of `name`, if the zone ignores some of its labels.
-    pub fn shorter(&self, name: &Name, before: usize) -> Option<(Name, usize)> {
+    /// The name that is looked up instead of `name`, if the zone has a scope or ignores some of its labels, and the
+    /// number of its labels that count.
+    pub fn rewritten(&self, name: &Name, before: usize) -> Option<(Name, usize)> {
+        if let Some(scope) = &self.apex.scope {
+            // A name without room for the scope is longer than any key.
+            return Some((name.with_last(before, scope)?, before + 1));
+        }
         if !self.rules.skips_asterisks {
             return None;
         }
@@ -191,7 +258,8 @@ pub(crate) enum ZoneMatch<'z> {
     Foreign,
 }
 
-/// All zones. A name belongs to the most specific one.
+/// All zones. A name belongs to the most specific configured one, or else to the most specific hosted one that the
+/// client sees.
 #[derive(Debug, Default)]
 pub(crate) struct Zones {
     /// Sorted by number of labels, longest first, then by name.
@@ -200,11 +268,15 @@ pub(crate) struct Zones {
     ends: Box<[(usize, usize)]>,
     /// The names above apexes, with their number of labels, sorted.
     above: Box<[(usize, Box<[u8]>)]>,
+    /// The hosted zones, which the other fields do not have.
+    hosted: HostedZones,
 }
 
 impl Zones {
-    /// If several zones have the same name, the first one is used.
-    pub fn new(mut all: Vec<Zone>) -> Zones {
+    /// If several configured zones have the same name, the first one is used.
+    pub fn new(all: Vec<Zone>) -> Zones {
+        let (hosted, mut all): (Vec<Zone>, Vec<Zone>) =
+            all.into_iter().partition(|zone| zone.apex.audience.is_some());
         let order = |zone: &Zone| (std::cmp::Reverse(zone.apex.labels), zone.apex.dotted.clone());
         all.sort_by_cached_key(order);
         all.dedup_by(|next, kept| next.apex.dotted == kept.apex.dotted);
@@ -217,10 +289,45 @@ impl Zones {
             all.iter().flat_map(|zone| zone.apex.parents()).collect();
         above.sort_unstable();
         above.dedup();
-        Zones { ends: ends.collect(), above: above.into(), all: all.into() }
+        let hosted = HostedZones::new(hosted);
+        Zones { ends: ends.collect(), above: above.into(), all: all.into(), hosted }
     }
 
-    /// The zone that a name is in.
+    /// The zone that a name is in for a client.
+    #[inline]
+    pub fn find_for(&self, name: &Name, viewer: &Viewer) -> ZoneMatch<'_> {
+        match self.find(name) {
+            ZoneMatch::Foreign => self.hosted.find(name, viewer),
+            found => found,
+        }
+    }
+
+    /// The viewer inside of the hosted zone with this scope; `None` if there is no such zone.
+    pub fn inside_of(&self, scope: &str) -> Option<Viewer> {
+        self.hosted.inside_of(scope.as_bytes())
+    }
+
+    /// Whether an address is in a network of any private zone.
+    pub fn is_in_a_network(&self, address: IpAddr) -> bool {
+        self.hosted.is_in_a_network(address)
+    }
+
+    /// The names of the hosted zones that are never served, because they are in a configured or a reverse zone.
+    pub fn hidden(&self) -> Vec<String> {
+        let is_hidden = |apex: &&Apex| {
+            Name::parse(&apex.wire)
+                .is_ok_and(|name| !matches!(self.find(&name), ZoneMatch::Foreign))
+        };
+        let hidden = self.hosted.apexes().filter(is_hidden);
+        hidden.map(|apex| String::from_utf8_lossy(&apex.dotted).into_owned()).collect()
+    }
+
+    /// Whether there is an apex of a hosted zone below `name` that a client sees.
+    pub fn has_hosted_apex_below(&self, name: &Name, viewer: &Viewer) -> bool {
+        self.hosted.has_apex_below(name, viewer)
+    }
+
+    /// The configured or reverse zone that a name is in.
     pub fn find(&self, name: &Name) -> ZoneMatch<'_> {
         let mut begin = 0;
         for (labels, end) in &self.ends {
@@ -240,7 +347,7 @@ impl Zones {
         ZoneMatch::Foreign
     }
 
-    /// Whether there is an apex below `name`.
+    /// Whether there is an apex of a configured zone below `name`.
     pub fn has_apex_below(&self, name: &Name) -> bool {
         let key = (name.labels(), name.joined(0, name.labels()));
         self.above.binary_search_by(|(labels, above)| (*labels, &**above).cmp(&key)).is_ok()

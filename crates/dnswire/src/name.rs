@@ -137,6 +137,24 @@ impl Name {
         Name::parse(&wire).ok()
     }
 
+    /// The first `before` labels, followed by `last`; `None` if that is too long, or if `last` is no label.
+    ///
+    /// # Panics
+    /// If the name has fewer labels.
+    pub fn with_last(&self, before: usize, last: &[u8]) -> Option<Name> {
+        let at = self.offset(before);
+        if !(1..=63).contains(&last.len()) || at + 1 + last.len() >= MAX_NAME {
+            return None;
+        }
+        let mut wire = [0; MAX_NAME];
+        wire[..at].copy_from_slice(&self.text[..at]);
+        // The casts do not truncate: a label has at most 63 bytes.
+        (0..before).for_each(|index| wire[self.offset(index)] = self.label(index).len() as u8);
+        wire[at] = last.len() as u8;
+        wire[at + 1..][..last.len()].copy_from_slice(last);
+        Name::parse(&wire).ok()
+    }
+
     /// Number of labels before `suffix`, or `None` if the name does not end in it. `suffix` must be
     /// lower-cased and dotted, without a leading dot.
     pub fn before_suffix(&self, suffix: &[u8], suffix_labels: usize) -> Option<usize> {
@@ -183,6 +201,22 @@ mod tests {
             got.as_ref().map(|name| format!("{name:?}")).map_err(|e| *e),
             expected.map(String::from)
         );
+    }
+
+    #[test]
+    fn the_end_of_a_name_can_be_replaced_by_one_label() {
+        let replaced = |dotted: &str, before: usize, last: &str| {
+            let mut wire = Vec::new();
+            assert!(to_wire(dotted.as_bytes(), &mut wire));
+            let name = Name::parse(&wire).expect("a name").with_last(before, last.as_bytes());
+            name.map(|name| format!("{name:?}"))
+        };
+        assert_eq!(replaced("a.Web.b.c", 2, "zone").as_deref(), Some("a.web.zone."));
+        assert_eq!(replaced("b.c", 0, "zone").as_deref(), Some("zone."));
+        assert_eq!(replaced("b.c", 1, ""), None);
+        let long = format!("{}c", "a.".repeat(125));
+        assert_eq!(replaced(&long, 125, "xyz").map(|name| name.len()), Some(254));
+        assert_eq!(replaced(&long, 125, "wxyz"), None);
     }
 
     #[test]

@@ -33,6 +33,16 @@ impl FromStr for Network {
 }
 
 impl Network {
+    /// An address in the range.
+    pub fn address(&self) -> IpAddr {
+        self.address
+    }
+
+    /// The number of leading bits that all its addresses share.
+    pub fn prefix(&self) -> u32 {
+        self.prefix
+    }
+
     /// Whether the range contains an address. Mapped IPv4 addresses count as IPv4.
     pub fn contains(&self, address: IpAddr) -> bool {
         match (self.address, address.to_canonical()) {

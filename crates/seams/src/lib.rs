@@ -36,7 +36,10 @@ pub use membership::{
     LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError, ServerHealth,
     ServerRef,
 };
-pub use names::{Meaning, NameAnswer, NameQuestion, Names, Presence, RecordData, ZoneRecord};
+pub use names::{
+    Authority, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, NameServers, Names,
+    Presence, RecordData, ZoneRecord, escaped_name,
+};
 pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::{Consistency, Leadership, LogPosition, ReadError, Reader, evaluate};

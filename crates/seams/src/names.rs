@@ -3,6 +3,7 @@
 //! The DNS face implements this with the code that answers queries, so that an explanation cannot
 //! differ from the response.
 
+use crate::BoxFuture;
 use catalog::why::{Absence, Causes};
 use catalog::{InstanceKey, View};
 use model::{InstanceId, NodeName};
@@ -35,6 +36,81 @@ pub trait Names: Send + Sync {
     /// The addresses and SRV records that a name has now, whatever their number. Empty if it has none,
     /// or if it is in none of the zones.
     fn records_of(&self, name: &str) -> Vec<ZoneRecord>;
+
+    /// The response to a query about a hosted zone; `None` if DNS does not have the zone, or if the name is not a
+    /// domain name. Recursors are queried for the targets of aliases, but not for the name itself.
+    fn resolve<'a>(&'a self, question: HostedQuestion<'a>) -> BoxFuture<'a, Option<HostedAnswer>>;
+}
+
+/// A query about a hosted zone.
+#[derive(Debug, Clone, Copy)]
+pub struct HostedQuestion<'q> {
+    /// The id of the zone's namespace.
+    pub namespace: &'q str,
+    /// The full domain name.
+    pub name: &'q str,
+    /// The number of the record type.
+    pub qtype: u16,
+    /// The client. If it is in no VPC, or not known, the query comes from the zone's first VPC.
+    pub client: Option<IpAddr>,
+}
+
+/// The response to a [`HostedQuestion`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HostedAnswer {
+    /// The name of the response code.
+    pub code: &'static str,
+    /// The data of the records in the answer section, as a zone file has them.
+    pub data: Vec<String>,
+    /// Whether the response is too large for UDP.
+    pub needs_tcp: bool,
+}
+
+/// The settings for the NS and SOA records of hosted zones. What is not set has a name in each zone.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NameServers {
+    /// The targets of the NS records; `ns1.ZONE` by default.
+    pub names: Vec<String>,
+    /// The primary server in the SOA record; the first of `names` by default.
+    pub primary: Option<String>,
+    /// The mailbox in the SOA record, as a domain name; `hostmaster.ZONE` by default.
+    pub mailbox: Option<String>,
+}
+
+/// The names in the NS and SOA records of one zone, without the last dot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Authority {
+    /// The targets of the NS records; at least one.
+    pub all: Vec<String>,
+    /// The primary server.
+    pub primary: String,
+    /// The mailbox.
+    pub mailbox: String,
+}
+
+impl NameServers {
+    /// The TTL of the NS records, as on Route 53.
+    pub const TTL: u32 = 172_800;
+
+    /// Refresh, retry and expire in the SOA record, as on Route 53.
+    pub const SOA_TIMES: [u32; 3] = [7200, 900, 1_209_600];
+
+    /// The TTL of the SOA record and of negative responses, unless the namespace has one. With Route 53's 900 s, a
+    /// client that queries a service before its first instance starts would not find it for 15 minutes.
+    pub const NEGATIVE_TTL: u32 = 5;
+
+    /// The names for a zone, which is given without the last dot.
+    pub fn of(&self, zone: &str) -> Authority {
+        // A zone whose name leaves no room for a label stands for the names below it.
+        let below = |label: &str| match label.len() + 1 + zone.len() {
+            ..=253 => format!("{label}.{zone}"),
+            _ => zone.to_owned(),
+        };
+        let all = if self.names.is_empty() { vec![below("ns1")] } else { self.names.clone() };
+        let primary = self.primary.clone().unwrap_or_else(|| all[0].clone());
+        let mailbox = self.mailbox.clone().unwrap_or_else(|| below("hostmaster"));
+        Authority { all, primary, mailbox }
+    }
 }
 
 /// An instance in the DNS zones.
@@ -91,6 +167,8 @@ pub struct NameQuestion<'q> {
     pub passing: bool,
     /// Explain only the instances on this node. The response is the same.
     pub on: Option<&'q str>,
+    /// The client's address; `None` for a client that sees all private zones.
+    pub client: Option<IpAddr>,
 }
 
 /// What a name in a zone means. Names are lower-case.
@@ -132,4 +210,17 @@ pub struct NameAnswer {
     /// The instances of the service or node, each with the reasons why it is withheld; without any
     /// if it is served.
     pub instances: Vec<(NodeName, InstanceId, Causes)>,
+}
+
+/// A domain name or a label as Route 53 prints it: in lower case, and with an octal escape such as `\057` for each
+/// byte other than a letter, a digit, `-`, `_` and `.`.
+pub fn escaped_name(name: &[u8]) -> String {
+    let mut text = String::with_capacity(name.len());
+    for byte in name.iter().map(u8::to_ascii_lowercase) {
+        match byte {
+            b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' => text.push(char::from(byte)),
+            _ => text.push_str(&format!("\\{byte:03o}")),
+        }
+    }
+    text
 }

@@ -53,11 +53,15 @@ pub enum Absence {
     Unreachable,
     /// No source has read the cluster that the zone's names come from.
     NotReady,
+    /// The name is an alias of one that has no address of the requested family, or that cannot be resolved.
+    NoAliasTarget,
+    /// The name is in a private zone, and the client in none of its networks.
+    PrivateZone,
 }
 
 impl Absence {
     /// All variants.
-    pub const ALL: [Absence; 24] = [
+    pub const ALL: [Absence; 26] = [
         Absence::NoSuchService,
         Absence::NoSuchTag,
         Absence::NoSuchPort,
@@ -82,6 +86,8 @@ impl Absence {
         Absence::NoNameServer,
         Absence::Unreachable,
         Absence::NotReady,
+        Absence::NoAliasTarget,
+        Absence::PrivateZone,
     ];
 
     /// The text for people: a clause in ASCII, without a full stop.
@@ -111,6 +117,8 @@ impl Absence {
             Absence::NoNameServer => "no server has a name that DNS can carry",
             Absence::Unreachable => "the catalog was not reached in time",
             Absence::NotReady => "no source has read the cluster yet",
+            Absence::NoAliasTarget => "no such address was found for the target of its alias",
+            Absence::PrivateZone => "its zone is private, and the client is in none of its VPCs",
         }
     }
 
@@ -141,6 +149,8 @@ impl Absence {
             Absence::NoNameServer => "no_name_server",
             Absence::Unreachable => "unreachable",
             Absence::NotReady => "not_ready",
+            Absence::NoAliasTarget => "no_alias_target",
+            Absence::PrivateZone => "private_zone",
         }
     }
 }

@@ -38,6 +38,9 @@ pub struct Why {
     /// Explain a DNS query over TCP
     #[arg(long)]
     tcp: bool,
+    /// Explain a DNS query from this address; default: from a client that sees all private zones
+    #[arg(long, value_name = "ADDRESS")]
+    from: Option<String>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -82,6 +85,7 @@ impl Why {
             .with_flag("tcp", self.tcp)
             .with_some("tag", self.tag.as_deref())
             .with_some("as", protocol)
+            .with_some("from", self.from.as_deref())
             .with_some("type", self.qtype.as_deref())
             .with_some("edns", edns.as_deref());
         client::run(async {

@@ -4,7 +4,7 @@ use super::reason::Cut;
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, NodeFacts, ServiceRow};
 use crate::pick::Want;
-use crate::zone::NameServer;
+use crate::zone::{MOST_NAME_SERVERS, NameServer};
 use catalog::why::Absence;
 use dnswire::{Owner, Section, rcode, rtype};
 use std::net::IpAddr;
@@ -56,10 +56,13 @@ impl<'a> Answer<'a, '_, '_> {
     pub(super) fn put_soa(&mut self, section: Section) -> bool {
         let mut pointer = [0; 2];
         let domain = self.domain_tail(&mut pointer);
-        let numbers = self.apex.soa_numbers(self.context.now);
+        // Serial numbers are compared modulo 2^32 (RFC 1982).
+        let index = self.context.encoded.index.0 as u32;
+        let serial = if self.apex.scope.is_some() { index } else { self.context.now };
+        let numbers = self.apex.soa_numbers(serial);
         let parts: [&[u8]; 5] = match &self.apex.server {
             None => [NS, domain, b"\x0ahostmaster", domain, &numbers],
-            Some(server) => [&server.name, &[], &server.mailbox, &[], &numbers],
+            Some(server) => [&server.primary.name, &[], &server.mailbox, &[], &numbers],
         };
         let (owner, ttl) = (self.apex_owner(), self.apex.min_ttl);
         // With compression and as the first record it always fits: the question has at most 271 bytes, the
@@ -122,21 +125,27 @@ impl<'a> Answer<'a, '_, '_> {
         }
     }
 
-    /// Writes an NS record for the name server that the zone names itself, with its addresses.
+    /// Writes NS records for the name servers that the zone names itself, with the addresses of those in it.
     pub(super) fn put_own_name_server(&mut self, section: Section, server: &NameServer) {
-        let (owner, ttl) = (self.apex_owner(), self.apex.min_ttl);
-        let written = self.writer.record(section, owner, rtype::NS, ttl, &[&server.name]);
-        let Ok(at) = written else { return self.leave_servers_out(section, Cut::Size) };
-        self.mark_error_room();
+        let mut offsets = [0; MOST_NAME_SERVERS];
+        for (host, offset) in server.all.iter().zip(&mut offsets) {
+            let owner = self.apex_owner();
+            let written = self.writer.record(section, owner, rtype::NS, server.ttl, &[&host.name]);
+            let Ok(at) = written else { return self.leave_servers_out(section, Cut::Size) };
+            self.mark_error_room();
+            *offset = at;
+        }
         if self.rules.apex_in_authority {
             return;
         }
-        let owner = Owner::Earlier { at, copy: &server.name, suffix: None };
-        for ip in &server.addresses {
-            if !self.put_address(Section::Additional, owner, *ip, ttl) {
-                return self.shorten_uncounted(Cut::Additional);
+        for (host, at) in server.all.iter().zip(offsets).filter(|(host, _)| host.below.is_some()) {
+            let owner = Owner::Earlier { at, copy: &host.name, suffix: None };
+            for ip in &server.addresses {
+                if !self.put_address(Section::Additional, owner, *ip, self.apex.min_ttl) {
+                    return self.shorten_uncounted(Cut::Additional);
+                }
+                self.mark_error_room();
             }
-            self.mark_error_room();
         }
     }
 

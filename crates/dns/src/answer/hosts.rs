@@ -11,9 +11,10 @@
 
 use super::reason::Cut;
 use super::{Answer, Context};
-use crate::encoded::{NodeFacts, ServiceRow};
+use crate::encoded::{NodeFacts, ServiceRow, Target};
 use crate::naming::Lookup;
 use crate::pick::Want;
+use crate::recurse::HostRecord;
 use crate::zone::ZoneMatch;
 use dnswire::{Name, Owner, Section, rtype};
 use std::net::IpAddr;
@@ -53,7 +54,7 @@ struct TargetLimits {
 }
 
 /// What a host name in our zones refers to.
-enum Known<'a> {
+pub(super) enum Known<'a> {
     Node(&'a NodeFacts),
     /// A service: its instances with a tag, or all.
     Service(&'a ServiceRow, Option<u64>),
@@ -111,16 +112,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes the records that recursors have for a host name outside our zones.
     fn put_foreign_target(&mut self, owner: Owner<'_>, host: &[u8], limits: &mut TargetLimits) {
-        let Context { options, encoded, hosts, .. } = self.context;
-        let is_foreign = |name: &Name| matches!(encoded.zones.find(name), ZoneMatch::Foreign);
-        if !options.recurses || !Name::parse(host).is_ok_and(|name| is_foreign(&name)) {
-            return;
-        }
-        let Some(records) = hosts.and_then(|hosts| hosts.find(host)) else {
-            self.scratch.unresolved.push(host.into());
-            return;
-        };
-        for record in records {
+        for record in self.foreign_records(host) {
             if !self.has_room(limits) {
                 return;
             }
@@ -133,11 +125,33 @@ impl<'a> Answer<'a, '_, '_> {
         }
     }
 
+    /// Whether a host name is in none of the zones that the client sees.
+    pub(super) fn is_foreign(&self, host: &[u8]) -> bool {
+        let Context { encoded, viewer, .. } = self.context;
+        let zone = |name: Name| encoded.zones.find_for(&name, viewer);
+        matches!(Name::parse(host).map(zone), Ok(ZoneMatch::Foreign))
+    }
+
+    /// The records that recursors have for a host name outside our zones. If they were not queried yet, there are
+    /// none, and the name is noted for the slow path.
+    pub(super) fn foreign_records(&mut self, host: &[u8]) -> &'a [HostRecord] {
+        if !self.context.options.recurses || !self.is_foreign(host) {
+            return &[];
+        }
+        self.context.hosts.and_then(|hosts| hosts.find(host)).unwrap_or_else(|| {
+            self.scratch.unresolved.push(host.into());
+            &[]
+        })
+    }
+
     /// What a host name refers to, if it is in our zones.
-    fn known(&self, host: &[u8]) -> Option<Known<'a>> {
-        let encoded = self.context.encoded;
+    pub(super) fn known(&self, host: &[u8]) -> Option<Known<'a>> {
+        let Context { encoded, viewer, .. } = self.context;
         let name = Name::parse(host).ok()?;
-        let ZoneMatch::Inside(zone, before) = encoded.zones.find(&name) else { return None };
+        let ZoneMatch::Inside(zone, before) = encoded.zones.find_for(&name, viewer) else {
+            return None;
+        };
+        let (name, before) = zone.rewritten(&name, before).unwrap_or((name, before));
         let is_here = |named| self.is_here(named) == Ok(true);
         match zone.look_up(&name, before, rtype::ANY) {
             Lookup::Node { node, datacenter } if is_here(datacenter) => {
@@ -217,20 +231,25 @@ impl<'a> Answer<'a, '_, '_> {
             }
             return;
         }
-        let mut most = self.most_addresses();
+        let (most, mut written) = (self.most_addresses(), 0);
         while let Some(place) = self.scratch.pick(service) {
-            let Some(ip) = place.find(service).1.any() else { continue };
+            let row = place.find(service).1;
+            // The client follows an alias with a query of its own.
+            let Some(ip) = row.any().filter(|_| row.target != Target::Alias) else { continue };
             if !self.scratch.is_new(service, super::service::key(ip)) {
                 continue;
             }
-            if most == 0 {
+            if written == most {
                 return self.shorten_uncounted(Cut::Addresses);
+            }
+            if let Some(limit) = service.selection().reached(written) {
+                return self.shorten_uncounted(limit);
             }
             if !self.has_room(limits) {
                 return;
             }
             self.put_extra_address(owner, ip, ttl.of(ip), limits);
-            most -= 1;
+            written += 1;
         }
     }
 

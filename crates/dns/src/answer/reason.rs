@@ -46,6 +46,10 @@ pub enum Why {
 pub enum Cut {
     /// `a_record_limit`.
     Addresses,
+    /// `multivalue_max`, for a service with the routing policy MULTIVALUE.
+    Multivalue,
+    /// One record, for a service with the routing policy WEIGHTED.
+    Weighted,
     /// `udp_answer_limit`, for clients that accept at most 512 bytes.
     SmallAnswer,
     /// The largest response that the client accepts, or the largest DNS message.
@@ -67,6 +71,8 @@ impl Cut {
     pub const fn text(self) -> &'static str {
         match self {
             Cut::Addresses => "a_record_limit",
+            Cut::Multivalue => "multivalue_max",
+            Cut::Weighted => "routing policy WEIGHTED",
             Cut::SmallAnswer => "udp_answer_limit",
             Cut::Size => "response size limit",
             Cut::OneAlias => "one CNAME per name",

@@ -210,9 +210,9 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Writes SRV records in random order, as many as fit with their glue, then the glue.
-    fn put_targets(&mut self, service: &ServiceRow) {
+    pub(super) fn put_targets(&mut self, service: &ServiceRow) {
         self.scratch.accepted.clear();
-        let ttl = service.ttl().srv;
+        let (ttl, selection) = (service.ttl().srv, service.selection());
         let mut glue_size = 0;
         let mut plain = self.writer.uncompressed_length();
         let whole = self.question.name.wire_length();
@@ -221,6 +221,10 @@ impl<'a> Answer<'a, '_, '_> {
             let (chunk, row) = place.find(service);
             if !self.scratch.is_new(service, u128::from(row.identity)) {
                 continue;
+            }
+            if let Some(limit) = selection.reached(self.scratch.accepted.len()) {
+                self.shorten(limit);
+                break;
             }
             let data = chunk.srv_data(row);
             let rest = if row.target == Target::Host { &[] } else { self.original_domain() };

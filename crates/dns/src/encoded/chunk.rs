@@ -64,6 +64,8 @@ pub(crate) enum Target {
     Labels,
     /// A complete host name; see [`Chunk::host_name`].
     Host,
+    /// No target, but a complete host name whose addresses stand for the row's; see [`Chunk::alias`].
+    Alias,
 }
 
 impl Row {
@@ -347,6 +349,11 @@ impl Chunk {
     /// The complete host name in wire form that a served row of this chunk has as its address.
     pub fn host_name(&self, row: &Row) -> Option<&[u8]> {
         (row.target == Target::Host).then(|| &self.srv_data(row)[6..])
+    }
+
+    /// The complete host name in wire form whose addresses are returned for a served row of this chunk.
+    pub fn alias(&self, row: &Row) -> Option<&[u8]> {
+        (row.target == Target::Alias).then(|| &self.srv_data(row)[6..])
     }
 
     /// The host names of the served rows, with a tag or all; a single one if they are all the same.

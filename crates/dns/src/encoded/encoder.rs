@@ -8,7 +8,7 @@ use super::view::{CONSUL, EncodedView, SchemeRows};
 use super::{Draft, NodeFacts};
 use crate::config::Config;
 use crate::naming::consul::{self, Consul};
-use crate::naming::{RowInput, Rows, Scheme, Subject, Ttl};
+use crate::naming::{RowInput, Rows, Scheme, Selection, Subject, Ttl};
 use crate::zone::{Zone, Zones};
 use catalog::why::{Judge, Terms};
 use catalog::{Authorizer, Held, InstanceKey, NodeKey, Offer, ServiceKey, Token, View};
@@ -169,6 +169,7 @@ impl Encoder {
     pub fn whole(&self, view: &View) -> EncodedView {
         let mut encoded = self.empty();
         encoded.is_complete = holds_everything(view);
+        encoded.index = view.index();
         encoded.zones = self.zones(view);
         let readable = ReadableView::new(view, &self.terms);
         let keys: Vec<ServiceKey> = match view.service_keys(TENANT) {
@@ -195,7 +196,7 @@ impl Encoder {
     pub fn one_service(&self, view: &View, scheme: usize, key: &str) -> Held<EncodedView> {
         let mut encoded = self.empty();
         encoded.is_complete = true;
-        encoded.zones = self.zones(view);
+        (encoded.index, encoded.zones) = (view.index(), self.zones(view));
         let readable = ReadableView::new(view, &self.terms);
         self.put_service(&mut encoded, &readable, scheme, &Folded::new(key))?;
         Ok(encoded)
@@ -247,6 +248,11 @@ impl Encoder {
             })
         };
         (0..self.schemes.len()).flat_map(of_scheme).collect()
+    }
+
+    /// How many of the rows under a key a response has.
+    pub fn selection(&self, view: &View, scheme: usize, key: &str) -> Selection {
+        self.schemes[scheme].selection(view, &Folded::new(key))
     }
 
     /// The judge that decides which instances are withheld, and why.
@@ -381,7 +387,8 @@ impl Encoder {
         if draft.is_empty() && encoded.is_complete {
             return rows.remove(key);
         }
-        rows.put(key, draft.finish(self.schemes[scheme].ttl(view, key)));
+        let scheme = &self.schemes[scheme];
+        rows.put(key, draft.finish(scheme.ttl(view, key), scheme.selection(view, key)));
     }
 
     fn put_node(

@@ -1,7 +1,7 @@
 //! The rows under one key of a scheme, in chunks, ordered by node.
 
 use super::chunk::{Chunk, Draft, ROWS, Row};
-use crate::naming::Ttl;
+use crate::naming::{Selection, Ttl};
 use crate::pick::Want;
 use catalog::InstanceKey;
 use model::Folded;
@@ -31,6 +31,7 @@ struct More {
     /// unhealthy instances that are served while no instance is healthy.
     ports: Box<[(Folded, ServiceRow)]>,
     ttl: Ttl,
+    selection: Selection,
 }
 
 /// Number of rows with the wanted records, in the order of [`Want`]; for `Want::Nothing` that of all served
@@ -46,7 +47,11 @@ fn mask(chunk: &Chunk, want: Want) -> u64 {
 }
 
 impl ServiceRow {
-    fn new(ttl: Ttl, chunks: Vec<Arc<Chunk>>, ports: Box<[(Folded, ServiceRow)]>) -> ServiceRow {
+    fn new(
+        (ttl, selection): (Ttl, Selection),
+        chunks: Vec<Arc<Chunk>>,
+        ports: Box<[(Folded, ServiceRow)]>,
+    ) -> ServiceRow {
         let mut so_far = [0; Want::ALL.len()];
         let sums = chunks.iter().filter(|_| chunks.len() > 1).map(|chunk| {
             for want in Want::ALL {
@@ -56,14 +61,31 @@ impl ServiceRow {
         });
         let sums = sums.collect();
         let withheld = chunks.iter().map(|chunk| chunk.withheld(None).count_ones()).sum();
-        let is_plain = ports.is_empty() && ttl == Ttl::from(ttl.v4);
-        let more = (!is_plain).then(|| Box::new(More { ports, ttl }));
+        let is_plain = ports.is_empty() && ttl == Ttl::from(ttl.v4) && selection == Selection::All;
+        let more = (!is_plain).then(|| Box::new(More { ports, ttl, selection }));
         ServiceRow { ttl: ttl.v4, withheld, chunks: chunks.into(), sums, more }
     }
 
     /// The TTLs of its records.
     pub fn ttl(&self) -> Ttl {
         self.more.as_ref().map_or_else(|| Ttl::from(self.ttl), |more| more.ttl)
+    }
+
+    /// How many of its records a response has.
+    pub fn selection(&self) -> Selection {
+        self.more.as_ref().map_or(Selection::All, |more| more.selection)
+    }
+
+    /// The rows that answer a query: these, or the fallback. See [`Selection`].
+    pub fn answering(&self, want: Want) -> &ServiceRow {
+        let Some(fallback) = self.fallback() else { return self };
+        let lacks = self.selection() != Selection::All && !self.has(want) && fallback.has(want);
+        if self.served() == 0 || lacks { fallback } else { self }
+    }
+
+    /// Whether a served row has the wanted records, or a CNAME that can replace them.
+    fn has(&self, want: Want) -> bool {
+        self.wanted(want) > 0 || want.may_be_alias() && self.wanted(Want::Host) > 0
     }
 
     fn ports(&self) -> &[(Folded, ServiceRow)] {
@@ -317,9 +339,9 @@ impl ServiceDraft {
         self.chunks.is_empty()
     }
 
-    pub fn finish(self, ttl: Ttl) -> ServiceRow {
-        let ports = self.ports.into_iter().map(|(name, port)| (name, port.finish(ttl)));
-        ServiceRow::new(ttl, self.chunks, ports.collect())
+    pub fn finish(self, ttl: Ttl, selection: Selection) -> ServiceRow {
+        let ports = self.ports.into_iter().map(|(name, port)| (name, port.finish(ttl, selection)));
+        ServiceRow::new((ttl, selection), self.chunks, ports.collect())
     }
 }
 

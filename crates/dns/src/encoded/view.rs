@@ -8,7 +8,7 @@ use super::{NodeFacts, ServiceRow};
 use crate::zone::Zones;
 use foldhash::quality::RandomState;
 use imbl::shared_ptr::DefaultSharedPtr;
-use model::{Folded, Node, Row};
+use model::{Folded, Index, Node, Row};
 use std::hash::{BuildHasher, Hash};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -29,6 +29,8 @@ pub(crate) struct EncodedView {
     reverse: Reverse,
     /// Whether the view has the whole catalog. If not, missing rows may exist and are just not held.
     pub is_complete: bool,
+    /// The index of the catalog view.
+    pub index: Index,
     /// The datacenter of the rows, lower-cased.
     pub datacenter: Box<[u8]>,
     hasher: RandomState,
@@ -128,6 +130,7 @@ impl EncodedView {
             parents: Parents::new(hasher),
             reverse: Reverse::new(),
             is_complete: false,
+            index: Index(0),
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),
         }

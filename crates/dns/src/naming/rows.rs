@@ -51,6 +51,23 @@ impl<'s> Rows<'s> {
         }
     }
 
+    /// The same for an entry that depends on other tables, and may not exist now.
+    pub fn put_if<'e>(
+        &mut self,
+        key: Folded,
+        entry: impl FnOnce(&RowInput<'_>) -> Option<Entry<'e>>,
+    ) {
+        if self.only.is_none_or(|only| *only == key) {
+            let draft = self.input.and_then(|input| Some(entry(input)?.draft(input)));
+            self.found.push((key, draft));
+        }
+    }
+
+    /// The keys, each with a row if it has one.
+    pub(crate) fn into_found(self) -> impl Iterator<Item = (Folded, Option<Draft>)> {
+        self.found.into_iter()
+    }
+
     /// The keys, perhaps with repetitions.
     pub(crate) fn into_keys(self) -> impl Iterator<Item = Folded> {
         self.found.into_iter().map(|(key, _)| key)
@@ -144,6 +161,24 @@ impl<'e> Entry<'e> {
     /// An A or AAAA record.
     pub fn address(ip: IpAddr) -> Entry<'e> {
         Entry::new(Addresses::from(ip), RecordKinds::Addresses, Target::Nothing, Vec::new())
+    }
+
+    /// An A record for the first IPv4 address, and an AAAA record for the first IPv6 address.
+    pub fn addresses(ips: &[IpAddr]) -> Entry<'e> {
+        let addresses = Addresses::first_of_each_family(ips);
+        Entry::new(addresses, RecordKinds::Addresses, Target::Nothing, Vec::new())
+    }
+
+    /// The addresses that `host` has when the name is queried, in a zone with a scope; `None` if `host` is not a
+    /// domain name.
+    ///
+    /// It has the families of `otherwise`. These addresses are returned if neither our zones nor recursors are
+    /// responsible for `host`, unless they are unspecified.
+    pub fn addresses_of(host: &str, otherwise: &[IpAddr]) -> Option<Entry<'e>> {
+        let mut srv = vec![0; 6];
+        let addresses = Addresses::first_of_each_family(otherwise);
+        dnswire::to_wire(host.as_bytes(), &mut srv)
+            .then(|| Entry::new(addresses, RecordKinds::Addresses, Target::Alias, srv))
     }
 
     /// A CNAME record; `None` if `host` is not a domain name.

@@ -96,6 +96,11 @@ impl Routes {
         zone.map_or(&self.recursors, |(_, recursors)| recursors)
     }
 
+    /// Whether there are recursors for a name.
+    pub fn has_recursors_for(&self, name: &Name) -> bool {
+        !self.list(name).is_empty()
+    }
+
     /// Whether there are no recursors at all.
     pub fn is_empty(&self) -> bool {
         self.recursors.is_empty() && self.zones.iter().all(|(_, recursors)| recursors.is_empty())

@@ -225,7 +225,15 @@ fn names_that_dns_cannot_carry_are_shortened_or_have_no_records() {
 /// The instances of a name, each with its first cause if it is withheld.
 fn explained(world: &World, name: &str, qtype: u16) -> Vec<(String, String)> {
     let live = Live::over(&world.config, &world.table).expect("a domain");
-    let asked = NameQuestion { name, qtype, edns: None, tcp: false, passing: false, on: None };
+    let asked = NameQuestion {
+        name,
+        qtype,
+        edns: None,
+        tcp: false,
+        passing: false,
+        on: None,
+        client: None,
+    };
     let view = world.catalog.access().reader.view();
     let explained = live.explain(&view, &asked).expect("a zone");
     let cause = |causes: &Causes| causes.first.first().map_or(String::new(), Cause::to_string);

@@ -349,6 +349,7 @@ impl Fixture {
             tcp: query.tcp,
             passing: false,
             on: None,
+            client: None,
         };
         self.live.explain(&self.world.catalog.access().reader.view(), &question).expect("a name")
     }

@@ -189,8 +189,15 @@ fn a_response_in_another_zone_is_explained_by_its_instances() {
     let live = Live::over(&world.config, &world.table).expect("a domain");
     let check = |name: &str, qtype: &str, code: &str, expected: &[(&str, &str)]| {
         let qtype = crate::message::qtype(qtype);
-        let question =
-            NameQuestion { name, qtype, edns: None, tcp: false, passing: false, on: None };
+        let question = NameQuestion {
+            name,
+            qtype,
+            edns: None,
+            tcp: false,
+            passing: false,
+            on: None,
+            client: None,
+        };
         let view = world.catalog.access().reader.view();
         let explained = live.explain(&view, &question).expect("a name");
         let instances = explained.instances.iter().map(|(_, id, causes)| {

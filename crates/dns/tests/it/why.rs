@@ -140,6 +140,7 @@ impl Fixture {
             tcp: true,
             passing: false,
             on,
+            client: None,
         };
         self.live.explain(&self.world.catalog.access().reader.view(), &question).expect("a name")
     }
@@ -347,7 +348,8 @@ fn rows_that_are_not_held_are_unreachable_and_not_missing() {
     ] {
         let passing = false;
         let qtype = crate::message::qtype("SRV");
-        let question = NameQuestion { name, qtype, edns: None, tcp: false, passing, on: None };
+        let question =
+            NameQuestion { name, qtype, edns: None, tcp: false, passing, on: None, client: None };
         let returned = live.explain(&view, &question);
         assert_eq!(returned.as_ref().and_then(|returned| returned.absence), expected, "{name}");
         let Some(returned) = returned else { continue };

@@ -225,6 +225,7 @@ impl Explainer<'_, '_> {
             tcp: self.options.tcp,
             passing: self.options.passing,
             on,
+            client: self.options.from,
         };
         (format!("{name} {qtype}"), names.explain(self.input.view, &question))
     }

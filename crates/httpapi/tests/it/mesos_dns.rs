@@ -48,6 +48,13 @@ impl Names for Zone {
     fn records_of(&self, name: &str) -> Vec<ZoneRecord> {
         self.records.iter().filter(|record| record.name == name).cloned().collect()
     }
+
+    fn resolve<'a>(
+        &'a self,
+        _: seams::HostedQuestion<'a>,
+    ) -> seams::BoxFuture<'a, Option<seams::HostedAnswer>> {
+        Box::pin(std::future::ready(None))
+    }
 }
 
 /// The records of the recorded cluster, in Mesos-DNS's default settings.

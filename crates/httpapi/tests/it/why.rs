@@ -501,6 +501,13 @@ impl Names for FixedNames {
     fn records_of(&self, _name: &str) -> Vec<ZoneRecord> {
         Vec::new()
     }
+
+    fn resolve<'a>(
+        &'a self,
+        _: seams::HostedQuestion<'a>,
+    ) -> seams::BoxFuture<'a, Option<seams::HostedAnswer>> {
+        Box::pin(std::future::ready(None))
+    }
 }
 
 #[tokio::test]

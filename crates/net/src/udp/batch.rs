@@ -137,6 +137,11 @@ impl Batch {
         self.slots[slot].peer
     }
 
+    /// The address of that client; `None` for a packet without a sender.
+    pub fn client(&self, slot: usize) -> Option<IpAddr> {
+        self.slots[slot].peer.ip()
+    }
+
     fn prepare_receive(&mut self, any_address: bool) {
         for (index, slot) in self.slots.iter_mut().enumerate() {
             slot.answer = 0;

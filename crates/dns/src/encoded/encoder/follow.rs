@@ -27,6 +27,7 @@ impl Encoder {
             return self.whole(view);
         }
         let mut encoded = before.clone();
+        encoded.index = view.index();
         let readable = ReadableView::new(view, &self.terms);
         if is_complete {
             self.follow(&mut encoded, &readable, touched);
@@ -197,8 +198,9 @@ impl Encoder {
         for (at, scheme) in self.schemes.iter().enumerate() {
             let mut rows = Rows::at(&input, None);
             scheme.rows(entity.subject(readable.view), &mut rows);
-            for (key, draft) in rows.into_drafts() {
-                changed.entry((at, key)).or_default().push(draft);
+            // A key without a row may have had one before.
+            for (key, draft) in rows.into_found() {
+                changed.entry((at, key)).or_default().extend(draft);
             }
         }
     }

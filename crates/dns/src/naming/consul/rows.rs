@@ -147,7 +147,7 @@ impl Consul {
                 data.extend_from_slice(&self.addr);
             }
             Target::Host => data.extend_from_slice(addresses.host.as_deref().unwrap_or_default()),
-            Target::Labels | Target::Nothing => {}
+            Target::Labels | Target::Alias | Target::Nothing => {}
         }
         data
     }

@@ -4,6 +4,7 @@ use super::quoting::{path_segment, url_word};
 use crate::consul::params;
 use crate::problem::Problem;
 use crate::read::ReadInput;
+use std::net::IpAddr;
 
 /// A protocol that serves the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub struct Options {
     pub edns: Option<u16>,
     /// `tcp`.
     pub tcp: bool,
+    /// `from`: the address of the DNS client.
+    pub from: Option<IpAddr>,
     only: Option<Protocol>,
     qtype: Option<(&'static str, u16)>,
 }
@@ -82,6 +85,8 @@ impl Options {
                 Err(_) => return Err(Problem::bad("Invalid edns: a number of bytes")),
             },
         };
+        let from = query.given("from").map(str::parse).transpose();
+        let from = from.map_err(|_| Problem::bad("Invalid from: an IP address"))?;
         let tag = query.given("tag");
         if query.all("tag").any(|other| Some(other) != tag && !other.is_empty()) {
             return Err(Problem::bad("Invalid tag: one at a time"));
@@ -93,6 +98,7 @@ impl Options {
             passing: params::passing(query)?,
             edns,
             tcp: query.has("tcp"),
+            from,
             only,
             qtype,
         })

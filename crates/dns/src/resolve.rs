@@ -1,0 +1,97 @@
+//! Answers a query about a hosted zone without a socket, with the code that answers packets.
+
+use crate::answer::{self, Channel, Context, Detour, Reply};
+use crate::explain::{code_name, packet};
+use crate::live::Live;
+use crate::pick::Scratch;
+use crate::recurse::Hosts;
+use crate::responder::now;
+use crate::slow::HOST_ROUNDS;
+use crate::zone::Viewer;
+use dnswire::Question;
+use domain::base::{Message, ParsedName};
+use domain::rdata::AllRecordData;
+use seams::{HostedAnswer, HostedQuestion, NameQuestion};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+/// The largest response that resolvers accept over UDP by default.
+const UDP_SIZE: usize = 1232;
+
+impl Live {
+    /// The complete response, as over TCP.
+    pub(crate) async fn resolve_hosted(&self, asked: HostedQuestion<'_>) -> Option<HostedAnswer> {
+        let HostedQuestion { name, qtype, client, .. } = asked;
+        let (edns, on) = (None, None);
+        let query =
+            packet(&NameQuestion { name, qtype, edns, tcp: true, passing: false, on, client })?;
+        let question = Question::parse(&query).ok()?;
+        let options = Arc::clone(&self.settings.load());
+        let (mut scratch, mut out) = (Scratch::new(), vec![0; 1 << 16]);
+        let (mut hosts, random) = (Hosts::default(), *scratch.random());
+        for round in 0..=HOST_ROUNDS {
+            hosts.is_final = round == HOST_ROUNDS || self.recursion.is_none();
+            // The same numbers select the same alias again.
+            *scratch.random() = random;
+            // The encoded view is released before anything is awaited.
+            {
+                let encoded = &self.table.load();
+                let inside = encoded.zones.inside_of(asked.namespace)?;
+                let is_in_a_vpc = client.is_some_and(|ip| encoded.zones.is_in_a_network(ip));
+                let viewer = &if is_in_a_vpc { Viewer::Client(client) } else { inside };
+                let (options, channel, hosts) = (&options, Channel::Tcp, Some(&hosts));
+                let context = Context {
+                    options,
+                    encoded,
+                    channel,
+                    viewer,
+                    now: now(),
+                    forwards: false,
+                    hosts,
+                };
+                match answer::question_into(context, &question, &mut out, &mut scratch) {
+                    Ok(reply) => return described(reply, &out),
+                    Err(Detour::Hosts) => {}
+                    Err(_) => {
+                        let reply = answer::failure(context, &question, &mut out, &mut scratch);
+                        return described(reply, &out);
+                    }
+                }
+            }
+            let names = std::mem::take(&mut scratch.unresolved);
+            let recursors = (self.recursion.as_ref()?, &options.routes);
+            hosts.resolve(names, qtype, recursors, IpAddr::V4(Ipv4Addr::UNSPECIFIED)).await;
+        }
+        None
+    }
+}
+
+fn described(reply: Reply, out: &[u8]) -> Option<HostedAnswer> {
+    let message = Message::from_octets(&out[..reply.length]).ok()?;
+    let records = message.answer().ok()?.limit_to::<AllRecordData<_, _>>();
+    let data = records.filter_map(|record| text(record.ok()?.data())).collect();
+    Some(HostedAnswer { code: code_name(reply.rcode), data, needs_tcp: reply.length > UDP_SIZE })
+}
+
+/// The data of a record as a zone file has it; `None` for types that hosted zones do not have.
+fn text(data: &AllRecordData<&[u8], ParsedName<&[u8]>>) -> Option<String> {
+    let name = |name: &ParsedName<&[u8]>| {
+        let labels = name.iter().filter(|label| !label.is_root());
+        labels.map(|label| seams::escaped_name(label.as_slice()) + ".").collect::<String>()
+    };
+    Some(match data {
+        AllRecordData::A(a) => a.addr().to_string(),
+        AllRecordData::Aaaa(aaaa) => aaaa.addr().to_string(),
+        AllRecordData::Cname(cname) => name(cname.cname()),
+        AllRecordData::Ns(ns) => name(ns.nsdname()),
+        AllRecordData::Srv(srv) => {
+            format!("{} {} {} {}", srv.priority(), srv.weight(), srv.port(), name(srv.target()))
+        }
+        AllRecordData::Soa(soa) => {
+            let times = [soa.refresh(), soa.retry(), soa.expire(), soa.minimum()];
+            let times = times.map(|time| time.as_secs().to_string()).join(" ");
+            format!("{} {} {} {times}", name(soa.mname()), name(soa.rname()), soa.serial())
+        }
+        _ => return None,
+    })
+}

@@ -8,11 +8,13 @@
 mod ids;
 mod namespace;
 mod operation;
+mod records;
 mod service;
 
 pub use ids::{base32, base36};
 pub use namespace::{HostedZone, Namespace, NamespaceKind, Vpc};
 pub use operation::{Conflict, Operation, OperationKind};
+pub use records::{Record, RecordData, SRV_PRIORITY_AND_WEIGHT};
 pub use service::{
     DnsConfig, HealthConfig, HealthStatus, Membership, Probe, ProbeProtocol, RecordType, Routing,
     Service, attribute,

@@ -1,5 +1,6 @@
 //! The hot path does not allocate: a counting allocator checks it for many queries.
 
+use crate::cloud_map;
 use crate::mesos;
 use crate::message::{packet, query};
 use crate::schemes::ids;
@@ -54,7 +55,7 @@ static ALLOCATOR: Counting = Counting;
 #[test]
 fn answering_does_not_allocate() {
     for quirks in ["true", "all"] {
-        count_allocations(vec![ids(), mesos::scheme(quirks)]);
+        count_allocations([vec![ids(), mesos::scheme(quirks)], cloud_map::schemes("")].concat());
     }
 }
 
@@ -97,6 +98,15 @@ fn questions() -> Vec<Vec<u8>> {
         "nope.mesos",
         "ns1.mesos",
         "mesos",
+        "web.aws.test",
+        "i.web.aws.test",
+        "lb.aws.test",
+        "www.aws.test",
+        "nope.aws.test",
+        "ns1.aws.test",
+        "aws.test",
+        "data-localhost",
+        "data-api.elsewhere.test",
         "example.test",
         "consul",
         "",
@@ -129,13 +139,20 @@ fn count_allocations(schemes: Vec<Arc<dyn Scheme>>) {
         "ext e1 n1:1 address=web.service.consul | ext e2 n1:2 address=www.example.test
          own o n1:3 address=10.9.0.1 | several s n1:1 ports=http:80,metrics:81 | to t n1:4 address=n1.node.consul | node h1 n1.node.consul",
     );
+    world.lines(
+        "aws namespace p aws.test | aws namespace a aws.test vpc-a | aws service a/web A:1 SRV:2 custom
+         aws instance a/web i v4=10.3.0.1 port=1 | aws instance a/web j v4=10.3.0.2 port=1 | aws unhealthy a/web j
+         aws service a/lb A:1 weighted | aws instance a/lb i alias=www.aws.test
+         aws service a/www CNAME:1 weighted | aws instance a/www i cname=web.aws.test",
+    );
+    let client = Some([127, 0, 1, 1].into());
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let questions = questions();
     let mut out = vec![0; 65_535];
     for channel in [Channel::Udp, Channel::Tcp] {
         for question in &questions {
             let before = ALLOCATIONS.get();
-            let outcome = responder.round().answer(channel, question, &mut out);
+            let outcome = responder.round().answer_from(client, channel, question, &mut out);
             let made = ALLOCATIONS.get() - before;
             assert!(!matches!(outcome, Outcome::Detour(_)), "{question:?}");
             assert_eq!(made, 0, "{}", question.escape_ascii());

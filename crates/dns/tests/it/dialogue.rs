@@ -35,6 +35,21 @@ fn empty_non_terminals_exist_and_return_the_soa_of_their_zone() {
 }
 
 #[test]
+fn instances_of_cloud_map_have_the_records_of_their_service() {
+    run("cloud-map");
+}
+
+#[test]
+fn aliases_of_cloud_map_have_the_addresses_of_their_targets() {
+    run("cloud-map-aliases");
+}
+
+#[test]
+fn private_zones_exist_only_for_their_networks() {
+    run("cloud-map-private");
+}
+
+#[test]
 fn compression_can_be_disabled() {
     run("compression");
 }
@@ -194,6 +209,7 @@ fn set(config: &mut Config, setting: &str) {
         "a_record_limit" => config.a_record_limit = number() as usize,
         "node_ttl" => config.node_ttl = seconds(),
         "mesos" => config.schemes = vec![mesos::scheme(value)],
+        "cloud_map" => config.schemes.extend(crate::cloud_map::schemes(value)),
         "schemes" => config.schemes = vec![schemes::ids(), Arc::new(schemes::Spaces)],
         "domain" => config.domain = value.to_owned(),
         "alt_domain" => config.alt_domain = Some(value.to_owned()),
@@ -214,10 +230,11 @@ fn set(config: &mut Config, setting: &str) {
 fn answer(world: &World, question: &str) -> Value {
     let words: Vec<&str> = question.split_whitespace().collect();
     let mut query = json!({"name": words[0], "type": words[1], "options": {}});
-    let mut channel = Channel::Udp;
+    let (mut channel, mut client) = (Channel::Udp, None);
     for word in &words[2..] {
         match word.split_once('=') {
             Some(("edns", size)) => query["options"]["bufsize"] = size.parse().expect("a number"),
+            Some(("from", ip)) => client = Some(ip.parse().expect("an address")),
             Some((option @ ("ecs" | "class"), value)) => query["options"][option] = json!(value),
             _ if ["dnssec", "norecurse"].contains(word) => query["options"][word] = json!(true),
             _ if *word == "tcp" => channel = Channel::Tcp,
@@ -226,7 +243,7 @@ fn answer(world: &World, question: &str) -> Value {
     }
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     let mut out = vec![0; 65_535];
-    match responder.round().answer(channel, &packet(&query), &mut out) {
+    match responder.round().answer_from(client, channel, &packet(&query), &mut out) {
         Outcome::Reply(reply) => read(&out[..reply.length]),
         other => panic!("{question}: {other:?}"),
     }

@@ -2,6 +2,7 @@
 
 mod allocations;
 mod changes;
+mod cloud_map;
 mod dialogue;
 mod hostile;
 mod mesos;

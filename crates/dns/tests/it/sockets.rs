@@ -85,7 +85,7 @@ impl Running {
         stream
     }
 
-    fn connect_from(&self, client: &str) -> TcpStream {
+    pub fn connect_from(&self, client: &str) -> TcpStream {
         let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
         socket.bind(client.parse().expect("an address")).expect("an address of this host");
         let stream = self.runtime.block_on(socket.connect(self.address)).expect("connected");

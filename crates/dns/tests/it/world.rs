@@ -47,7 +47,7 @@ impl World {
     /// Writes lines of the forms `node NAME ADDRESS [meta=k:v] [TAG=ADDRESS] [STATUS]`, `gone NODE [ID]`,
     /// `cluster` for the fixture's Mesos cluster, `task ID HOST [key=value…] [PHASE]`,
     /// `framework NAME HOST [inactive]` and `SERVICE ID NODE:PORT [key=value…] [STATUS]`, where `mesos=task` is a
-    /// key.
+    /// key. Those that begin with `aws` change Cloud Map's resources; see `cloud_map::lines`.
     pub fn lines(&self, text: &str) {
         commands(text).for_each(|commands| self.write(commands));
     }
@@ -65,6 +65,7 @@ fn commands(text: &str) -> impl Iterator<Item = Vec<Command>> {
         match words[0] {
             "node" => node_line(&words[1..]),
             "gone" => gone_line(&words[1..]),
+            "aws" => crate::cloud_map::lines::commands(&words[1..]),
             "cluster" => cluster::commands(),
             "task" => cluster::task_line(&words[1..]),
             "framework" => cluster::framework_line(&words[1..]),

@@ -154,7 +154,7 @@ fn rendered_size(outcome: &Result<Vec<Shown>, Vec<Failure>>) -> usize {
 fn shown(replies: Vec<Reply>) -> Vec<Shown> {
     let shown = replies.into_iter().find_map(|reply| match reply {
         Reply::Shown(shown) => Some(shown),
-        Reply::Done | Reply::ConditionFailed => None,
+        Reply::Done | Reply::ConditionFailed | Reply::Id(_) => None,
     });
     shown.unwrap_or_default()
 }

@@ -251,7 +251,9 @@ async fn one_server_grows_to_three_and_shrinks_again() {
     let c = start("c", &data("c"), Expect::Unknown, Some(a.gossip)).await;
     c.ready().await;
     assert_eq!(value(&c.cluster.access().reader.view(), "before"), Some(b"1".to_vec()));
-    until("servers", "a* b c", || a.servers()).await;
+    for server in [&a, &b, &c] {
+        until("servers", "a* b c", || server.servers()).await;
+    }
     let address =
         b.cluster.membership().servers().into_iter().find(|one| one.name == Some("b".into()));
     let to = ServerRef::Address(address.expect("b is a server").address);
@@ -307,7 +309,7 @@ async fn a_second_founder_is_refused_and_loses_nothing() {
     // A change of the members makes both leaders compare them again.
     let c = start("c", &data("c"), Expect::Unknown, Some(a.gossip)).await;
     c.ready().await;
-    assert!(["a* c", "b* c"].contains(&c.servers().as_str()), "{}", c.servers());
+    until("the cluster of c", "a* c", || c.servers().replace("b*", "a*")).await;
     assert_eq!(value(&a.cluster.access().reader.view(), "of a"), Some(b"1".to_vec()));
     assert_eq!(value(&b.cluster.access().reader.view(), "of b"), Some(b"2".to_vec()));
     assert_ne!(a.cluster.status().cluster_id, b.cluster.status().cluster_id);
@@ -343,6 +345,7 @@ async fn data_of_an_older_version_accepts_others_only_after_permission() {
 async fn a_server_that_an_operator_removed_stays_out_also_after_a_restart() {
     let directory = tempfile::tempdir().expect("a directory");
     let [a, b, c] = three(&directory).await;
+    until("servers", "a b c", || a.servers().replace('*', "")).await;
     let servers = a.cluster.membership().servers();
     let of_c = servers.into_iter().find(|one| one.name.as_deref() == Some("c")).expect("it is one");
     a.cluster.membership().remove_server(ServerRef::Id(of_c.id)).await.expect("removed");

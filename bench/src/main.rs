@@ -12,6 +12,7 @@ mod cluster;
 mod dns;
 mod dns_large;
 mod dns_load;
+mod ecs;
 mod grpc;
 mod haproxy;
 mod health;
@@ -70,6 +71,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "sources", run: sources::run, seconds: 150, needs: &[] },
     Bench { name: "mesos", run: mesos::run, seconds: 60, needs: &[] },
     Bench { name: "mesos-dns", run: mesos_dns::run, seconds: 45, needs: &[KNOT] },
+    Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },

@@ -71,21 +71,21 @@ impl Listed {
 
     /// The CPU milliseconds of a read that finds no change.
     fn unchanged(&self) -> Result<f64> {
-        let index = self.index()?;
+        let index = last_index(&self.server)?;
         let before = measure::tree_seconds(self.server.pid())?;
         std::thread::sleep(STILL);
         let spent = measure::tree_seconds(self.server.pid())? - before;
-        ensure!(self.index()? == index, "unchanged reads wrote to the log");
+        ensure!(last_index(&self.server)? == index, "unchanged reads wrote to the log");
         Ok(spent * 1e3 / STILL.as_secs_f64())
     }
+}
 
-    /// The index of the last entry in the log.
-    fn index(&self) -> Result<String> {
-        let (_, body) = Connection::open(self.server.http_port)?.get("/v1/agent/self")?;
-        let body = String::from_utf8_lossy(&body).into_owned();
-        let (_, after) = body.split_once("\"last_log_index\":").context("no index")?;
-        Ok(after.split([',', '}']).next().unwrap_or_default().to_owned())
-    }
+/// The index of the last entry in a server's log.
+pub fn last_index(server: &Server) -> Result<String> {
+    let (_, body) = Connection::open(server.http_port)?.get("/v1/agent/self")?;
+    let body = String::from_utf8_lossy(&body).into_owned();
+    let (_, after) = body.split_once("\"last_log_index\":").context("no index")?;
+    Ok(after.split([',', '}']).next().unwrap_or_default().to_owned())
 }
 
 /// The seconds that each change of the source took so far.

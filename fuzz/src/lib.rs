@@ -12,6 +12,7 @@
 //! | `marathon_events` | Marathon's stream of events | the events are the same in whatever parts it arrives |
 //! | `marathon_apps` | Marathon's list of apps or pods | each port of a task has a number |
 //! | `mesos` | the state of a Mesos master, or its events | they are read the same wherever they are cut |
+//! | `ecs_event` | an event of EventBridge | a task has an id, and is the same in a notification of SNS |
 //! | `filter` | an expression | a written expression is parsed unchanged; `not` inverts each result |
 //! | `registration` | the body of a write | an accepted write can be applied, logged, stored and served by DNS |
 //! | `peers` | frames between servers | they are read the same wherever they are cut |
@@ -22,6 +23,7 @@
 //! Decision 0009.
 
 mod config;
+mod ecs;
 mod files;
 mod filters;
 #[allow(dead_code, reason = "names are looked up in `sources`")]
@@ -51,6 +53,7 @@ pub const TARGETS: &[Target] = &[
     ("marathon_events", marathon::events),
     ("marathon_apps", marathon::apps),
     ("mesos", masters::mesos),
+    ("ecs_event", ecs::event),
     ("filter", filters::filter),
     ("registration", registrations::registration),
     ("peers", peers::received),

@@ -27,25 +27,28 @@ const BENCHES: &[&str] = &[
     "sources",
     "mesos",
     "mesos-dns",
+    "ecs",
     "haproxy",
     "cluster",
     "turns",
 ];
+
+const CLIPPY: [&str; 4] = ["clippy", "--workspace", "--features=ecs", "--all-targets"];
 
 /// Runs all checks, the fastest first.
 pub fn check() -> Result<()> {
     run(&mut cargo(&["fmt", "--all", "--", "--check"]))?;
     tidy::check_all()?;
     linters::check(false)?;
-    run(&mut cargo(&["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))?;
-    let mut doc = cargo(&["doc", "--workspace", "--no-deps", "--document-private-items"]);
+    run(cargo(&CLIPPY).args(["--", "-D", "warnings"]))?;
+    let mut doc =
+        cargo(&["doc", "--workspace", "--features=ecs", "--no-deps", "--document-private-items"]);
     run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
 }
 
 /// Fixes what programs can fix; tidy's complaints have to be fixed by hand.
 pub fn fix() -> Result<()> {
-    let clippy = ["clippy", "--workspace", "--all-targets", "--fix"];
-    run(cargo(&clippy).args(["--allow-dirty", "--allow-staged"]))?;
+    run(cargo(&CLIPPY).args(["--fix", "--allow-dirty", "--allow-staged"]))?;
     run(&mut cargo(&["fmt", "--all"]))?;
     linters::check(true)?;
     tidy::check_all()
@@ -85,7 +88,9 @@ pub fn bench(names: &[String]) -> Result<()> {
         bail!("no benchmark {unknown}; there are {}", BENCHES.join(", "));
     }
     run(Command::new(".ci/need").args(PEERS))?;
-    run(&mut cargo(&["build", "--release", "--package", "rutter", "--package", "bench"]))?;
+    let has_ecs = names.is_empty() || names.iter().any(|name| name == "ecs");
+    let mut build = cargo(&["build", "--release", "--package", "rutter", "--package", "bench"]);
+    run(build.args(has_ecs.then_some("--features=rutter/ecs")))?;
     let built = target_directory()?.join("release");
     let mut bench = Command::new(built.join("bench"));
     run(bench.args(names).env("RUTTER_BIN", built.join("rutter")))

@@ -55,7 +55,7 @@ struct Profile {
 
 /// Builds all tests and programs of the workspace.
 pub fn build() -> Result<Vec<Executable>> {
-    let words = ["build", "--workspace", "--bins", "--tests"];
+    let words = ["build", "--workspace", "--features=ecs", "--bins", "--tests"];
     let output = shell::output(cargo(&words).arg("--message-format=json-render-diagnostics"))?;
     let mut all: Vec<Executable> = output.lines().filter_map(executable).collect();
     all.sort_by_key(|one| LONGEST.iter().position(|home| one.home.ends_with(home)).unwrap_or(9));

@@ -24,7 +24,13 @@ pub fn package(program: Option<&Path>) -> Result<()> {
     let program = match program {
         Some(program) => program.to_owned(),
         None => {
-            shell::run(&mut cargo(&["build", "--profile", "dist", "--bin", "rutter"]))?;
+            shell::run(&mut cargo(&[
+                "build",
+                "--profile=dist",
+                "--features=ecs",
+                "--bin",
+                "rutter",
+            ]))?;
             target.join("dist/rutter")
         }
     };

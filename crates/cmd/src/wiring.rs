@@ -408,7 +408,8 @@ fn start_sources(
     let mut addresses = net::host::addresses().context("the addresses of this host")?;
     addresses.push(config.advertise);
     let this = sources::ThisNode { name: config.node.name.clone(), addresses };
-    let tools = sources::Tools { definitions: crate::config::read_definitions };
+    let catalog = Arc::clone(&access.reader);
+    let tools = sources::Tools { definitions: crate::config::read_definitions, catalog };
     let prober = Arc::new(agent::start_prober(settings));
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
 }

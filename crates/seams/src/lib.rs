@@ -48,7 +48,8 @@ pub use registrar::{ExistingChecks, RegisterError, Registrar};
 pub use sessions::Sessions;
 pub use sink::{Applied, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
-    Complaint, Listed, Published, Publisher, Set, Source, SourceReport, Sources, publishing,
+    CloudMapInstance, CloudMapSet, Complaint, EventError, Inbox, Listed, NamedService, Published,
+    Publisher, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, publishing,
 };
 pub use waiters::{Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};

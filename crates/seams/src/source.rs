@@ -4,7 +4,8 @@
 //! again, the last set remains valid. An empty set removes all its instances.
 
 use crate::BoxFuture;
-use model::{InstanceId, Registration, Text};
+use model::cloud_map::{NamespaceKind, RecordType};
+use model::{InstanceId, Phase, Registration, Text, TextMap};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +37,128 @@ pub struct Set {
     /// A pass can be delayed, and skips sets that were replaced in the meantime. So a source must
     /// keep an id here for some minutes; an id that is listed again is not removed.
     pub ended: BTreeSet<InstanceId>,
+    /// The instances that belong to services of Cloud Map. They are not in `instances`.
+    pub cloud_map: Option<CloudMapSet>,
+}
+
+impl Set {
+    /// The number of instances.
+    pub fn listed(&self) -> usize {
+        let services = self.cloud_map.iter().flat_map(|set| &set.services);
+        self.instances.len() + services.map(|members| members.instances.len()).sum::<usize>()
+    }
+}
+
+/// The instances of a source in Cloud Map.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct CloudMapSet {
+    /// The region in which namespaces are found by name, and created.
+    pub region: Text,
+    /// The VPC of the private namespaces that are created.
+    pub vpc: Text,
+    /// The services with their instances.
+    pub services: Vec<ServiceInstances>,
+    /// If set, a service that was created for this source is deleted once it is empty and its
+    /// [`origin`](NamedService::origin) is not among these.
+    pub origins: Option<BTreeSet<Text>>,
+}
+
+/// The instances of a source in one service of Cloud Map.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ServiceInstances {
+    /// The service.
+    pub service: ServiceRef,
+    /// Its instances.
+    pub instances: Vec<CloudMapInstance>,
+}
+
+/// A service of Cloud Map.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ServiceRef {
+    /// The one with this id, which must exist.
+    Id(Text),
+    /// The one with these names. It and its namespace are created if they are missing and an instance is listed.
+    Named(NamedService),
+}
+
+/// A service of Cloud Map by name, with the settings for its creation. Those of an existing one are not changed.
+#[derive(Debug, Clone, PartialEq)]
+pub struct NamedService {
+    /// The name of its namespace.
+    pub namespace: Text,
+    /// The kind of that namespace.
+    pub kind: NamespaceKind,
+    /// Its name.
+    pub name: Text,
+    /// The types of its DNS records, each with its TTL in seconds.
+    pub records: Vec<(RecordType, u32)>,
+    /// Whether a DNS response has only one instance.
+    pub is_weighted: bool,
+    /// Whether the health of its instances counts.
+    pub has_health: bool,
+    /// The object of the source for which it is created.
+    pub origin: Text,
+}
+
+/// An instance of a service of Cloud Map.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CloudMapInstance {
+    /// Its id in that service.
+    pub id: Text,
+    /// Its attributes, with its addresses and its port.
+    pub attributes: TextMap,
+    /// Its phase, which is also its health.
+    pub phase: Phase,
+}
+
+impl ServiceRef {
+    /// What is equal for two references to one service: an empty text and its id, or the names of its namespace and
+    /// of itself.
+    pub fn key(&self) -> (Text, Text) {
+        match self {
+            ServiceRef::Id(id) => (Text::EMPTY, id.clone()),
+            ServiceRef::Named(named) => (named.namespace.clone(), named.name.clone()),
+        }
+    }
+}
+
+impl CloudMapInstance {
+    /// Whether Cloud Map shows it.
+    pub fn is_listed(&self) -> bool {
+        !matches!(self.phase, Phase::Staging | Phase::Killing)
+    }
+}
+
+/// Where a source receives events that are sent to the HTTP API.
+pub trait Inbox: Send + Sync + std::fmt::Debug {
+    /// Checks the secret of a sender. Call it before the event is read.
+    fn authorize(&self, secret: &[u8]) -> Result<(), EventError>;
+
+    /// Applies an event of an authorized sender. The catalog follows later.
+    fn deliver(&self, event: &[u8]) -> Result<(), EventError>;
+}
+
+/// Why an event was not applied.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum EventError {
+    /// No such source is configured.
+    #[error("this server has no such source")]
+    NoSource,
+    /// The source does not accept events; the text says how to enable them.
+    #[error("the source accepts no events; {0}")]
+    Disabled(&'static str),
+    /// The source runs on the server of this node.
+    #[error("the source runs on {0}; send the event there, or a poll finds the change")]
+    RunsOn(String),
+    /// The source has not started yet.
+    #[error("the source is not running; send the event again later")]
+    NotRunning,
+    /// The secret is missing or wrong.
+    #[error("the secret is missing or wrong")]
+    WrongSecret,
+    /// The event cannot be parsed, for this reason.
+    #[error("the event cannot be parsed: {0}")]
+    Malformed(String),
 }
 
 /// An instance in the set of a source.
@@ -67,6 +190,8 @@ pub struct Published {
     pub read_at: Option<Instant>,
     /// Why the last attempt to read failed; `None` if it succeeded.
     pub failure: Option<Complaint>,
+    /// Where the source receives events, while it runs here.
+    pub inbox: Option<Arc<dyn Inbox>>,
 }
 
 /// The sending end, with which a source publishes.
@@ -124,6 +249,11 @@ impl Publisher {
         });
     }
 
+    /// Makes the HTTP API pass the events for this source to an inbox.
+    pub fn accept_events(&self, inbox: Arc<dyn Inbox>) {
+        self.0.send_modify(|published| published.inbox = Some(inbox));
+    }
+
     /// Forgets everything that was published, because the source no longer runs here.
     pub fn forget(&self) {
         self.0.send_replace(Published::default());
@@ -168,4 +298,9 @@ pub trait Sources: Send + Sync {
     /// Waits until the catalog has the instances of each source, as far as they can be known: from its first read, or
     /// from before this process started.
     fn first_reads(&self) -> BoxFuture<'static, ()>;
+
+    /// Where the source of this kind and name receives events.
+    fn inbox(&self, _kind: &str, _name: &str) -> Result<Arc<dyn Inbox>, EventError> {
+        Err(EventError::NoSource)
+    }
 }

@@ -44,7 +44,7 @@ pub const PLUG: Plug = Plug {
 };
 
 fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
-    let directory = Directory::new(PathBuf::from(settings.text(&PATH)), tools);
+    let directory = Directory::new(PathBuf::from(settings.text(&PATH)), tools.definitions);
     Box::new(Files { directory, interval: settings.duration(&INTERVAL) })
 }
 

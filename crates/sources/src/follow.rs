@@ -7,6 +7,7 @@
 
 mod checks;
 
+use crate::cloud_map;
 use crate::place::ThisNode;
 use crate::wanted::wanted;
 use catalog::guard::{Guard, Read};
@@ -92,6 +93,8 @@ enum Failure {
     Write(#[from] WriteError),
     #[error("the source runs on {0} now")]
     RunsOn(NodeName),
+    #[error("there are no random numbers for new ids: {0}")]
+    Random(getrandom::Error),
 }
 
 impl Follower {
@@ -183,6 +186,7 @@ impl Follower {
             return Ok(self.progress.borrow().clone());
         }
         self.matched = None;
+        let refused = self.prepare(&mut view, set).await?;
         let mut progress = Progress::default();
         for attempt in 1..=ATTEMPTS {
             let (tables, reconciler) = (view.tables(), self.reconciler(&view)?);
@@ -191,7 +195,8 @@ impl Follower {
             let Compared { wanted, difference, held, complaints: wrong } = compared;
             let Difference { mut writes, removals, conflicts } = difference;
             writes.extend(removals);
-            let has_nothing_to_do = writes.is_empty() && conflicts.is_empty() && held == 0;
+            let has_nothing_to_do =
+                writes.is_empty() && conflicts.is_empty() && held == 0 && refused.is_empty();
             let done = |_: &Command| {};
             let last = attempt == ATTEMPTS;
             let reconciled = reconciler.propose(&*self.access.writer, writes, last, done).await?;
@@ -203,7 +208,7 @@ impl Follower {
             progress.is_contested = !conflicts.is_empty();
             progress.complaints = complaints(&conflicts, &reconciled);
             progress.complaints.extend(self.not_run.iter().cloned());
-            progress.complaints.extend(wrong);
+            progress.complaints.extend(wrong.into_iter().chain(refused.iter().cloned()));
             self.remember(&wanted, set.is_partial || held > 0);
             if has_nothing_to_do {
                 self.matched = Some(Matched { set: Arc::clone(set), tables });
@@ -214,6 +219,24 @@ impl Follower {
             view = reader.view();
         }
         Ok(progress)
+    }
+
+    /// Creates and deletes the namespaces and services of Cloud Map for a set, and replaces the view by one that has
+    /// these changes. Returns those that the catalog refuses.
+    async fn prepare(&self, view: &mut Arc<View>, set: &Set) -> Result<Vec<Complaint>, Failure> {
+        let Some(wanted) = &set.cloud_map else { return Ok(Vec::new()) };
+        let mut random = [0; 32];
+        getrandom::fill(&mut random).map_err(Failure::Random)?;
+        let reader = &*self.access.reader;
+        let changes = |view: &View| cloud_map::changes(view, &self.owner, wanted, random);
+        let commands = evaluate(reader, Arc::clone(view), HOLD_LIMIT, changes).await?;
+        if commands.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (reconciler, writer) = (self.reconciler(view)?, &*self.access.writer);
+        let reconciled = reconciler.propose(writer, commands, true, |_| {}).await?;
+        *view = reader.current(Consistency::Default).await?;
+        Ok(complaints(&[], &reconciled))
     }
 
     /// The identity under which the differences to this view are written.
@@ -237,12 +260,16 @@ impl Follower {
     /// Compares a set with a view of the catalog.
     fn compare(&mut self, view: &View, set: &Set, reads: u64) -> Held<Compared> {
         let (mut wanted, mut complaints) = wanted(&self.this, view, set)?;
+        if let Some(set) = &set.cloud_map {
+            cloud_map::add_nodes(view, set, &mut wanted.nodes, &mut complaints)?;
+        }
         self.fill_in(view, &mut wanted)?;
         let mut difference = reconcile(view, Tenant::DEFAULT, &self.owner, &wanted)?;
         let mut kept = removed_instances(&difference.removals);
         complaints.extend(self.keep_unread(&mut difference.removals, set));
         let now = self.began.elapsed();
-        let (is_withdrawal, ended) = (set.is_withdrawal, &set.ended);
+        let (is_withdrawal, ended) =
+            (set.is_withdrawal, &cloud_map::not_lost(set, &difference.removals));
         let read = Read { number: reads, now, is_withdrawal, ended };
         let held = self.guard.filter(view, &mut difference, read)?;
         let removed = removed_instances(&difference.removals);
@@ -336,6 +363,7 @@ fn subject(command: &Command) -> String {
         Command::RemoveInstance(node, id) | Command::HoldInstance(node, id) => {
             format!("instance {id} on {node}")
         }
+        Command::CloudMap(request) => cloud_map::subject(&request.change),
         other => format!("{other:?}"),
     }
 }

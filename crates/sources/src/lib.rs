@@ -4,10 +4,12 @@
 //! of them. To add a source: a file beside `file` and a line in [`SOURCES`]; the configuration, its complaints and
 //! `rutter sources` follow.
 //!
-//! Decisions 0000, 0017, 0018.
+//! Decisions 0000, 0017, 0018, 0021.
 
 mod alias;
+mod cloud_map;
 mod counters;
+mod ecs;
 mod file;
 mod first_reads;
 mod follow;
@@ -24,8 +26,8 @@ mod upstream;
 mod wanted;
 
 pub use place::ThisNode;
-pub use plug::{Configured, Defined, Plug, Scope, Tools};
+pub use plug::{Configured, Defined, Definitions, Plug, Scope, Tools};
 pub use running::Running;
 
 /// Every source.
-pub const SOURCES: &[Plug] = &[file::PLUG, marathon::PLUG, mesos::PLUG];
+pub const SOURCES: &[Plug] = &[ecs::PLUG, file::PLUG, marathon::PLUG, mesos::PLUG];

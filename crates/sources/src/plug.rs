@@ -2,8 +2,9 @@
 
 use lang::settings::{Adapter, Key, Settings};
 use model::Registration;
-use seams::Source;
+use seams::{Reader, Source};
 use std::path::Path;
+use std::sync::Arc;
 
 /// A kind of source.
 pub struct Plug {
@@ -30,12 +31,17 @@ pub enum Scope {
     Cluster,
 }
 
-/// Functions that the program provides for its sources.
-#[derive(Debug, Clone, Copy)]
+/// What the program provides for its sources.
+#[derive(Clone)]
 pub struct Tools {
     /// Parses a file of definitions like the agent's configuration.
-    pub definitions: fn(&Path) -> Defined,
+    pub definitions: Definitions,
+    /// The catalog, for a source whose instances depend on what exists there.
+    pub catalog: Arc<dyn Reader>,
 }
+
+/// A parser for files of definitions.
+pub type Definitions = fn(&Path) -> Defined;
 
 /// The definitions in a file.
 #[derive(Debug, Default)]

@@ -8,8 +8,8 @@ use crate::turns::Runner;
 use catalog::View;
 use model::{NodeName, Owner, Tenant};
 use seams::{
-    BoxFuture, Candidacy, CatalogAccess, Leases, NoLeases, Prober, Published, RunsOn, SourceReport,
-    Sources,
+    BoxFuture, Candidacy, CatalogAccess, EventError, Inbox, Leases, NoLeases, Prober, Published,
+    RunsOn, SourceReport, Sources,
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
@@ -106,8 +106,8 @@ impl Running {
         let runs_on = candidacy.runs_on.clone();
         let task = match configured.clone() {
             Some(Configured { plug, settings, .. }) => {
-                let tools = self.tools;
-                let open = move || (plug.open)(&settings, tools);
+                let tools = self.tools.clone();
+                let open = move || (plug.open)(&settings, tools.clone());
                 tokio::spawn(runner.run(open, runs_on.clone()))
             }
             None => tokio::spawn(runner.withdraw()),
@@ -162,6 +162,17 @@ impl Sources for Running {
         });
         Box::pin(first_reads(passes.collect(), !known.is_empty()))
     }
+
+    fn inbox(&self, kind: &str, name: &str) -> Result<Arc<dyn Inbox>, EventError> {
+        let is_it = |is: &Configured| is.plug.kind == kind && is.name == name;
+        let followed = self.lock();
+        let one = followed.iter().find(|one| one.configured.as_ref().is_some_and(is_it));
+        let one = one.ok_or(EventError::NoSource)?;
+        if let RunsOn::Other(node) = &*one.runs_on.borrow() {
+            return Err(EventError::RunsOn(node.to_string()));
+        }
+        one.published.borrow().inbox.clone().ok_or(EventError::NotRunning)
+    }
 }
 
 impl Followed {
@@ -182,7 +193,7 @@ impl Followed {
             },
             age: published.read_at.map(|at| at.elapsed()),
             is_failing: published.failure.is_some(),
-            listed: set.map_or(0, |set| set.instances.len()),
+            listed: set.map_or(0, |set| set.listed()),
             in_catalog: owned.map_or(0, |owned| owned.instances),
             held: progress.held,
             complaints: complaints.cloned().collect(),

@@ -29,7 +29,7 @@ fn build() -> PathBuf {
     let here = std::env::current_exe().expect("a running test has an executable");
     let profile_dir = here.ancestors().nth(2).expect("test executables are in target/PROFILE/deps");
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["build", "--quiet", "--package", "rutter", "--bin", "rutter"]);
+    cargo.args(["build", "--quiet", "--package", "rutter", "--features=ecs", "--bin", "rutter"]);
     if profile_dir.ends_with("release") {
         cargo.arg("--release");
     }

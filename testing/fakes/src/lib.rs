@@ -1,6 +1,6 @@
-//! A fake Marathon and a fake Mesos master, which speak the real protocols over real sockets.
+//! Fakes of Marathon, a Mesos master and [ECS](ecs), which speak the real protocols over real sockets.
 //!
-//! | mode | what is served |
+//! | mode of the first two | what is served |
 //! |---|---|
 //! | recorded | the bytes of `testing/fixtures/{marathon,mesos}`, edited where a test needs another cluster |
 //! | live | a [`Cluster`]: apps that clients post, whose tasks are real `nginx` and `redis-server` processes |
@@ -10,6 +10,7 @@
 //! their own.
 
 pub mod cluster;
+pub mod ecs;
 pub mod faults;
 pub mod fixtures;
 pub mod http;
@@ -18,6 +19,7 @@ pub mod mesos;
 pub mod stream;
 
 pub use cluster::{Agent, Cluster};
+pub use ecs::Ecs;
 pub use faults::Fault;
 pub use marathon::Marathon;
 pub use mesos::Mesos;

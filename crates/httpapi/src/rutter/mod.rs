@@ -5,6 +5,7 @@ mod complaints;
 pub mod converge;
 pub mod digest;
 pub mod drain;
+pub mod ecs_events;
 pub mod sinks;
 pub mod sources;
 pub mod why;
@@ -64,6 +65,11 @@ pub static ROUTES: &[Route] = &[
         &[(Get, Handler::Act(|call| Box::pin(sources::sources(call))))],
     ),
     Route::new("/v1/rutter/why/", Class::Bulk, &[(Get, Handler::Read(WHY))]),
+    Route::new(
+        "/v1/sources/ecs/",
+        Class::Write,
+        &[(Post, Handler::Act(|call| Box::pin(ecs_events::receive(call))))],
+    ),
     Route::new(
         "/metrics",
         Class::Bulk,

@@ -82,12 +82,14 @@ fn sample(pattern: &str) -> (String, &'static str) {
 }
 
 /// Endpoints without access control, because they return nothing that needs protection.
-const OPEN: [&str; 5] = [
+const OPEN: [&str; 6] = [
     "/v1/status/leader",
     "/v1/status/peers",
     "/v1/catalog/datacenters",
     "/v1/coordinate/node/",
     "/v1/agent/token/",
+    // It requires the secret of its source instead of a token.
+    "/v1/sources/ecs/",
 ];
 
 /// Whether the feature is unsupported or disabled, which is independent of rights.

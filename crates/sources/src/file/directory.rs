@@ -2,7 +2,7 @@
 
 use super::changes::Due;
 use super::list;
-use crate::plug::{Defined, Tools};
+use crate::plug::{Defined, Definitions};
 use seams::{Complaint, Listed, Set};
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +24,7 @@ pub type Mark = (u64, u64, i64, i64);
 /// The directory.
 pub struct Directory {
     path: PathBuf,
-    tools: Tools,
+    parse: Definitions,
     files: BTreeMap<PathBuf, File>,
 }
 
@@ -38,8 +38,8 @@ struct File {
 }
 
 impl Directory {
-    pub fn new(path: PathBuf, tools: Tools) -> Directory {
-        Directory { path, tools, files: BTreeMap::new() }
+    pub fn new(path: PathBuf, parse: Definitions) -> Directory {
+        Directory { path, parse, files: BTreeMap::new() }
     }
 
     /// Reads the state of the files, not their contents.
@@ -83,7 +83,7 @@ impl Directory {
         }
         for path in &due.complete {
             let known = known.remove(path).unwrap_or_default();
-            self.files.insert(path.clone(), read(path, self.tools).after(path, known));
+            self.files.insert(path.clone(), read(path, self.parse).after(path, known));
         }
         let count = self.files.values().map(|file| file.instances.len()).sum::<usize>();
         if count > MOST_INSTANCES {
@@ -166,7 +166,7 @@ fn is_ignored(path: &Path) -> bool {
     name.starts_with('.') || name.starts_with('#') || ENDINGS.iter().any(|end| name.ends_with(end))
 }
 
-fn read(path: &Path, tools: Tools) -> File {
+fn read(path: &Path, parse: Definitions) -> File {
     let shown = path.display();
     let complain =
         |cause, detail| File { complaints: vec![Complaint { cause, detail }], ..File::default() };
@@ -180,7 +180,7 @@ fn read(path: &Path, tools: Tools) -> File {
     }
     let ending = path.extension().and_then(|ending| ending.to_str()).map(str::to_ascii_lowercase);
     if matches!(ending.as_deref(), Some("hcl" | "json")) {
-        return definitions((tools.definitions)(path));
+        return definitions(parse(path));
     }
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,

@@ -22,8 +22,6 @@ fn definitions(path: &Path) -> Defined {
     }
 }
 
-const TOOLS: Tools = Tools { definitions };
-
 fn shown(set: &Set) -> (Vec<String>, Vec<String>, bool) {
     let instance = |one: &seams::Listed| format!("{}@{}", one.registration.instance.id, one.host);
     let complaint = |one: &Complaint| one.cause.to_owned();
@@ -49,7 +47,7 @@ fn a_file_with_a_mistake_withdraws_nothing_and_costs_the_others_nothing() {
     let write = |name: &str, text: &str| {
         std::fs::write(place.path().join(name), text).expect("the directory can be written");
     };
-    let mut directory = Directory::new(place.path().to_owned(), TOOLS);
+    let mut directory = Directory::new(place.path().to_owned(), definitions);
     check(&mut directory, &[], &[], false);
     write("a.txt", "web h1:80\nweb h2:80\n");
     write("b.json", "service db");
@@ -77,7 +75,7 @@ fn a_file_with_a_mistake_withdraws_nothing_and_costs_the_others_nothing() {
 fn a_path_may_be_one_file_and_a_missing_one_is_a_failure() {
     let place = tempfile::tempdir().expect("the temporary directory can be written");
     let path = place.path().join("list");
-    let mut directory = Directory::new(path.clone(), TOOLS);
+    let mut directory = Directory::new(path.clone(), definitions);
     let failure = read(&mut directory).expect_err("nothing is there");
     assert_eq!(failure.cause, "directory cannot be read");
     std::fs::write(&path, "\u{feff}web h1:80\r\n").expect("the directory can be written");
@@ -95,7 +93,7 @@ async fn changes_are_published_and_a_directory_that_is_gone_keeps_the_last_set()
     let place = tempfile::tempdir().expect("the temporary directory can be written");
     let path = place.path().join("services.d");
     std::fs::create_dir(&path).expect("the directory can be written");
-    let files = Files { directory: Directory::new(path.clone(), TOOLS), interval: LOOK * 10 };
+    let files = Files { directory: Directory::new(path.clone(), definitions), interval: LOOK * 10 };
     let (publisher, mut published) = publishing();
     let running = tokio::spawn(Box::new(files).run(publisher));
     let lists = |count: usize| {

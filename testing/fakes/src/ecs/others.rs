@@ -1,0 +1,97 @@
+//! The operations of EC2, load balancers, STS, Cloud Map and SQS.
+//!
+//! The queue never delays a response, and a message that was not deleted is received again at once.
+
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+
+use super::calls::name;
+use super::signature::{ROLE_KEY_ID, ROLE_TOKEN, SECRET_ACCESS_KEY};
+use super::{Account, Refusal};
+
+/// The service, the operation and the parameters of a form.
+pub(super) fn read_form(body: &[u8]) -> (&'static str, String, Value) {
+    let text = String::from_utf8_lossy(body).replace('+', " ");
+    let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let pairs = text.split('&').filter_map(|pair| pair.split_once('='));
+    let form: Value = pairs.map(|(key, value)| (decoded(key), decoded(value))).collect();
+    let service = match form["Version"].as_str() {
+        Some("2016-11-15") => "ec2",
+        Some("2015-12-01") => "elasticloadbalancing",
+        _ => "sts",
+    };
+    (service, form["Action"].as_str().unwrap_or_default().to_owned(), form)
+}
+
+/// The response to a call with a form.
+pub(super) fn xml(account: &Account, operation: &str, form: &Value) -> Result<String, Refusal> {
+    let content = match operation {
+        "DescribeInstances" if form["Filter.1.Name"] == "instance-id" => {
+            let values =
+                (1..).map_while(|number| form[format!("Filter.1.Value.{number}")].as_str());
+            let items = values.filter_map(|id| account.machines.get_key_value(id)).map(|(id, address)| {
+                let other = "<networkInterfaceSet><item><privateIpAddress>192.0.2.1</privateIpAddress></item></networkInterfaceSet>";
+                let own = format!("<ipAddress>198.51.100.1</ipAddress><privateIpAddress>{address}</privateIpAddress>");
+                format!("<item><instancesSet><item><instanceId>{id}</instanceId>{other}{own}</item></instancesSet></item>")
+            });
+            format!("<reservationSet>{}</reservationSet>", items.collect::<String>())
+        }
+        "DescribeTargetHealth" if form["TargetGroupArn"].is_string() => {
+            let members = account.targets.iter().map(|(id, port, state)| {
+                let target = format!("<Target><Id>{id}</Id><Port>{port}</Port></Target>");
+                format!(
+                    "<member>{target}<TargetHealth><State>{state}</State></TargetHealth></member>"
+                )
+            });
+            let all = format!(
+                "<TargetHealthDescriptions>{}</TargetHealthDescriptions>",
+                members.collect::<String>()
+            );
+            format!("<DescribeTargetHealthResult>{all}</DescribeTargetHealthResult>")
+        }
+        "AssumeRole" if form["ExternalId"].as_str() == account.role => format!(
+            "<AssumeRoleResult><Credentials><AccessKeyId>{ROLE_KEY_ID}</AccessKeyId>\
+             <SecretAccessKey>{SECRET_ACCESS_KEY}</SecretAccessKey><SessionToken>{ROLE_TOKEN}</SessionToken>\
+             <Expiration>2999-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult>"
+        ),
+        _ => return Err(("InvalidAction", format!("{operation} is unknown or lacks a parameter"))),
+    };
+    Ok(format!(
+        "<?xml version=\"1.0\"?>\n<{operation}Response xmlns=\"urn:fake\">{content}</{operation}Response>"
+    ))
+}
+
+/// The response to a call with JSON.
+pub(super) fn json(
+    account: &mut Account,
+    operation: &str,
+    input: &Value,
+) -> Result<Value, Refusal> {
+    let found = |member: &str, code| match account.cloud_map.get(name(&input["Id"])) {
+        Some(object) => Ok(json!({ member: object })),
+        None => Err((code, input["Id"].to_string())),
+    };
+    match operation {
+        "GetService" => found("Service", "ServiceNotFound"),
+        "GetNamespace" => found("Namespace", "NamespaceNotFound"),
+        "ReceiveMessage" => {
+            let most = input["MaxNumberOfMessages"].as_u64().unwrap_or(1) as usize;
+            let messages = account.queue.iter_mut().take(most).map(|(receipt, (body, receives))| {
+                *receives += 1;
+                let attributes = json!({ "ApproximateReceiveCount": receives.to_string() });
+                json!({ "Body": body, "ReceiptHandle": receipt.to_string(), "Attributes": attributes })
+            });
+            let messages: Vec<Value> = messages.collect();
+            Ok(if messages.is_empty() { json!({}) } else { json!({ "Messages": messages }) })
+        }
+        "DeleteMessageBatch" => {
+            let entries = input["Entries"].as_array().into_iter().flatten();
+            for receipt in entries.filter_map(|entry| entry["ReceiptHandle"].as_str()?.parse().ok())
+            {
+                account.queue.remove(&receipt);
+            }
+            Ok(json!({ "Successful": [], "Failed": [] }))
+        }
+        _ => Err(("UnknownOperationException", operation.to_owned())),
+    }
+}

@@ -1,6 +1,6 @@
 //! The resources of AWS Cloud Map: namespaces, their services, and the operations that change them.
 //!
-//! An instance of Cloud Map is an ordinary [`Instance`](crate::Instance) with a [`Membership`]. It lies on a node
+//! An instance of Cloud Map is an ordinary [`Instance`](crate::Instance) with a [`Membership`]. It is on a node
 //! that is named by the id of its service, so equal instance ids in two services are different rows.
 //!
 //! Source: AWS Cloud Map API Reference, "Data types". Decision 0020.

@@ -93,6 +93,17 @@ pub enum Change {
         /// The new status.
         is_healthy: bool,
     },
+    /// Set the result of a probe, unless the instance is gone or no longer probed; a duty of the leader.
+    Probed {
+        /// The service.
+        service: Text,
+        /// The instance.
+        instance: Text,
+        /// The new status.
+        is_healthy: bool,
+        /// The output of the probe.
+        output: Text,
+    },
     /// Apply the custom statuses whose delay has passed; a duty of the leader.
     SettleHealth,
     /// Set and remove tags.

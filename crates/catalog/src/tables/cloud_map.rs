@@ -173,6 +173,9 @@ impl Tx<'_> {
             Change::SetHealth { service, instance, is_healthy } => {
                 done(self.set_health(&service, &instance, is_healthy, delay_ms)?)
             }
+            Change::Probed { service, instance, is_healthy, output } => {
+                done(self.set_probed(&service, &instance, is_healthy, output)?)
+            }
             Change::SettleHealth => done(self.settle_health()?),
             Change::ChangeTags { of, id, set, remove } => {
                 done(self.change_tags(of, &id, set, &remove)?)

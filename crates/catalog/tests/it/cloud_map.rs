@@ -65,6 +65,15 @@ fn changes() -> Vec<(&'static str, Change)> {
             "set-health",
             Change::SetHealth { service: id.clone(), instance: "A".into(), is_healthy: false },
         ),
+        (
+            "probed",
+            Change::Probed {
+                service: id.clone(),
+                instance: "A".into(),
+                is_healthy: true,
+                output: "up".into(),
+            },
+        ),
         // These two are rejected.
         ("delete-service", Change::DeleteService(id)),
         ("delete-namespace", Change::DeleteNamespace(ns)),

@@ -151,7 +151,7 @@ impl DnsConfig {
 }
 
 impl Service {
-    /// The node on which its instances lie.
+    /// The node of its instances.
     pub fn node(&self) -> NodeName {
         NodeName::new(self.id.clone())
     }

@@ -60,6 +60,12 @@ fn write_change(change: &Change) -> wire::Request {
             is_healthy: *is_healthy,
             ..of(12, service)
         },
+        Change::Probed { service, instance, is_healthy, output } => Message {
+            instance_id: instance.to_string(),
+            is_healthy: *is_healthy,
+            description: Some(output.to_string()),
+            ..of(15, service)
+        },
         Change::SettleHealth => of(13, ""),
         Change::ChangeTags { of: tagged, id, set, remove } => Message {
             tagged: tagged.number(),
@@ -108,6 +114,10 @@ fn read_change(from: wire::Request) -> Result<Change, Fault> {
         12 => Change::SetHealth { service: id, instance, is_healthy: from.is_healthy },
         13 => Change::SettleHealth,
         14 => Change::ChangeTags { of: Numbered::of(from.tagged)?, id, set, remove },
+        15 => {
+            let (is_healthy, output) = (from.is_healthy, description.unwrap_or_default());
+            Change::Probed { service: id, instance, is_healthy, output }
+        }
         _ => return Err(Fault::Unknown("change of Cloud Map")),
     })
 }

@@ -169,6 +169,7 @@ pub(in crate::format) struct Request {
     pub service: Option<Service>,
     #[prost(message, optional, tag = "10")]
     pub instance: Option<Instance>,
+    /// Also the output of a probe.
     #[prost(string, optional, tag = "11")]
     pub description: Option<String>,
     #[prost(uint32, optional, tag = "12")]

@@ -91,6 +91,22 @@ impl Tx<'_> {
         Ok(())
     }
 
+    pub(super) fn set_probed(
+        &mut self,
+        service: &Text,
+        id: &Text,
+        is_healthy: bool,
+        output: Text,
+    ) -> Result<(), Refusal> {
+        let all = self.directory();
+        let is_probed =
+            all.service(service).is_some_and(|row| matches!(row.health, HealthConfig::Probed(_)));
+        match all.instance(service, id).filter(|_| is_probed) {
+            Some(instance) => self.put_check(instance.cloud_map_check(is_healthy, output)),
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn settle_health(&mut self) -> Result<(), Refusal> {
         let due = self.directory().pending_health().filter(|(_, due)| *due <= self.time);
         let due: Vec<_> = due.filter_map(|(key, _)| self.state.instance(key).cloned()).collect();

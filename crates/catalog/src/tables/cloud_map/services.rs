@@ -55,6 +55,13 @@ impl Tx<'_> {
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
         }
+        if health == HealthConfig::None {
+            let checks =
+                self.directory().instances(id).into_iter().map(|row| row.cloud_map_check_id());
+            for check in checks.collect::<Vec<_>>() {
+                self.remove_check(&old.node(), &check);
+            }
+        }
         let description = description.or_else(|| old.description.clone());
         self.put_service(Service { description, dns, health, ..old.claim.clone() }, Some(&old));
         self.touch_instances(id);

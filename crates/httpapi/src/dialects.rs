@@ -1,6 +1,9 @@
 //! The dialects that are served, and their ports.
 
+use crate::aws::SharedSettings;
+use crate::cloud_map::CloudMap;
 use crate::consul::{self, Consul};
+use crate::dialect::Dialect;
 use crate::face::Listener;
 use crate::routes::{Routes, Verb};
 use crate::rutter;
@@ -8,11 +11,23 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 impl Listener {
-    /// The HTTP port. To add a dialect, implement [`Dialect`](crate::dialect::Dialect) in a new file and add
+    /// The HTTP port. To add a dialect, implement [`Dialect`] in a new file and add
     /// it here before Consul's, which gets all requests that no other dialect claims.
     pub fn http(socket: TcpListener) -> Listener {
         Listener { socket, dialects: vec![Arc::new(Consul(&ROUTES))] }
     }
+
+    /// Adds dialects before those that the port has.
+    pub fn with(mut self, dialects: &[Arc<dyn Dialect>]) -> Listener {
+        self.dialects.splice(..0, dialects.iter().cloned());
+        self
+    }
+}
+
+/// The dialects of AWS, for their own port and for the HTTP port. Without settings they only report that they are not
+/// enabled.
+pub fn aws_dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
+    CloudMap::dialects(settings)
 }
 
 /// The endpoints of Consul and our own.

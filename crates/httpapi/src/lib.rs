@@ -5,12 +5,14 @@
 //! query evaluates the same function again. Consul's API is in `consul`, with a file for each family of
 //! endpoints, and our own endpoints are in `rutter`.
 //!
-//! Decisions 0005, 0011, 0012.
+//! Decisions 0005, 0011, 0012, 0020.
 
 mod admission;
 mod answer;
+pub mod aws;
 mod cache;
 mod call;
+pub mod cloud_map;
 mod consul;
 mod context;
 pub mod dialect;
@@ -32,7 +34,7 @@ mod target;
 pub use consul::bodies;
 pub use consul::definitions;
 pub use context::{Context, Identity, Settings};
-pub use dialects::endpoints;
+pub use dialects::{aws_dialects, endpoints};
 pub use face::{Listener, Server, start};
 pub use meters::Meters;
 pub use metrics::Metrics;

@@ -1,0 +1,142 @@
+//! `DiscoverInstances`, which clients call all the time, and its revision.
+//!
+//! The instances of a service are encoded at the first request after a change. Each response is a random selection of
+//! these pieces.
+
+use super::error::{Code, Error};
+use super::instances::status_name;
+use super::protocol::Protocol;
+use super::scope::{Listed, NamespaceRow, Scope, ServiceRow, Step, object};
+use bytes::Bytes;
+use catalog::ServiceKey;
+use foldhash::HashMap;
+use model::cloud_map::{HealthConfig, HealthStatus};
+use model::{Index, Tenant, Text, TextMap};
+use serde_json::json;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+/// The number of instances in a response if the request names none.
+const DEFAULT_RESULTS: u32 = 100;
+
+/// The maximum size of all encoded instances, in bytes. At this size the cache is emptied.
+const CACHE_BYTES: usize = 32 << 20;
+
+/// The encoded instances of the services that were discovered.
+#[derive(Default)]
+pub struct Cache(Mutex<Cached>);
+
+#[derive(Default)]
+struct Cached {
+    /// By the name of the namespace and the id of the service.
+    services: HashMap<(Tenant, Text, Text, Protocol), Arc<Prepared>>,
+    bytes: usize,
+}
+
+/// The instances of a service.
+struct Prepared {
+    /// The last change of the service, and of its instances or their checks.
+    valid_for: (Index, Index),
+    instances: Vec<Encoded>,
+    bytes: usize,
+}
+
+struct Encoded {
+    attributes: TextMap,
+    health: HealthStatus,
+    bytes: Bytes,
+}
+
+pub fn instances(scope: &Scope<'_>) -> Result<Step, Error> {
+    let rate = scope.settings.discover_rate;
+    admit(scope.api.discover_rate.take(rate, rate.saturating_mul(2), Instant::now()))?;
+    let (input, (namespace, service)) = (scope.input, find(scope)?);
+    let prepared = prepared(scope, &namespace, &service);
+    let required: Vec<_> = input.entries("QueryParameters").collect();
+    let mut selected: Vec<&Encoded> =
+        prepared.instances.iter().filter(|one| one.has(&required)).collect();
+    let is_healthy = |one: &Encoded| one.health != HealthStatus::Unhealthy;
+    // Without a health check the filter is ignored, and only instances that an operator drains are unhealthy.
+    match input.optional("HealthStatus").filter(|_| service.health != HealthConfig::None) {
+        Some("ALL") => {}
+        Some("UNHEALTHY") => selected.retain(|one| !is_healthy(one)),
+        Some("HEALTHY_OR_ELSE_ALL") => prefer(&mut selected, is_healthy),
+        _ => selected.retain(|one| is_healthy(one)),
+    }
+    let optional: Vec<_> = input.entries("OptionalParameters").collect();
+    prefer(&mut selected, |one| one.has(&optional));
+    fastrand::shuffle(&mut selected);
+    let limit = input.number("MaxResults").unwrap_or(DEFAULT_RESULTS) as usize;
+    let pieces: Vec<&Bytes> = selected.iter().take(limit).map(|one| &one.bytes).collect();
+    Ok(Step::Encoded(scope.protocol.join(&pieces, scope.revision(&service).number)))
+}
+
+pub fn revision(scope: &Scope<'_>) -> Result<Step, Error> {
+    let rate = scope.settings.revision_rate;
+    admit(scope.api.revision_rate.take(rate, rate, Instant::now()))?;
+    let (_, service) = find(scope)?;
+    Ok(Step::Respond(json!({ "InstancesRevision": scope.revision(&service).number })))
+}
+
+fn admit(is_within_rate: bool) -> Result<(), Error> {
+    is_within_rate
+        .then_some(())
+        .ok_or_else(|| Error::new(Code::RequestLimitExceeded, "Rate exceeded"))
+}
+
+fn find(scope: &Scope<'_>) -> Result<(NamespaceRow, ServiceRow), Error> {
+    if !scope.is_own_account() {
+        return Err(Error::new(
+            Code::NamespaceNotFound,
+            "No namespace of another account exists here",
+        ));
+    }
+    let namespace = scope.namespace_named(scope.input.text("NamespaceName"))?;
+    let service = scope.service_named(&namespace, scope.input.text("ServiceName"))?;
+    Ok((namespace, service))
+}
+
+/// Keeps only the preferred instances, if there are any.
+fn prefer(selected: &mut Vec<&Encoded>, is_preferred: impl Fn(&Encoded) -> bool) {
+    if selected.iter().any(|one| is_preferred(one)) {
+        selected.retain(|one| is_preferred(one));
+    }
+}
+
+impl Encoded {
+    fn has(&self, wanted: &[(&str, &str)]) -> bool {
+        wanted.iter().all(|(key, value)| self.attributes.get(key).is_some_and(|own| own == *value))
+    }
+}
+
+/// The instances of a service, from the cache if it has them for this view.
+fn prepared(scope: &Scope<'_>, namespace: &NamespaceRow, service: &ServiceRow) -> Arc<Prepared> {
+    let mark = scope.view.service_mark(&ServiceKey::new(scope.tenant, &service.consul_name));
+    let valid_for = (service.modified, mark.map_or(scope.view.index(), |mark| mark.health));
+    let key = (scope.tenant, namespace.http_name.clone(), service.id.clone(), scope.protocol);
+    let cache = || scope.api.prepared.0.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = cache().services.get(&key).filter(|known| known.valid_for == valid_for) {
+        return Arc::clone(known);
+    }
+    let encode = |Listed { id, attributes, health, .. }| {
+        let bytes = scope.protocol.encode(json!({
+            "InstanceId": id,
+            "NamespaceName": namespace.http_name,
+            "ServiceName": service.name,
+            "HealthStatus": status_name(health),
+            "Attributes": object(&attributes),
+        }));
+        Encoded { attributes, health, bytes }
+    };
+    let instances: Vec<Encoded> = scope.instances(service).into_iter().map(encode).collect();
+    let bytes =
+        instances.iter().map(|one| size_of::<Encoded>() + one.bytes.len()).sum::<usize>() + 256;
+    let prepared = Arc::new(Prepared { valid_for, instances, bytes });
+    let mut cache = cache();
+    if cache.bytes + bytes > CACHE_BYTES {
+        *cache = Cached::default();
+    }
+    let replaced = cache.services.insert(key, Arc::clone(&prepared));
+    cache.bytes = cache.bytes + bytes - replaced.map_or(0, |old| old.bytes);
+    prepared
+}

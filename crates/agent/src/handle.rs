@@ -54,6 +54,8 @@ pub struct Config {
     /// raised its limit, set the original one here for scripts that close every possible file or
     /// cannot handle high file numbers.
     pub open_files: Option<u64>,
+    /// Whether HTTP checks pass with a status from 200 to 399 and fail with any other, as those of Route 53 do.
+    pub judges_as_route53: bool,
 }
 
 /// The definitions in the agent's files: services with their checks, and separate checks.
@@ -91,6 +93,7 @@ impl Config {
             discard_output: false,
             most_probes: MAX_PROBES,
             open_files: None,
+            judges_as_route53: false,
         }
     }
 }

@@ -12,6 +12,7 @@
 
 mod alias;
 mod checks;
+mod cloud_map;
 mod counters;
 mod discoverable;
 mod event_loop;
@@ -24,6 +25,7 @@ mod sync;
 mod time;
 
 pub use checks::{MAX_PROBES, MIN_CRITICAL_LIMIT, MIN_INTERVAL, REAP_PERIOD};
+pub use cloud_map::CloudMapHealth;
 pub use counters::Counters;
 pub use discoverable::{undiscoverable, undiscoverable_names};
 pub use handle::{Agent, Config, Definitions, Files, Scripts, start};

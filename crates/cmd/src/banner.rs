@@ -13,6 +13,8 @@ pub struct Bound {
     pub http: Vec<SocketAddr>,
     /// The addresses of Mesos-DNS's HTTP API.
     pub mesos_dns: Vec<SocketAddr>,
+    /// The addresses of the port for Cloud Map and Route 53.
+    pub cloud_map: Vec<SocketAddr>,
     /// The DNS addresses, one for each client address.
     pub dns: Vec<SocketAddr>,
     /// The address for other servers.
@@ -47,6 +49,10 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     if as_consul {
         text += "\n==> Log data will now stream in as it occurs:\n\n";
     }
+    if let Some(address) = crate::wiring::reachable(&bound.cloud_map) {
+        writeln!(text, "\nFor the AWS CLI and SDKs:\n\n{}", aws_variables(address))
+            .expect("a string");
+    }
     let (http, dns) = (first(&bound.http), first(&bound.dns));
     write!(text, "ports: http={http} dns={dns} server={}", bound.server).expect("a string");
     write!(text, " gossip={}", SocketAddr::new(config.members.gossip_bind, bound.gossip_port))
@@ -54,7 +60,20 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     if let Some(mesos_dns) = bound.mesos_dns.first() {
         write!(text, " mesos_dns={mesos_dns}").expect("a string");
     }
+    if let Some(cloud_map) = bound.cloud_map.first() {
+        write!(text, " cloud_map={cloud_map}").expect("a string");
+    }
     text + "\n"
+}
+
+/// The commands that direct the clients of AWS to this address. Without the last, they put `data-` before the host to
+/// discover instances.
+pub fn aws_variables(address: SocketAddr) -> String {
+    format!(
+        "  export AWS_ENDPOINT_URL_SERVICEDISCOVERY=http://{address}\n  \
+           export AWS_ENDPOINT_URL_ROUTE_53=http://{address}\n  \
+           export AWS_DISABLE_HOST_PREFIX_INJECTION=true\n"
+    )
 }
 
 fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, String)> {

@@ -3,6 +3,7 @@
 //! A reload is atomic: all files are read and checked first, and the agent accepts all definitions or none. Settings
 //! that need a restart are logged at each reload until the process is restarted.
 
+use crate::config::cloud_map::{self, CloudMap};
 use crate::config::mesos_dns::{self, MesosDns};
 use crate::config::{Inputs, Loaded, Own, changed};
 use crate::logs::LogLevel;
@@ -58,6 +59,8 @@ pub struct Parts {
     pub sinks: Arc<sinks::Running>,
     /// The block `mesos_dns` at the start, and its HTTP API.
     pub mesos_dns: Option<(MesosDns, Arc<httpapi::mesos_dns::MesosDns>)>,
+    /// The settings of the APIs of AWS, if they are served.
+    pub aws: Option<httpapi::aws::SharedSettings>,
     /// The DNS server.
     pub dns: dns::Live,
     /// The DNS settings at the start, whose zones cannot be changed.
@@ -150,6 +153,12 @@ impl Process {
             followed.map_err(|error| loaded.refused(error, &registered))?;
             parts.dns.reconfigure(&config.dns)?;
             self.follow(&loaded.own);
+            // Without the block the old settings stay, so that its removal opens no API.
+            let block =
+                CloudMap::of(&config, &loaded.own).filter(|_| loaded.own.cloud_map.is_some());
+            if let (Some(settings), Some(block)) = (&parts.aws, block) {
+                settings.store(Arc::new(block.api));
+            }
             if let Some((block, api)) = mesos_dns {
                 api.reconfigure(&block.report(&config, &loaded.own.sources));
             }
@@ -162,7 +171,9 @@ impl Process {
             let is_in = |name: &&str| {
                 key.strip_prefix(*name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
             };
-            APPLIED.iter().any(is_in) || mesos_dns::is_reloadable(key)
+            APPLIED.iter().any(is_in)
+                || mesos_dns::is_reloadable(key)
+                || cloud_map::is_reloadable(key)
         };
         let changed = changed(&self.started_with, &loaded.typed);
         for key in changed.iter().filter(|key| !applied(key)) {

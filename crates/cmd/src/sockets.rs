@@ -13,6 +13,8 @@ pub struct Sockets {
     pub http: Vec<TcpListener>,
     /// For the HTTP API of Mesos-DNS.
     pub mesos_dns: Vec<TcpListener>,
+    /// For the APIs of AWS.
+    pub cloud_map: Vec<TcpListener>,
     /// For DNS.
     pub dns: dns::Sockets,
     /// For other servers.
@@ -33,12 +35,15 @@ impl Sockets {
         let mesos_dns = own.mesos_dns.as_ref().map_or(Vec::new(), |block| block.http(config));
         let mesos_dns: Result<Vec<_>, _> = mesos_dns.into_iter().map(net::listen).collect();
         let mesos_dns = mesos_dns.context("HTTP of mesos_dns (http_port, http_listener)")?;
+        let cloud_map = own.cloud_map.as_ref().map_or(Vec::new(), |block| block.http(config));
+        let cloud_map: Result<Vec<_>, _> = cloud_map.into_iter().map(net::listen).collect();
+        let cloud_map = cloud_map.context("HTTP of cloud_map (port, listener)")?;
         let dns = dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns)
             .context("DNS (-dns-port, -client)")?;
         let server = net::listen(SocketAddr::new(config.bind, config.ports.server))
             .context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
-        Ok(Sockets { http, mesos_dns, dns, server, gossip })
+        Ok(Sockets { http, mesos_dns, cloud_map, dns, server, gossip })
     }
 
     /// The port for gossip; without one, the port that was configured.

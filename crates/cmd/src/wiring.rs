@@ -7,7 +7,8 @@
 
 use crate::banner::{self, Bound};
 use crate::cli::CONSUL_VERSION;
-use crate::config::{Config, Inputs, Loaded};
+use crate::config::cloud_map::CloudMap;
+use crate::config::{Config, Inputs, Loaded, Own};
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, local_addresses};
@@ -15,7 +16,7 @@ use crate::{identity, keyring, logs, nofile, pages, pid, sample, signals};
 use anyhow::{Context, anyhow};
 use catalog::Acl;
 use cluster::{Cluster, Expect, Network, ServerRow};
-use httpapi::{Identity, Settings};
+use httpapi::{Identity, Listener, Settings};
 use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle, Projection};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -167,6 +168,8 @@ struct Running {
     bound: Bound,
     /// Waits until this server has joined its cluster.
     joining: Option<AbortOnDropHandle<()>>,
+    /// Probes the instances of Cloud Map.
+    cloud_map_health: AbortOnDropHandle<()>,
 }
 
 async fn start(
@@ -180,7 +183,7 @@ async fn start(
     let shares = shares();
     let keys = keyring::load(config)?;
     let identity = identity_of(config, &sockets, !keys.is_empty())?;
-    let Sockets { http, mesos_dns, dns, server, gossip } = sockets;
+    let Sockets { http, mesos_dns, cloud_map, dns, server, gossip } = sockets;
     let bound = server.local_addr()?;
     let network = network(config, &identity, keys, server, gossip);
     let table = dns::table(&config.dns);
@@ -189,6 +192,7 @@ async fn start(
     let access = cluster.access().clone();
     let settings = agent_settings(config, shares.probes, open_files);
     let sources = start_sources(config, &settings, access.clone())?;
+    let cloud_map_health = start_cloud_map_health(&loaded.own, &settings, access.clone());
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
     let is_complete = wait_until_ready(&cluster).await?;
@@ -196,8 +200,8 @@ async fn start(
     let definitions = loaded.definitions(registered.clone())?;
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
-    let core = Core { cluster, agent, sources, table, shares };
-    let faces = Faces { http, mesos_dns, dns, server: bound };
+    let core = Core { cluster, agent, sources, cloud_map_health, table, shares };
+    let faces = Faces { http, mesos_dns, cloud_map, dns, server: bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
     running.joining = complete(is_complete, &running.cluster, process);
@@ -209,6 +213,7 @@ struct Core {
     cluster: Cluster,
     agent: agent::Agent,
     sources: Arc<sources::Running>,
+    cloud_map_health: AbortOnDropHandle<()>,
     table: Arc<dns::Table>,
     shares: nofile::Shares,
 }
@@ -217,6 +222,7 @@ struct Core {
 struct Faces {
     http: Vec<TcpListener>,
     mesos_dns: Vec<TcpListener>,
+    cloud_map: Vec<TcpListener>,
     dns: dns::Sockets,
     server: SocketAddr,
 }
@@ -230,7 +236,7 @@ fn serve(
     faces: Faces,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
-    let Core { cluster, agent, sources, table, shares } = core;
+    let Core { cluster, agent, sources, cloud_map_health, table, shares } = core;
     let access = cluster.access().clone();
     let http = local_addresses(&faces.http)?;
     let sinks = start_sinks(&http, &access, &sources);
@@ -244,7 +250,9 @@ fn serve(
         let settings = block.report(config, &loaded.own.sources);
         (block, Arc::new(httpapi::mesos_dns::MesosDns::new(settings)))
     });
+    let aws = CloudMap::of(config, &loaded.own).map(|block| block.api.shared());
     process.runs(Parts {
+        aws: aws.clone(),
         mesos_dns: mesos_dns.clone(),
         files: agent.files(),
         registrar: agent.registrar(),
@@ -256,6 +264,7 @@ fn serve(
     let bound = Bound {
         http,
         mesos_dns: local_addresses(&faces.mesos_dns)?,
+        cloud_map: local_addresses(&faces.cloud_map)?,
         dns: dns.addresses().to_vec(),
         server: faces.server,
         gossip_port: identity.serf_lan_port,
@@ -276,13 +285,28 @@ fn serve(
         meters: numbers.http,
         metrics: httpapi::Metrics::new(numbers.registry),
     };
-    let mut listeners: Vec<_> = faces.http.into_iter().map(httpapi::Listener::http).collect();
-    if let Some((_, api)) = mesos_dns {
-        let listener = |socket| httpapi::Listener { socket, dialects: vec![api.clone()] };
-        listeners.extend(faces.mesos_dns.into_iter().map(listener));
-    }
+    let mesos_dns = mesos_dns.map(|(_, api)| (faces.mesos_dns, api));
+    let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws));
     let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
-    Ok(Running { cluster, agent, dns, http, bound, joining: None })
+    Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health })
+}
+
+/// The ports for HTTP with their dialects. Those of AWS are on the agent's own port too.
+fn listeners(
+    http: Vec<TcpListener>,
+    mesos_dns: Option<(Vec<TcpListener>, Arc<httpapi::mesos_dns::MesosDns>)>,
+    (cloud_map, settings): (Vec<TcpListener>, Option<httpapi::aws::SharedSettings>),
+) -> Vec<Listener> {
+    let aws = httpapi::aws_dialects(settings);
+    let mut all: Vec<_> =
+        http.into_iter().map(|socket| Listener::http(socket).with(&aws)).collect();
+    all.extend(cloud_map.into_iter().map(|socket| Listener { socket, dialects: aws.clone() }));
+    if let Some((sockets, api)) = mesos_dns {
+        all.extend(
+            sockets.into_iter().map(|socket| Listener { socket, dialects: vec![api.clone()] }),
+        );
+    }
+    all
 }
 
 /// Starts what needs the whole catalog: now, or when this server has joined its cluster.
@@ -349,6 +373,7 @@ impl Running {
     async fn stop(self) {
         // The end of the cluster must not count as joining it.
         drop(self.joining);
+        drop(self.cloud_map_health);
         self.http.shutdown().await;
         self.dns.shutdown();
         self.agent.shutdown().await;
@@ -414,6 +439,19 @@ fn start_sources(
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
 }
 
+/// Any server may become the leader, so each is ready to probe the instances of Cloud Map, also without the block.
+fn start_cloud_map_health(
+    own: &Own,
+    settings: &agent::Config,
+    access: CatalogAccess,
+) -> AbortOnDropHandle<()> {
+    let prober =
+        agent::start_prober(&agent::Config { judges_as_route53: true, ..settings.clone() });
+    let interval = own.cloud_map.clone().unwrap_or_default().probe_interval;
+    let health = agent::CloudMapHealth { access, prober: Arc::new(prober), interval };
+    AbortOnDropHandle::new(tokio::spawn(health.run()))
+}
+
 /// The sinks of this process, not started yet. Their programs reach the HTTP API at one of these addresses.
 fn start_sinks(
     http: &[SocketAddr],
@@ -426,7 +464,7 @@ fn start_sinks(
 }
 
 /// The address at which this machine reaches a server that listens on all of these; loopback if possible.
-fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
+pub fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
     let of_machine = |address: &SocketAddr| {
         let ip = match address.ip() {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),

@@ -6,7 +6,7 @@
 mod loopback;
 mod readers;
 
-pub use loopback::three_on_loopback;
+pub use loopback::{three_on_loopback, three_on_loopback_with};
 pub use readers::while_reading;
 
 use std::collections::BTreeSet;

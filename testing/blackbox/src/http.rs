@@ -98,12 +98,25 @@ impl Http {
 
     /// Sends one request. If the server has closed the persistent connection meanwhile, a new one is opened first.
     pub fn send(&mut self, method: &str, path: &str, body: &[u8]) -> Result<Response> {
+        self.send_with(method, path, &[], body)
+    }
+
+    /// The same with more headers.
+    pub fn send_with(
+        &mut self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: &[u8],
+    ) -> Result<Response> {
+        let more: String =
+            headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
         let mut stream = match self.stream.take().filter(is_open) {
             Some(kept) => kept,
             None => self.connect()?,
         };
         let head = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n",
+            "{method} {path} HTTP/1.1\r\nHost: {}\r\n{more}Content-Length: {}\r\n\r\n",
             self.addr,
             body.len()
         );

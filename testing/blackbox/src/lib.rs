@@ -4,6 +4,7 @@
 //! mistake that its encoder and decoder have in common is found. The tests are in `tests/it`.
 
 pub mod addresses;
+pub mod aws;
 pub mod binary;
 pub mod clock;
 pub mod cluster;

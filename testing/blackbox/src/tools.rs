@@ -7,6 +7,8 @@ use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::binary::workspace;
+
 /// Whether all these programs are installed. If not, the calling test is skipped: a line in the file `RUTTER_SKIP_LOG`,
 /// or a failure with `REQUIRE_ALL=1`.
 pub fn present(test: &str, programs: &[&str]) -> bool {
@@ -25,6 +27,15 @@ pub fn skip(test: &str, why: &str) -> bool {
         written.expect("the file of RUTTER_SKIP_LOG can be written");
     }
     true
+}
+
+/// The directory into which `cargo xtask test` installed the clients of one kind, or `None` (a skipped test).
+pub fn installed(test: &str, kind: &str) -> Option<PathBuf> {
+    let root = std::env::var_os("RUTTER_CLIENTS").map(PathBuf::from);
+    let dir = root.unwrap_or_else(|| workspace().join("target/clients")).join(kind);
+    let missing = !dir.join("ready").is_file();
+    let why = format!("no clients in target/clients/{kind}; `cargo xtask test blackbox` installs");
+    if missing && skip(test, &why) { None } else { Some(dir) }
 }
 
 fn is_installed(program: &str) -> bool {

@@ -3,6 +3,7 @@
 //! If several files have a key, the last value is used; if two blocks have the same labels, the later one replaces the
 //! earlier.
 
+use super::cloud_map::{self, CloudMap};
 use super::mesos_dns::{self, MesosDns};
 use super::own::{self, DISK_RESERVE_BYTES};
 use super::recursors;
@@ -22,6 +23,8 @@ pub struct Own {
     pub zone_recursors: recursors::Zones,
     /// The block `mesos_dns`, if there is one.
     pub mesos_dns: Option<MesosDns>,
+    /// The block `cloud_map`, if there is one.
+    pub cloud_map: Option<CloudMap>,
 }
 
 /// One of rutter's own keys or blocks in a file.
@@ -39,7 +42,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let mut settings = Settings::defaults(own::KEYS);
     let (mut sources, mut sinks) = (Vec::new(), Vec::new());
     let mut zone_recursors = recursors::Zones::new();
-    let mut mesos_dns = None;
+    let (mut mesos_dns, mut cloud_map) = (None, None);
     for Typed { file, member } in typed {
         let Member { key, place, tree } = member;
         let mut complain = |all: Vec<Complaint>| {
@@ -66,6 +69,13 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
             }
             continue;
         }
+        if key == cloud_map::BLOCK {
+            match CloudMap::read(tree.clone()) {
+                Ok(read) => cloud_map = Some(read),
+                Err(wrong) => complain(wrong),
+            }
+            continue;
+        }
         complain(match &**key {
             own::SINK => read_adapters(sinks::SINKS, member, &mut sinks),
             _ => read_adapters(sources::SOURCES, member, &mut sources),
@@ -74,7 +84,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let conflicts = sinks::conflicts(&sinks).into_iter();
     complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     let disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    (Own { disk_reserve_bytes, sources, sinks, zone_recursors, mesos_dns }, complaints)
+    (Own { disk_reserve_bytes, sources, sinks, zone_recursors, mesos_dns, cloud_map }, complaints)
 }
 
 /// Reads the blocks of sources or sinks under a key, and returns what is wrong with them. A block replaces an earlier one

@@ -4,11 +4,11 @@ use super::blocks::{self, Typed};
 use super::complaints::{self, Missed};
 use super::definitions::{Defined, Definition};
 use super::loaded::{Loaded, SCRIPTS_ARE_OFF, complaints};
-use super::mesos_dns;
 use super::protection::{Guard, refusals};
 use super::recursors;
 use super::resolve::{Use, resolve, scripts};
 use super::{Raw, Read, parse, read_file, sort};
+use super::{cloud_map, mesos_dns};
 use anyhow::{Context, bail};
 use lang::tree::{SyntaxError, Tree};
 use std::collections::BTreeSet;
@@ -152,6 +152,11 @@ impl Inputs {
         {
             let place = blocks::place(&all.own, mesos_dns::BLOCK);
             all.complaints.push(format!("{place}: {why}"));
+        }
+        if let (Ok(config), Some(block)) = (&resolved, &own.cloud_map)
+            && let Err(why) = block.check(config)
+        {
+            all.complaints.push(format!("{}: {why}", blocks::place(&all.own, cloud_map::BLOCK)));
         }
         let scripts = scripts(&all.raw);
         for (file, definition) in &all.definitions {

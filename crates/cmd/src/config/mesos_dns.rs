@@ -9,13 +9,12 @@ mod report;
 pub use keys::KEYS;
 
 use super::Config;
-use super::addresses::ip_list;
+use super::block::{self, Errors};
 use super::own;
-use super::ports::{meet, ports_of};
 use super::recursors;
 use dns::{Compat, IpSource};
 use lang::settings::{Complaint, Key, Settings, members};
-use lang::tree::{Member, Place, Tree, Value};
+use lang::tree::{Member, Tree, Value};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
@@ -70,22 +69,12 @@ impl MesosDns {
                 "{BLOCK}: domain {domain:?} is the domain of the agent's own names"
             ));
         }
-        let wanted = self.http(config);
-        match ports_of(config).into_iter().find(|(_, taken)| meet(&wanted, taken)) {
-            None => Ok(()),
-            Some((other, _)) => Err(format!(
-                "{BLOCK}: http_port={}: the address and port are already configured for {other}",
-                self.http_port.unwrap_or_default()
-            )),
-        }
+        block::check_free(config, &format!("{BLOCK}: http_port"), &self.http(config))
     }
 
     /// The addresses of the HTTP API; none if it is disabled.
     pub fn http(&self, config: &Config) -> Vec<SocketAddr> {
-        let ips = self.http_addresses.as_ref().unwrap_or(&config.http);
-        self.http_port.map_or(Vec::new(), |port| {
-            net::distinct(ips.iter().map(|ip| SocketAddr::new(*ip, port)))
-        })
+        block::listeners(config, self.http_addresses.as_ref(), self.http_port)
     }
 
     /// The settings of a running agent after a reload with a new block: its domain, and the port and addresses of the
@@ -119,23 +108,15 @@ fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Complaint>> {
     };
     let (moved, members): (Vec<_>, Vec<_>) =
         members.into_iter().map(as_list).partition(|member| keys::elsewhere(&member.key).is_some());
-    let places: BTreeMap<String, Place> =
-        members.iter().map(|member| (member.key.to_ascii_lowercase(), member.place)).collect();
     let moved = moved.iter().filter_map(|Member { key, place, .. }| {
         let what = format!("{BLOCK}: {key} has no effect here: {}", keys::elsewhere(key)?);
         Some(Complaint { place: *place, what })
     });
     let mut complaints: Vec<Complaint> = moved.collect();
-    match Settings::read(BLOCK, Tree { place, value: Value::Object(members) }, KEYS) {
+    match block::read(BLOCK, (place, members), KEYS, resolve) {
+        Ok(read) if complaints.is_empty() => return Ok(read),
+        Ok(_) => {}
         Err(wrong) => complaints.extend(wrong),
-        Ok(settings) => match resolve(&settings) {
-            Ok(resolved) if complaints.is_empty() => return Ok((settings, resolved)),
-            Ok(_) => {}
-            Err(wrong) => complaints.extend(wrong.into_iter().map(|(key, why)| {
-                let place = places.get(key.name).copied().unwrap_or(place);
-                Complaint { place, what: format!("{BLOCK}: {}: {why}", key.name) }
-            })),
-        },
     }
     Err(complaints)
 }
@@ -150,21 +131,14 @@ fn as_list(member: Member) -> Member {
 }
 
 /// Validates the values. Each error belongs to a key.
-fn resolve(settings: &Settings) -> Result<MesosDns, Vec<(Key, String)>> {
-    let mut errors = Errors::default();
+fn resolve(settings: &Settings, errors: &mut Errors) -> MesosDns {
     let domain = errors.take(keys::DOMAIN, domain(settings.text(&keys::DOMAIN)));
     let resolvers = settings.texts_by_name(&keys::ZONE_RESOLVERS);
     let zone_resolvers = errors.take(keys::ZONE_RESOLVERS, zone_resolvers(resolvers, &domain));
     let ip_sources = errors.take(keys::IP_SOURCES, ip_sources(settings.texts(&keys::IP_SOURCES)));
     let compat = Compat::parse(settings.texts(&keys::COMPAT).iter().map(String::as_str));
     let compat = errors.take(keys::COMPAT, compat.map_err(|why| why.to_string()));
-    let listener = Some(settings.text(&keys::HTTP_LISTENER)).filter(|text| !text.is_empty());
-    let http_addresses = listener.map(|text| ip_list("value", text)).transpose();
-    let http_addresses =
-        errors.take(keys::HTTP_LISTENER, http_addresses.map_err(|why| format!("{why:#}")));
-    if !errors.0.is_empty() {
-        return Err(errors.0);
-    }
+    let http_addresses = errors.addresses(settings, keys::HTTP_LISTENER);
     // All numbers are within the limits of their keys.
     let number = |key: &Key| u32::try_from(settings.whole(key)).unwrap_or(u32::MAX);
     let short = |key: &Key| u16::try_from(settings.whole(key)).unwrap_or(u16::MAX);
@@ -189,26 +163,12 @@ fn resolve(settings: &Settings) -> Result<MesosDns, Vec<(Key, String)>> {
         compat,
         ..dns::MesosDns::default()
     };
-    Ok(MesosDns {
+    MesosDns {
         http_port: u16::try_from(settings.whole(&keys::HTTP_PORT)).ok(),
         http_addresses,
         enumeration_on: settings.truth(&keys::ENUMERATION_ON),
         zone_resolvers,
         zone,
-    })
-}
-
-/// The errors so far.
-#[derive(Default)]
-struct Errors(Vec<(Key, String)>);
-
-impl Errors {
-    /// The value, or its default after an error.
-    fn take<T: Default>(&mut self, key: Key, read: Result<T, String>) -> T {
-        read.unwrap_or_else(|why| {
-            self.0.push((key, why));
-            T::default()
-        })
     }
 }
 

@@ -4,7 +4,9 @@
 //! unknown or enables protection that this version does not have (law 11).
 
 mod addresses;
+mod block;
 mod blocks;
+pub mod cloud_map;
 mod complaints;
 mod definitions;
 mod inputs;

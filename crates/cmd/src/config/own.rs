@@ -28,8 +28,11 @@ pub const ZONE_RECURSORS: &str = "zone_recursors";
 /// The block with the names and the HTTP API of Mesos-DNS: `mesos_dns { … }`.
 pub const MESOS_DNS: &str = "mesos_dns";
 
+/// The block with the APIs of AWS: `cloud_map { … }`.
+pub const CLOUD_MAP: &str = "cloud_map";
+
 /// All blocks. Their adapters interpret them.
-pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS];
+pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP];
 
 #[cfg(test)]
 mod tests {

@@ -7,8 +7,16 @@ use crate::server::{Launch, Server};
 
 /// Starts a cluster of three servers. The first one is the leader.
 pub fn three_on_loopback() -> Result<[Server; 3]> {
+    three_on_loopback_with(|launch| launch)
+}
+
+/// The same with more configuration for each.
+pub fn three_on_loopback_with(configure: impl Fn(Launch) -> Launch) -> Result<[Server; 3]> {
     let start = |name: &str, more: &[&str]| {
-        Launch::durable().args(&["-bootstrap-expect=3", "-node", name]).args(more).listen()
+        configure(Launch::durable())
+            .args(&["-bootstrap-expect=3", "-node", name])
+            .args(more)
+            .listen()
     };
     let first = start("n1", &[])?;
     let join = ["-join", &first.gossip.to_string()];

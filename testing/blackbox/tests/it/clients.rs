@@ -1,22 +1,12 @@
 //! Client libraries of other projects use the whole API; the programs are in `testing/clients`.
 
-use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::three_on_loopback;
 use blackbox::server::Launch;
-use blackbox::tools::{present, printed, skip};
-
-/// The directory into which `cargo xtask test` installed the clients of one kind, or `None` (a skipped test).
-pub(crate) fn installed(test: &str, kind: &str) -> Option<PathBuf> {
-    let root = std::env::var_os("RUTTER_CLIENTS").map(PathBuf::from);
-    let dir = root.unwrap_or_else(|| workspace().join("target/clients")).join(kind);
-    let missing = !dir.join("ready").is_file();
-    let why = format!("no clients in target/clients/{kind}; `cargo xtask test blackbox` installs");
-    if missing && skip(test, &why) { None } else { Some(dir) }
-}
+use blackbox::tools::{installed, present, printed};
 
 /// Runs a program against a server in memory, one on disk, and one that does not lead. It must reach its last line.
 fn walk(program: impl Fn() -> Command) -> Result<()> {

@@ -33,6 +33,7 @@ mod cli_paths;
 mod cli_watch;
 mod clients;
 mod clock_jumps;
+mod cloud_map;
 mod command_line;
 mod config_definitions;
 mod config_validate;

@@ -359,7 +359,7 @@ impl Host {
         if !present(test, &["curl", "dig", "psql", "python3"]) {
             return Ok(None);
         }
-        let Some(packages) = crate::clients::installed(test, "patroni") else { return Ok(None) };
+        let Some(packages) = blackbox::tools::installed(test, "patroni") else { return Ok(None) };
         let Some(postgresql) = newest_postgresql() else {
             skip(test, "no server of PostgreSQL in /usr/lib/postgresql");
             return Ok(None);

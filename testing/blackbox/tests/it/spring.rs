@@ -20,7 +20,7 @@ fn a_spring_boot_application_sees_a_changed_property() -> Result<()> {
     if !present(test, &["java", "javac"]) {
         return Ok(());
     }
-    let Some(libraries) = crate::clients::installed(test, "java") else { return Ok(()) };
+    let Some(libraries) = blackbox::tools::installed(test, "java") else { return Ok(()) };
     let server = Launch::dev().start()?;
     let mut http = server.client();
     http.put_ok("/v1/kv/config/shore/greeting", "ahoy")?;

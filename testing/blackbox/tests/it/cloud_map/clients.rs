@@ -1,0 +1,137 @@
+//! The `aws` command, boto3 and the SDK for JavaScript, with signatures that the server verifies.
+
+use anyhow::{Result, ensure};
+use blackbox::aws::{ACCESS_KEY, Clients, SECRET, endpoint, text};
+use blackbox::binary::workspace;
+use blackbox::commands::Cli;
+use blackbox::server::{Launch, Server};
+use blackbox::tools::{installed, present, printed};
+use serde_json::json;
+
+use super::start;
+
+/// A server that verifies signatures, and the clients; `None` if the test is skipped.
+fn strict(test: &str) -> Result<Option<(Server, Clients)>> {
+    let keys = format!(
+        "access_keys {{\n{ACCESS_KEY} = {SECRET:?}\nVALID = [\"s\", \"t\", \"2999-01-01T00:00:00Z\"]\n\
+         EXPIRED = [\"s\", \"t\", \"2020-01-01T00:00:00Z\"]\n}}"
+    );
+    let (server, _) = start(&keys)?;
+    Ok(Clients::of(test, endpoint(&server)?).map(|clients| (server, clients)))
+}
+
+#[test]
+fn c9_c10_the_command_prints_the_operation_of_the_tutorial() -> Result<()> {
+    let Some((_server, clients)) = strict("c9_c10")? else { return Ok(()) };
+    let created = clients.aws("servicediscovery create-public-dns-namespace --name Phoenix-Test-Public-Service-Discovery.com")?;
+    let id = text(&created["OperationId"])?;
+    ensure!(created == json!({ "OperationId": id }), "{created}");
+    let operation =
+        clients.aws(&format!("servicediscovery get-operation --operation-id {id}"))?["Operation"]
+            .take();
+    let (namespace, date) = (text(&operation["Targets"]["NAMESPACE"])?, &operation["CreateDate"]);
+    let expected = json!({
+        "Id": id, "Type": "CREATE_NAMESPACE", "Status": "SUCCESS", "CreateDate": date, "UpdateDate": date,
+        "Targets": { "NAMESPACE": namespace },
+    });
+    ensure!(operation == expected, "{operation}");
+    let is_base32 = |text: &str, length| {
+        text.len() == length && text.bytes().all(|b| matches!(b, b'a'..=b'z' | b'2'..=b'7'))
+    };
+    let (target, time) = id.split_once('-').unwrap_or_default();
+    ensure!(
+        is_base32(target, 32)
+            && namespace.strip_prefix("ns-").is_some_and(|rest| is_base32(rest, 16))
+    );
+    ensure!(date.as_f64() == Some(u64::from_str_radix(time, 36)? as f64 / 1000.0), "{operation}");
+    Ok(())
+}
+
+#[test]
+fn c7_the_command_creates_a_service_with_one_kind_of_health_check() -> Result<()> {
+    let (server, mut api) = start("")?;
+    let Some(clients) = Clients::of("c7", endpoint(&server)?) else { return Ok(()) };
+    let create = format!(
+        "servicediscovery create-service --namespace-id {}",
+        api.namespace("PublicDns", "a.example")?
+    );
+    let (custom, probed) =
+        ("--health-check-custom-config FailureThreshold=1", "--health-check-config Type=HTTP");
+    let message = clients.aws_fails(&format!("{create} --name both {custom} {probed}"))?;
+    ensure!(message.contains("(InvalidInput)") && message.contains("but not both"), "{message}");
+    let service = clients.aws(&format!("{create} --name custom {custom}"))?["Service"].take();
+    ensure!(service["HealthCheckCustomConfig"] == json!({ "FailureThreshold": 1 }), "{service}");
+    let service = clients.aws(&format!("{create} --name probed {probed}"))?["Service"].take();
+    let expected = json!({ "Type": "HTTP", "ResourcePath": "/", "FailureThreshold": 1 });
+    ensure!(service["HealthCheckConfig"] == expected, "{service}");
+    Ok(())
+}
+
+#[test]
+fn boto3_uses_every_operation_in_both_protocols() -> Result<()> {
+    let Some((_server, clients)) = strict("boto3")? else { return Ok(()) };
+    let output = clients.script("walk.py", &[])?;
+    ensure!(output.ends_with("walked through\n"), "{output}");
+    Ok(())
+}
+
+#[test]
+fn each_violation_of_the_service_model_is_rejected() -> Result<()> {
+    let Some((_server, clients)) = strict("violations")? else { return Ok(()) };
+    let rejected: usize = clients.script("violations.py", &[])?.trim().parse()?;
+    ensure!(rejected > 200, "only {rejected} violations were tried");
+    Ok(())
+}
+
+#[test]
+fn the_constraints_are_those_of_the_installed_botocore() -> Result<()> {
+    let Some(clients) = Clients::of("constraints", ([127, 0, 0, 1], 0).into()) else {
+        return Ok(());
+    };
+    let (generated, file) = (
+        clients.script("shapes.py", &[])?,
+        workspace().join("crates/httpapi/src/cloud_map/shapes.json"),
+    );
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(&file, &generated)?;
+    }
+    ensure!(
+        std::fs::read_to_string(file)? == generated,
+        "`cargo xtask golden --update` writes shapes.json again"
+    );
+    Ok(())
+}
+
+#[test]
+fn the_sdk_for_javascript_registers_and_discovers() -> Result<()> {
+    let test = "the_sdk_for_javascript_registers_and_discovers";
+    let Some((_server, clients)) = strict(test)? else { return Ok(()) };
+    let Some(packages) = present(test, &["node"]).then(|| installed(test, "node")).flatten() else {
+        return Ok(());
+    };
+    let mut node = clients.program("node");
+    node.arg(workspace().join("testing/clients/node/cloud_map.js"))
+        .env("NODE_PATH", packages.join("node_modules"));
+    let output = printed(node)?;
+    ensure!(output.ends_with("walked through\n"), "{output}");
+    Ok(())
+}
+
+#[test]
+fn a_reload_replaces_the_access_keys() -> Result<()> {
+    let config = |key: &str| json!({ "cloud_map": { "port": 0, "access_keys": { key: SECRET } } });
+    let launch = Launch::dev().config(&config("OLD"));
+    let server = launch.start()?;
+    let Some(clients) = Clients::of("reload", endpoint(&server)?) else { return Ok(()) };
+    let message = clients.aws_fails("servicediscovery list-services")?;
+    ensure!(message.contains("(UnrecognizedClientException)"), "{message}");
+    drop(launch.config(&config(ACCESS_KEY)));
+    Cli::of(server.http).output(&["reload"])?;
+    ensure!(clients.aws("servicediscovery list-services")? == json!({ "Services": [] }));
+    let shown = server.client().get("/v1/agent/self")?.text() + &server.process.output();
+    ensure!(
+        !shown.contains(&format!("\"{SECRET}\"")) && !shown.contains("needs a restart"),
+        "{shown}"
+    );
+    Ok(())
+}

@@ -66,11 +66,21 @@ impl Connection {
     pub fn put(&mut self, path: &str, body: &[u8]) -> Result<()> {
         self.request.clear();
         put(&mut self.request, path, body);
+        self.accepted().map(drop)
+    }
+
+    /// Sends a whole request, which must succeed, and returns the body of the response.
+    pub fn send(&mut self, request: &[u8]) -> Result<&[u8]> {
+        request.clone_into(&mut self.request);
+        self.accepted()
+    }
+
+    fn accepted(&mut self) -> Result<&[u8]> {
         let (status, body) = self.exchange()?;
         if status != 200 {
             bail!("{status} {}", String::from_utf8_lossy(&self.answer[body..]));
         }
-        Ok(())
+        Ok(&self.answer[body..])
     }
 
     /// Sends `request`. Returns the status, and where in `answer` the body begins.

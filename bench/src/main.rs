@@ -8,6 +8,7 @@
 
 mod checks;
 mod churn;
+mod cloud_map;
 mod cluster;
 mod dns;
 mod dns_large;
@@ -74,6 +75,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
+    Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
 ];
 

@@ -1,0 +1,129 @@
+//! CPU per signed `DiscoverInstances` of 100 instances, compared with Consul's health query for the same instances; and
+//! the time from `RegisterInstance` to the first DNS response with the instance.
+
+use std::net::UdpSocket;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context, Result, ensure};
+use aws_credential_types::Credentials;
+use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
+use aws_sigv4::sign::v4::SigningParams;
+use serde_json::{Value, json};
+
+use crate::http::{self, Connection};
+use crate::measure::{self, ROUNDS, Turn};
+use crate::process::Server;
+use crate::{load, queries};
+
+const CONNECTIONS: u64 = 32;
+const TURN: Duration = Duration::from_secs(3);
+const INSTANCES: usize = 100;
+const REGISTRATIONS: usize = 900;
+
+/// Registers the instances, then measures both reads alternately.
+pub fn run() -> Result<()> {
+    let block = r#"cloud_map { port = -1 access_keys { KEY = "secret" } }"#;
+    let server = Server::rutter_with(|_| Ok(vec!["-hcl".to_owned(), block.to_owned()]))?;
+    let mut api = Connection::open(server.http_port)?;
+    let created = call(&mut api, "CreatePublicDnsNamespace", &json!({ "Name": "bench.example" }))?;
+    let namespace =
+        call(&mut api, "GetOperation", &created)?["Operation"]["Targets"]["NAMESPACE"].take();
+    let web = service(&mut api, &namespace, "web")?;
+    for number in 0..INSTANCES {
+        call(&mut api, "RegisterInstance", &registration(&web, number))?;
+    }
+    let names = json!({ "NamespaceName": "bench.example", "ServiceName": "web" });
+    let found = call(&mut api, "DiscoverInstances", &names)?;
+    ensure!(found["Instances"].as_array().map(Vec::len) == Some(INSTANCES), "{found}");
+    let mut health = Vec::new();
+    http::get(&mut health, "/v1/health/service/web?passing");
+    let (mut discovered, mut queried) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        discovered.push(one_turn(&server, &signed("DiscoverInstances", &names)?)?);
+        queried.push(one_turn(&server, &health)?);
+    }
+    println!(
+        "  {INSTANCES} instances, {} bytes, {CONNECTIONS} connections",
+        found.to_string().len()
+    );
+    measure::compare("request", &discovered, "health query", &queried);
+    println!("  limits: 60 µs, and twice the CPU of the health query");
+    let growing = service(&mut api, &namespace, "growing")?;
+    until_in_dns(&server, &mut api, &growing)
+}
+
+/// Each time includes the sync of the log.
+fn until_in_dns(server: &Server, api: &mut Connection, service: &Value) -> Result<()> {
+    let socket = UdpSocket::bind("127.0.0.1:0")?;
+    socket.connect(("127.0.0.1", server.dns_port))?;
+    socket.set_read_timeout(Some(Duration::from_secs(5)))?;
+    let (mut times, mut response) = (Vec::new(), [0; 512]);
+    for number in 0..REGISTRATIONS {
+        let request = signed("RegisterInstance", &registration(service, number))?;
+        let labels = [&format!("task-{number}"), "growing", "bench", "example"].map(str::to_owned);
+        let (question, began) = (queries::question(0, &labels, queries::A), Instant::now());
+        api.send(&request)?;
+        socket.send(&question)?;
+        socket.recv(&mut response)?;
+        times.push(began.elapsed());
+        ensure!(response[6..8] == [0, 1], "instance {number} was acknowledged before DNS had it");
+    }
+    times.sort();
+    let ms = |percent: usize| times[times.len() * percent / 100].as_secs_f64() * 1e3;
+    println!(
+        "  RegisterInstance to DNS: median {:.2} ms, 99th percentile {:.2} ms (limit 10 ms)",
+        ms(50),
+        ms(99)
+    );
+    Ok(())
+}
+
+fn one_turn(server: &Server, request: &[u8]) -> Result<Turn> {
+    let clients =
+        (0..CONNECTIONS).map(|_| http::Pusher::new(|_, out| out.extend_from_slice(request)));
+    measure::turn(server.pid(), || load::push(server.http_port, clients, TURN))
+}
+
+fn service(api: &mut Connection, namespace: &Value, name: &str) -> Result<Value> {
+    let dns = json!({ "DnsRecords": [{ "Type": "A", "TTL": 10 }, { "Type": "SRV", "TTL": 10 }] });
+    let input = json!({ "Name": name, "NamespaceId": namespace, "DnsConfig": dns, "HealthCheckCustomConfig": {} });
+    Ok(call(api, "CreateService", &input)?["Service"]["Id"].take())
+}
+
+/// An instance with the attributes that ECS writes.
+fn registration(service: &Value, number: usize) -> Value {
+    json!({ "ServiceId": service, "InstanceId": format!("task-{number}"), "Attributes": {
+        "AWS_INSTANCE_IPV4": format!("10.0.{}.{}", number / 250, number % 250 + 1), "AWS_INSTANCE_PORT": "8080",
+        "AVAILABILITY_ZONE": "us-east-1a", "REGION": "us-east-1", "ECS_CLUSTER_NAME": "bench",
+        "ECS_SERVICE_NAME": "web", "ECS_TASK_DEFINITION_FAMILY": "web",
+    }})
+}
+
+fn call(api: &mut Connection, operation: &str, input: &Value) -> Result<Value> {
+    serde_json::from_slice(api.send(&signed(operation, input)?)?).context(operation.to_owned())
+}
+
+/// A whole request with its signature, which is valid for five minutes.
+fn signed(operation: &str, input: &Value) -> Result<Vec<u8>> {
+    let (body, target) = (input.to_string(), format!("Route53AutoNaming_v20170314.{operation}"));
+    let headers = [
+        ("host", "bench"),
+        ("content-type", "application/x-amz-json-1.1"),
+        ("x-amz-target", &target),
+    ];
+    let identity = Credentials::new("KEY", "secret", None, None, "bench").into();
+    let params = SigningParams::builder().identity(&identity).settings(SigningSettings::default());
+    let params =
+        params.region("us-east-1").name("servicediscovery").time(SystemTime::now()).build()?;
+    let request = SignableRequest::new(
+        "POST",
+        "/",
+        headers.into_iter(),
+        SignableBody::Bytes(body.as_bytes()),
+    )?;
+    let signature = sign(request, &params.into())?.into_parts().0;
+    let all = headers.into_iter().chain(signature.headers());
+    let head: String = all.map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+    Ok(format!("POST / HTTP/1.1\r\n{head}content-length: {}\r\n\r\n{body}", body.len())
+        .into_bytes())
+}

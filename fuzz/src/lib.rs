@@ -15,6 +15,7 @@
 //! | `ecs_event` | an event of EventBridge | a task has an id, and is the same in a notification of SNS |
 //! | `filter` | an expression | a written expression is parsed unchanged; `not` inverts each result |
 //! | `registration` | the body of a write | an accepted write can be applied, logged, stored and served by DNS |
+//! | `cloud_map` | the body of a request to Cloud Map | it is decoded and validated without a panic |
 //! | `peers` | frames between servers | they are read the same wherever they are cut |
 //! | `gossip` | messages of other nodes, and time that passes | a node still sees itself; its datagrams are not too long |
 //! | `entry` | a log entry | valid bytes are decoded, encoded and decoded to the same value |
@@ -56,6 +57,7 @@ pub const TARGETS: &[Target] = &[
     ("ecs_event", ecs::event),
     ("filter", filters::filter),
     ("registration", registrations::registration),
+    ("cloud_map", httpapi::cloud_map::fuzz),
     ("peers", peers::received),
     ("gossip", gossip::fuzzing::received),
     ("entry", log::entry),

@@ -178,12 +178,14 @@ impl Dialect for CloudMap {
     }
 }
 
-/// Decodes a body in both protocols and validates it for an operation, for the fuzzer. Returns whether it is valid.
-pub fn is_valid(operation: usize, body: &[u8]) -> bool {
-    let routes: Vec<&Route> = ROUTES.iter().collect();
-    let name = routes[operation % routes.len()].pattern;
-    let inputs = [Protocol::Json, Protocol::Cbor].into_iter().flat_map(|one| one.decode(body));
-    inputs.filter(|input| shapes::validate(name, input).is_ok()).count() > 0
+/// For the fuzzer: decodes a body in both protocols, and validates it. The first byte selects the operation.
+#[doc(hidden)]
+pub fn fuzz(bytes: &[u8]) {
+    let Some((number, body)) = bytes.split_first() else { return };
+    let Some(route) = ROUTES.iter().nth(usize::from(*number)) else { return };
+    for input in [Protocol::Json, Protocol::Cbor].into_iter().flat_map(|one| one.decode(body)) {
+        drop(shapes::validate(route.pattern, &input));
+    }
 }
 
 #[cfg(test)]

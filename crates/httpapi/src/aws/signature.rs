@@ -151,7 +151,7 @@ impl<'h> Authorization<'h> {
 
     /// The signature that the request should have; `None` if none can be made for it.
     ///
-    /// The hash of the body is always computed, so `X-Amz-Content-Sha256` cannot stand in for another body.
+    /// The hash of the body is always computed, so `X-Amz-Content-Sha256` cannot make another body pass.
     fn expected(
         &self,
         key: &AccessKey,

@@ -1,7 +1,7 @@
 //! The rules for namespaces, services and attributes that the service model does not have, with the texts of AWS.
 
 use anyhow::{Result, ensure};
-use blackbox::aws::{records, text};
+use blackbox::aws::{CloudMap, records, text};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
@@ -65,12 +65,19 @@ fn a_service_that_aws_rejects_is_rejected_with_its_text() -> Result<()> {
     Ok(())
 }
 
+/// Registers the instance `i`. `expected` is a part of the error; empty if there is none.
+fn check(api: &mut CloudMap, service: &str, attributes: Value, expected: &str) -> Result<()> {
+    let input = json!({ "ServiceId": service, "InstanceId": "i", "Attributes": attributes });
+    match expected {
+        "" => api.call("RegisterInstance", input).map(drop),
+        _ => api.fails("RegisterInstance", input, expected).map(drop),
+    }
+}
+
 #[test]
 fn attributes_must_fit_the_records_and_the_check_of_their_service() -> Result<()> {
-    let (_server, mut api) =
-        start("allow_private_targets = false\nec2_instances { i-1 = \"10.0.0.7\" }")?;
-    let (http, public) = (api.namespace("Http", "api")?, api.namespace("PublicDns", "a.example")?);
-    let plain = api.service(&http, "plain", json!({}))?;
+    let (_server, mut api) = start("allow_private_targets = false")?;
+    let public = api.namespace("PublicDns", "a.example")?;
     let mut of = |name, more| api.service(&public, name, more);
     let (a, dual, srv) = (
         of("a", weighted(&["A"]))?,
@@ -78,81 +85,62 @@ fn attributes_must_fit_the_records_and_the_check_of_their_service() -> Result<()
         of("c", records(&["SRV"]))?,
     );
     let (cname, checked) = (of("d", weighted(&["CNAME"]))?, of("e", probed("HTTP"))?);
-    let numbered = |count: usize, value: &str| {
-        (0..count).map(|n| (format!("k{n:02}"), value)).collect::<Value>()
-    };
-    let (alias, ec2) =
-        (json!({ "AWS_ALIAS_DNS_NAME": "lb.example" }), json!({ "AWS_EC2_INSTANCE_ID": "i-1" }));
+    let (alias, only_ip) =
+        (json!({ "AWS_ALIAS_DNS_NAME": "lb.example" }), json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" }));
+    let ec2 = json!({ "AWS_EC2_INSTANCE_ID": "i-1" });
     for (service, attributes, expected) in [
-        (&plain, json!({}), ""),
         (&a, json!({}), "Required attribute(s) AWS_INSTANCE_IPV4 are missing."),
-        (&a, json!({ "AWS_INSTANCE_IPV4": "10.0.0" }), "AWS_INSTANCE_IPV4 must be an IPv4 address"),
+        (&a, at("10.0.0", 80), "AWS_INSTANCE_IPV4 must be an IPv4 address"),
         (&dual, json!({ "AWS_INSTANCE_IPV6": "FD00:0::1" }), ""),
         (&dual, json!({}), "At least one of AWS_INSTANCE_IPV4 AWS_INSTANCE_IPV6 is required."),
-        (
-            &srv,
-            json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" }),
-            "Required attribute(s) AWS_INSTANCE_PORT are missing.",
-        ),
+        (&srv, only_ip.clone(), "Required attribute(s) AWS_INSTANCE_PORT are missing."),
         (&srv, json!({ "AWS_INSTANCE_PORT": "80" }), "At least one of AWS_INSTANCE_IPV4"),
         (&srv, at("10.0.0.1", 0), "A valid port number must be supplied."),
         (&cname, at("10.0.0.1", 80), "Required attribute(s) AWS_INSTANCE_CNAME are missing."),
         (&cname, json!({ "AWS_INSTANCE_CNAME": "db.example." }), ""),
-        (
-            &checked,
-            json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" }),
-            "A port must be supplied in order to register",
-        ),
+        (&checked, only_ip.clone(), "A port must be supplied in order to register"),
         (&checked, at("127.0.0.1", 80), "IPv4 address 127.0.0.1 is forbidden for healthChecks"),
         (&a, alias.clone(), ""),
+        (&dual, alias.clone(), "can be registered only in services with WEIGHTED routing policy"),
+        (&a, both(alias, only_ip), "AWS_ALIAS_DNS_NAME is not supported with [AWS_INSTANCE_IPV4]."),
+        (&a, ec2, "provided in namespace type DNS_PUBLIC. It is only supported in HTTP namespace"),
+    ] {
+        check(&mut api, service, attributes, expected)?;
+    }
+    let input = json!({ "ServiceId": srv, "InstanceId": "a..b", "Attributes": at("10.0.0.1", 80) });
+    api.fails("RegisterInstance", input, "a..b.c.a.example, is no valid DNS name").map(drop)
+}
+
+#[test]
+fn attributes_have_limits_and_reserved_keys() -> Result<()> {
+    let (_server, mut api) = start("ec2_instances { i-1 = \"10.0.0.7\" }")?;
+    let http = api.namespace("Http", "api")?;
+    let plain = api.service(&http, "plain", json!({}))?;
+    let numbered = |count: usize, value: &str| {
+        (0..count).map(|n| (format!("k{n:02}"), value)).collect::<Value>()
+    };
+    let ec2 = |id| json!({ "AWS_EC2_INSTANCE_ID": id });
+    for (attributes, expected) in [
+        (json!({}), ""),
+        (json!({ "aws_x": "" }), "Invalid attribute: [aws_x]. [aws_] prefix is reserved"),
+        (json!({ "AWS_INIT_HEALTH_STATUS": "up" }), "must be HEALTHY or UNHEALTHY"),
+        (both(numbered(30, ""), at("10.0.0.1", 80)), ""),
+        (numbered(31, ""), "The current limit is 30"),
+        (numbered(5, &"x".repeat(997)), ""),
         (
-            &dual,
-            alias.clone(),
-            "ALIAS instance can be registered only in services with WEIGHTED routing policy",
-        ),
-        (
-            &a,
-            both(alias, at("10.0.0.1", 80)),
-            "AWS_ALIAS_DNS_NAME is not supported with [AWS_INSTANCE_IPV4,",
-        ),
-        (
-            &a,
-            ec2.clone(),
-            "provided in namespace type DNS_PUBLIC. It is only supported in HTTP namespace",
-        ),
-        (
-            &plain,
-            both(ec2.clone(), json!({ "k": "v" })),
-            "AWS_EC2_INSTANCE_ID is not supported with [k].",
-        ),
-        (
-            &plain,
-            json!({ "AWS_EC2_INSTANCE_ID": "i-2" }),
-            "The address of EC2 instance i-2 is not known",
-        ),
-        (&plain, json!({ "aws_x": "" }), "Invalid attribute: [aws_x]. [aws_] prefix is reserved"),
-        (&plain, json!({ "AWS_INIT_HEALTH_STATUS": "up" }), "must be HEALTHY or UNHEALTHY"),
-        (&plain, both(numbered(30, ""), at("10.0.0.1", 80)), ""),
-        (&plain, numbered(31, ""), "The current limit is 30"),
-        (&plain, numbered(5, &"x".repeat(997)), ""),
-        (
-            &plain,
             numbered(5, &"x".repeat(998)),
             "Maximum allowed size of all attributes is 5000 characters.",
         ),
-        (&plain, ec2, ""),
+        (both(ec2("i-1"), json!({ "k": "v" })), "AWS_EC2_INSTANCE_ID is not supported with [k]."),
+        (ec2("i-2"), "The address of EC2 instance i-2 is not known"),
+        (ec2("i-1"), ""),
     ] {
-        let input = json!({ "ServiceId": service, "InstanceId": "i", "Attributes": attributes });
-        match expected {
-            "" => api.call("RegisterInstance", input)?,
-            _ => api.fails("RegisterInstance", input, expected)?,
-        };
+        check(&mut api, &plain, attributes, expected)?;
     }
     let last = api.call("GetInstance", json!({ "ServiceId": plain, "InstanceId": "i" }))?;
     let expected = json!({ "AWS_EC2_INSTANCE_ID": "i-1", "AWS_INSTANCE_IPV4": "10.0.0.7" });
     ensure!(last["Instance"]["Attributes"] == expected, "{last}");
-    let input = json!({ "ServiceId": srv, "InstanceId": "a..b", "Attributes": at("10.0.0.1", 80) });
-    api.fails("RegisterInstance", input, "a..b.c.a.example, is no valid DNS name").map(drop)
+    Ok(())
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
 
 /// The commands that direct the clients of AWS to this address. Without the last, they put `data-` before the host to
 /// discover instances.
-pub fn aws_variables(address: SocketAddr) -> String {
+fn aws_variables(address: SocketAddr) -> String {
     format!(
         "  export AWS_ENDPOINT_URL_SERVICEDISCOVERY=http://{address}\n  \
            export AWS_ENDPOINT_URL_ROUTE_53=http://{address}\n  \

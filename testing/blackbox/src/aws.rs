@@ -3,7 +3,7 @@
 //! The real clients get dummy credentials and no configuration of the user, and never look for a metadata service.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::binary::workspace;
 use crate::http::{Http, Response};
 use crate::server::{Launch, Server};
-use crate::tools::{installed, present, printed};
+use crate::tools::{clients, installed, present, printed, run};
 
 /// The access key of the real clients.
 pub const ACCESS_KEY: &str = "AKIDEXAMPLE";
@@ -30,6 +30,19 @@ pub fn endpoint(server: &Server) -> Result<SocketAddr> {
     let output = server.process.output();
     let address = output.split_whitespace().find_map(|word| word.strip_prefix("cloud_map="));
     Ok(address.context("the server has no port for Cloud Map")?.parse()?)
+}
+
+/// Writes a program that runs the `aws` command, for shell scripts. It does not depend on their `PATH` and `HOME`.
+pub fn write_command(to: &Path) -> Result<()> {
+    let python = run(&["python3", "-c", "import sys; print(sys.executable, end='')"])?;
+    let packages = std::path::absolute(clients("aws"))?;
+    let script = format!(
+        "#!/bin/sh\nPYTHONPATH='{}' AWS_EC2_METADATA_DISABLED=true exec '{python}' -m awscli \"$@\"\n",
+        packages.display()
+    );
+    // A file that this process has open for writing could not be executed if another test starts a program meanwhile.
+    let write = r#"printf %s "$1" > "$0" && chmod +x "$0""#;
+    run(&["sh", "-c", write, to.to_str().context("a path in UTF-8")?, &script]).map(drop)
 }
 
 /// The real clients in Python.

@@ -99,6 +99,7 @@ impl Page {
         for name in ["rutter", "consul"] {
             std::os::unix::fs::symlink(std::path::absolute(rutter())?, bin.join(name))?;
         }
+        crate::aws::write_command(&bin.join("aws"))?;
         // Without a terminal, curl would print a progress bar.
         std::fs::write(home.path().join(".curlrc"), "silent\nshow-error\nmax-time=30\n")?;
         let script = home.path().join("script");

@@ -29,10 +29,15 @@ pub fn skip(test: &str, why: &str) -> bool {
     true
 }
 
+/// The directory for the clients of one kind.
+pub fn clients(kind: &str) -> PathBuf {
+    let root = std::env::var_os("RUTTER_CLIENTS").map(PathBuf::from);
+    root.unwrap_or_else(|| workspace().join("target/clients")).join(kind)
+}
+
 /// The directory into which `cargo xtask test` installed the clients of one kind, or `None` (a skipped test).
 pub fn installed(test: &str, kind: &str) -> Option<PathBuf> {
-    let root = std::env::var_os("RUTTER_CLIENTS").map(PathBuf::from);
-    let dir = root.unwrap_or_else(|| workspace().join("target/clients")).join(kind);
+    let dir = clients(kind);
     let missing = !dir.join("ready").is_file();
     let why = format!("no clients in target/clients/{kind}; `cargo xtask test blackbox` installs");
     if missing && skip(test, &why) { None } else { Some(dir) }

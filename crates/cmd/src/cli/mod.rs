@@ -31,6 +31,7 @@ mod manual_pages;
 mod members;
 mod operator;
 mod output;
+mod register_ecs_task;
 mod reload;
 mod services;
 mod sinks;
@@ -109,6 +110,8 @@ enum Command {
     Members(members::Members),
     /// Inspect and change the servers of the cluster
     Operator(operator::Operator),
+    /// Register the ECS task that this runs in, in a service of Cloud Map
+    RegisterEcsTask(register_ecs_task::RegisterEcsTask),
     /// Make the agent reload its configuration
     Reload(reload::Reload),
     /// Register or deregister services with the local agent
@@ -150,6 +153,7 @@ impl Command {
             Command::ManualPages(command) => command.run(tree(invoked_as)),
             Command::Members(command) => command.run(),
             Command::Operator(command) => command.run(),
+            Command::RegisterEcsTask(command) => command.run(),
             Command::Reload(command) => command.run(),
             Command::Services(command) => command.run(),
             Command::Sinks(command) => command.run(),

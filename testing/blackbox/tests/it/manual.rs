@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::manual::Page;
-use blackbox::tools::present;
+use blackbox::tools::{installed, present};
 
 /// The README and the pages of the manual, in order.
 fn pages() -> Result<Vec<PathBuf>> {
@@ -24,7 +24,8 @@ fn pages() -> Result<Vec<PathBuf>> {
 #[test]
 fn every_example_works_as_printed() -> Result<()> {
     let tools = ["curl", "dig", "ip", "sh", "timeout", "unshare"];
-    if !present("every_example_works_as_printed", &tools) {
+    let test = "every_example_works_as_printed";
+    if !present(test, &tools) || installed(test, "aws").is_none() {
         return Ok(());
     }
     let (mut wrong, mut run) = (Vec::new(), 0);

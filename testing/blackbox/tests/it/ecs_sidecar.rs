@@ -1,0 +1,182 @@
+//! `rutter register-ecs-task` beside a task whose metadata the test serves: row T9 of `docs/protocols/ecs.md`.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex};
+
+use anyhow::{Result, ensure};
+use blackbox::aws::{ACCESS_KEY, CloudMap, SECRET, endpoint, records, with_cloud_map};
+use blackbox::server::{Launch, Server};
+use blackbox::wait::{SOON, until};
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+const ID: &str = "16becc2685584af19fbdf81be062a266";
+
+/// The metadata services of ECS and EC2, with a task that the test changes.
+struct Metadata {
+    url: String,
+    task: Arc<Mutex<Value>>,
+}
+
+impl Metadata {
+    fn start(mode: &str, ports: Value) -> Result<Metadata> {
+        let networks = json!([{ "NetworkMode": mode, "IPv4Addresses": ["172.31.87.2"] }]);
+        let task = Arc::new(Mutex::new(json!({
+            "Cluster": "arn:aws:ecs:us-east-1:123456789012:cluster/tutorial",
+            "TaskARN": format!("arn:aws:ecs:us-east-1:123456789012:task/tutorial/{ID}"),
+            "Family": "web", "DesiredStatus": "RUNNING", "AvailabilityZone": "us-east-1a",
+            "Containers": [
+                { "Name": "app", "Type": "NORMAL", "KnownStatus": "RUNNING", "Networks": networks, "Ports": ports },
+                { "Name": "sidecar", "Type": "NORMAL", "KnownStatus": "RUNNING", "Networks": networks },
+            ],
+        })));
+        let (listener, served) = (TcpListener::bind("127.0.0.1:0")?, Arc::clone(&task));
+        let url = format!("http://{}", listener.local_addr()?);
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+                let has_token = head
+                    .iter()
+                    .any(|line| line.eq_ignore_ascii_case("x-aws-ec2-metadata-token: t"));
+                let task = served.lock().expect("no thread panics").clone();
+                let body = match head.first().and_then(|line| line.strip_suffix(" HTTP/1.1")) {
+                    Some("GET /v4/abc") => task["Containers"][1].to_string(),
+                    Some("GET /v4/abc/task") => task.to_string(),
+                    Some("PUT /latest/api/token") => "t".to_owned(),
+                    Some("GET /latest/meta-data/local-ipv4") if has_token => "10.0.0.9".to_owned(),
+                    _ => String::new(),
+                };
+                let _ = write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+                    body.len()
+                );
+            }
+        });
+        Ok(Metadata { url, task })
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Value)) {
+        change(&mut self.task.lock().expect("no thread panics"));
+    }
+
+    /// The command for this task and a server. It has no credentials, and finds EC2's service only here.
+    fn sidecar(&self, server: &Server, service: &str) -> Result<Launch> {
+        let to = endpoint(server)?.to_string();
+        Ok(Launch::bare(&[
+            "register-ecs-task",
+            "-server",
+            &to,
+            "-service",
+            service,
+            "-interval=100ms",
+        ])
+        .env("ECS_CONTAINER_METADATA_URI_V4", format!("{}/v4/abc", self.url))
+        .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
+        .env("AWS_EC2_METADATA_DISABLED", "true")
+        .env("AWS_ACCESS_KEY_ID", ""))
+    }
+}
+
+/// A server with the service `web.tutorial`, and the id of that.
+fn with_service(launch: &Launch) -> Result<(Server, CloudMap, String)> {
+    let server = launch.start()?;
+    let mut api = CloudMap::of(&server)?;
+    let (namespace, mut web) = (api.namespace("PrivateDns", "tutorial")?, records(&["SRV"]));
+    web["HealthCheckCustomConfig"] = json!({});
+    let id = api.service(&namespace, "web", web)?;
+    Ok((server, api, id))
+}
+
+/// Waits until the service has exactly these instances, each as `ADDRESS:PORT STATUS`.
+fn has(api: &mut CloudMap, expected: &[&str]) -> Result<()> {
+    let all = json!({ "NamespaceName": "tutorial", "ServiceName": "web", "HealthStatus": "ALL" });
+    until("the instances", SOON, || {
+        let found = api.call("DiscoverInstances", all.clone())?["Instances"].take();
+        let line = |one: &Value| {
+            let (ip, port) =
+                (&one["Attributes"]["AWS_INSTANCE_IPV4"], &one["Attributes"]["AWS_INSTANCE_PORT"]);
+            format!("{ip}:{port} {}", one["HealthStatus"]).replace('"', "")
+        };
+        ensure!(
+            found.as_array().into_iter().flatten().map(line).eq(expected.iter().copied()),
+            "{found}"
+        );
+        Ok(())
+    })
+}
+
+#[test]
+fn t9_a_task_in_a_vpc_is_registered_with_its_health_until_sigterm() -> Result<()> {
+    let (server, mut api, id) = with_service(&with_cloud_map(Launch::dev(), ""))?;
+    let metadata = Metadata::start("awsvpc", json!([{ "ContainerPort": 80 }]))?;
+    let mut sidecar =
+        metadata.sidecar(&server, "web.tutorial")?.args(&["-attribute=stage=prod"]).spawn()?;
+    has(&mut api, &["172.31.87.2:80 HEALTHY"])?;
+    let instance = json!({ "ServiceId": id, "InstanceId": ID });
+    let attributes = api.call("GetInstance", instance.clone())?["Instance"]["Attributes"].take();
+    ensure!(
+        attributes["ECS_CLUSTER_NAME"] == "tutorial" && attributes["stage"] == "prod",
+        "{attributes}"
+    );
+    metadata.change(|task| task["Containers"][0]["Health"] = json!({ "status": "UNHEALTHY" }));
+    has(&mut api, &["172.31.87.2:80 UNHEALTHY"])?;
+    api.call("DeregisterInstance", instance)?;
+    has(&mut api, &["172.31.87.2:80 UNHEALTHY"])?;
+    sidecar.signal(Signal::SIGTERM)?;
+    ensure!(sidecar.wait_end(2 * SOON)?.success(), "{}", sidecar.output());
+    has(&mut api, &[])
+}
+
+#[test]
+fn t9_a_task_on_a_bridge_has_the_address_and_port_of_its_host() -> Result<()> {
+    let (server, mut api, id) = with_service(&with_cloud_map(Launch::dev(), ""))?;
+    let metadata = Metadata::start("bridge", json!([{ "ContainerPort": 80 }]))?;
+    let launch = metadata.sidecar(&server, &id)?;
+    let (file, mappings) =
+        (launch.dir().join("metadata.json"), json!([{ "ContainerPort": 80, "HostPort": 32768 }]));
+    let sidecar = launch.clone().env("ECS_CONTAINER_METADATA_FILE", &file).spawn()?;
+    sidecar.wait_for_output(&["The address of the host is not known", "set SD_HOST_IP"])?;
+    let ready = json!({ "MetadataFileStatus": "READY", "HostPrivateIPv4Address": "10.0.0.7", "PortMappings": mappings });
+    std::fs::write(&file, ready.to_string())?;
+    has(&mut api, &["10.0.0.7:32768 HEALTHY"])?;
+    metadata.change(|task| task["DesiredStatus"] = "STOPPED".into());
+    has(&mut api, &[])?;
+    drop(sidecar);
+
+    metadata.change(|task| {
+        (task["DesiredStatus"], task["Containers"][0]["Ports"]) = ("RUNNING".into(), mappings)
+    });
+    let by_ec2 = launch.clone().env("AWS_EC2_METADATA_DISABLED", "false").spawn()?;
+    has(&mut api, &["10.0.0.9:32768 HEALTHY"])?;
+    drop(by_ec2);
+    let _by_variable = launch.env("SD_HOST_IP", "10.0.0.8").spawn()?;
+    has(&mut api, &["10.0.0.8:32768 HEALTHY"])
+}
+
+#[test]
+fn t9_a_wrong_service_or_key_ends_the_command_and_the_right_key_is_accepted() -> Result<()> {
+    let durable = Launch::durable();
+    let (open, _, _) = with_service(&with_cloud_map(durable.clone(), ""))?;
+    let metadata = Metadata::start("awsvpc", json!([{ "ContainerPort": 80 }]))?;
+    let (status, output) = metadata.sidecar(&open, "db.tutorial")?.run()?;
+    ensure!(status.code() == Some(1) && output.contains("has no service db.tutorial"), "{output}");
+    open.stop()?;
+    let server =
+        with_cloud_map(durable, &format!("access_keys {{ {ACCESS_KEY} = {SECRET:?} }}")).start()?;
+    let unsigned = metadata.sidecar(&server, "web.tutorial")?;
+    let (status, output) = unsigned.run()?;
+    ensure!(
+        status.code() == Some(1) && output.contains("MissingAuthenticationTokenException"),
+        "{output}"
+    );
+    let signed = unsigned
+        .env("AWS_ACCESS_KEY_ID", ACCESS_KEY)
+        .env("AWS_SECRET_ACCESS_KEY", SECRET)
+        .spawn()?;
+    signed
+        .wait_for_output(&[&format!("Task {ID} is registered in web.tutorial as HEALTHY")])
+        .map(drop)
+}

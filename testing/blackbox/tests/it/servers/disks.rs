@@ -69,22 +69,52 @@ fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
     })
 }
 
+/// Writes a large value to the keys `large/0` to `large/9` until all servers have a snapshot. Returns the value.
+fn write_until_snapshots(cluster: &Cluster) -> Result<String> {
+    let (value, mut written) = ("x".repeat(500_000), 0);
+    eventually("all servers to purge the beginning of their log", || {
+        for _ in 0..10 {
+            written += 1;
+            write(&cluster.nodes[0], &format!("large/{}", written % 10), &value)?;
+        }
+        let first = "log/r-00_000_000_000_000_000_000.wal";
+        ensure!(!cluster.nodes.iter().any(|node| node.data().join(first).exists()));
+        Ok(())
+    })?;
+    ensure!(written > 10, "the first file of a log has another name");
+    Ok(value)
+}
+
+/// A server that crashes while it installs a snapshot has the snapshot, and still its old log.
+#[test]
+fn a_log_that_ends_before_the_snapshot_is_repaired() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let [crashed, other] = cluster.others(cluster.settled()?);
+            let (data, earlier) = (cluster.nodes[crashed].data(), tempfile::tempdir()?);
+            cluster.nodes[crashed].take().stop()?;
+            copy(&data, earlier.path())?;
+            cluster.start_all()?;
+            let value = write_until_snapshots(cluster)?;
+            cluster.nodes[crashed].take().stop()?;
+            std::fs::remove_dir_all(data.join("log"))?;
+            copy(&earlier.path().join("log"), &data.join("log"))?;
+            std::fs::copy(earlier.path().join("synced"), data.join("synced"))?;
+            cluster.start_all()?;
+            // Now the majority needs the repaired log.
+            cluster.nodes[other].take().stop()?;
+            write(&cluster.nodes[crashed], "after", "1")?;
+            has(&cluster.nodes[crashed], "large/3", &value)
+        })
+    })
+}
+
 #[test]
 fn a_wiped_leader_returns_under_its_name_and_receives_a_snapshot() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
             register_web(&cluster.nodes[0])?;
-            let (value, mut written) = ("x".repeat(500_000), 0);
-            eventually("all servers to purge the beginning of their log", || {
-                for _ in 0..10 {
-                    written += 1;
-                    write(&cluster.nodes[0], &format!("large/{}", written % 10), &value)?;
-                }
-                let first = "log/r-00_000_000_000_000_000_000.wal";
-                ensure!(!cluster.nodes.iter().any(|node| node.data().join(first).exists()));
-                Ok(())
-            })?;
-            ensure!(written > 10, "the first file of a log has another name");
+            let value = write_until_snapshots(cluster)?;
             let wiped = cluster.settled()?;
             let others = cluster.others(wiped);
             while_reading(cluster, &others, "stale", |cluster| {

@@ -8,6 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use blackbox::aws::CloudMap;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use fakes::{Fault, Marathon, Mesos};
@@ -123,4 +124,18 @@ fn data_of_format_5_is_served_unchanged_while_marathon_is_down() -> Result<()> {
 #[test]
 fn data_of_format_6_is_served_unchanged_while_marathon_is_down() -> Result<()> {
     check_without_marathon(6)
+}
+
+/// `cloud_map.json` has calls of Cloud Map, each as its operation, its input and its response.
+#[test]
+fn data_of_format_7_is_served_unchanged_by_cloud_map() -> Result<()> {
+    let server = check_with(7, "cloud_map { port = 0 }")?;
+    let calls: Vec<(String, Value, Value)> =
+        serde_json::from_slice(&fs::read(fixture(7).join("cloud_map.json"))?)?;
+    let mut api = CloudMap::of(&server)?;
+    calls.into_iter().try_for_each(|(operation, input, expected)| {
+        let response = api.call(&operation, input)?;
+        ensure!(response == expected, "{operation}: {response}\ninstead of\n{expected}");
+        Ok(())
+    })
 }

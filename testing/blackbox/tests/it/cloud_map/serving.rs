@@ -4,8 +4,11 @@ use anyhow::{Result, ensure};
 use blackbox::aws::{CloudMap, endpoint, text, with_cloud_map};
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
+use blackbox::edge::{Edge, NGINX2, TOOLS, serves};
 use blackbox::http::Http;
+use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
+use blackbox::traffic::{Backend, FOLLOWED};
 use blackbox::wait::{SOON, until};
 use blackbox::web::Web;
 use serde_json::json;
@@ -81,6 +84,30 @@ fn its_instances_are_services_of_consul_and_can_be_drained() -> Result<()> {
     let service = api.call("GetService", json!({ "Id": web }))?;
     ensure!(service["Service"]["InstanceCount"] == 1, "{service}");
     Ok(())
+}
+
+#[test]
+fn haproxy_balances_over_its_healthy_instances() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        let web = ["one", "two"].map(Backend::start).into_iter().collect::<Result<Vec<_>>>()?;
+        let edge = Edge::start("", "cloud_map {}")?;
+        let mut api = CloudMap::of(&edge.agent)?;
+        let namespace = api.namespace("PrivateDns", "shop.local")?;
+        let service = api.service(&namespace, "web", custom())?;
+        for backend in &web {
+            let labels = json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10000" });
+            let address = at(&backend.addr.ip().to_string(), backend.addr.port());
+            api.register(&service, &backend.name, super::both(address, labels))?;
+        }
+        serves(NGINX2, "one")?;
+        serves(NGINX2, "two")?;
+        set_health(&mut api, &service, "one", "UNHEALTHY")?;
+        until("only the healthy instance", FOLLOWED, || {
+            let used = edge.haproxy.servers("web_10000")?;
+            ensure!(used == [web[1].addr.to_string()], "{used:?}");
+            Ok(())
+        })
+    })
 }
 
 #[test]

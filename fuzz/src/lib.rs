@@ -16,6 +16,7 @@
 //! | `filter` | an expression | a written expression is parsed unchanged; `not` inverts each result |
 //! | `registration` | the body of a write | an accepted write can be applied, logged, stored and served by DNS |
 //! | `cloud_map` | the body of a request to Cloud Map | it is decoded and validated without a panic |
+//! | `route53` | a body, a name or a path for Route 53 | written XML and printed names are parsed unchanged |
 //! | `peers` | frames between servers | they are read the same wherever they are cut |
 //! | `gossip` | messages of other nodes, and time that passes | a node still sees itself; its datagrams are not too long |
 //! | `entry` | a log entry | valid bytes are decoded, encoded and decoded to the same value |
@@ -58,6 +59,7 @@ pub const TARGETS: &[Target] = &[
     ("filter", filters::filter),
     ("registration", registrations::registration),
     ("cloud_map", httpapi::cloud_map::fuzz),
+    ("route53", httpapi::route53::parse_all),
     ("peers", peers::received),
     ("gossip", gossip::fuzzing::received),
     ("entry", log::entry),

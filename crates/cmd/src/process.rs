@@ -61,6 +61,8 @@ pub struct Parts {
     pub mesos_dns: Option<(MesosDns, Arc<httpapi::mesos_dns::MesosDns>)>,
     /// The settings of the APIs of AWS, if they are served.
     pub aws: Option<httpapi::aws::SharedSettings>,
+    /// The settings with which Cloud Map's names are served now, if they are.
+    pub cloud_map_dns: std::sync::Mutex<Option<dns::CloudMapDns>>,
     /// The DNS server.
     pub dns: dns::Live,
     /// The DNS settings at the start, whose zones cannot be changed.
@@ -147,11 +149,15 @@ impl Process {
             if let Some((block, _)) = &mesos_dns {
                 block.add_to(&mut config)?;
             }
+            let served = || parts.cloud_map_dns.lock().unwrap_or_else(PoisonError::into_inner);
+            let names = cloud_map::dns::wanted(&config, &loaded.own, served().clone());
+            cloud_map::dns::add_to(names.clone(), &mut config)?;
             let registered = parts.registrar.instances();
             let definitions = loaded.definitions(registered.clone())?;
             let followed = parts.files.follow(definitions).await;
             followed.map_err(|error| loaded.refused(error, &registered))?;
             parts.dns.reconfigure(&config.dns)?;
+            *served() = names;
             self.follow(&loaded.own);
             // Without the block the old settings stay, so that its removal opens no API.
             let block =

@@ -7,7 +7,7 @@
 
 use crate::banner::{self, Bound};
 use crate::cli::CONSUL_VERSION;
-use crate::config::cloud_map::CloudMap;
+use crate::config::cloud_map::{self, CloudMap};
 use crate::config::{Config, Inputs, Loaded, Own};
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
@@ -105,6 +105,7 @@ async fn run_until_stopped(
     if let Some(block) = &loaded.own.mesos_dns {
         block.add_to(&mut config)?;
     }
+    cloud_map::dns::add_to(cloud_map::dns::wanted(&config, &loaded.own, None), &mut config)?;
     let running = tokio::select! {
         running = start(&config, &loaded, sockets, &process) => running?,
         signal = signals.next() => {
@@ -253,6 +254,7 @@ fn serve(
     let aws = CloudMap::of(config, &loaded.own).map(|block| block.api.shared());
     process.runs(Parts {
         aws: aws.clone(),
+        cloud_map_dns: cloud_map::dns::wanted(config, &loaded.own, None).into(),
         mesos_dns: mesos_dns.clone(),
         files: agent.files(),
         registrar: agent.registrar(),

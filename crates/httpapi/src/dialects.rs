@@ -5,6 +5,7 @@ use crate::cloud_map::CloudMap;
 use crate::consul::{self, Consul};
 use crate::dialect::Dialect;
 use crate::face::Listener;
+use crate::route53::Route53;
 use crate::routes::{Routes, Verb};
 use crate::rutter;
 use std::net::TcpListener;
@@ -27,7 +28,9 @@ impl Listener {
 /// The dialects of AWS, for their own port and for the HTTP port. Without settings they only report that they are not
 /// enabled.
 pub fn aws_dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
-    CloudMap::dialects(settings)
+    // Cloud Map's come last, because the last dialect of a port gets all other requests.
+    let route53: Arc<dyn Dialect> = Arc::new(Route53::new(settings.clone()));
+    [vec![route53], CloudMap::dialects(settings)].concat()
 }
 
 /// The endpoints of Consul and our own.

@@ -26,6 +26,7 @@ mod metrics;
 mod problem;
 mod read;
 mod recent;
+pub mod route53;
 mod routes;
 mod rutter;
 mod scheduler;

@@ -1,5 +1,6 @@
 //! The block `cloud_map`: the APIs of AWS Cloud Map and Route 53.
 
+pub mod dns;
 mod keys;
 
 use super::block::{self, Errors};
@@ -27,6 +28,8 @@ pub struct CloudMap {
     pub probe_interval: Duration,
     /// The settings of the APIs.
     pub api: aws::Settings,
+    /// The settings of the DNS names.
+    pub dns: ::dns::CloudMapDns,
 }
 
 impl Default for CloudMap {
@@ -132,6 +135,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMap {
     let consul_namespace = text(keys::CONSUL_NAMESPACE, is_name, "printable ASCII without spaces");
     let given_keys = settings.texts_by_name(&keys::ACCESS_KEYS);
     let mode = signatures(settings.text(&keys::SIGNATURES), !given_keys.is_empty());
+    let dns = dns::resolve(settings, errors);
     let api = aws::Settings {
         account,
         region,
@@ -156,12 +160,14 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMap {
         consul_namespace,
         consul_services: settings.texts(&keys::CONSUL_SERVICES).to_vec(),
         reserved_domains: Vec::new(),
+        name_servers: dns.name_servers.clone(),
     };
     CloudMap {
         port: u16::try_from(settings.whole(&keys::PORT)).ok(),
         addresses: errors.addresses(settings, keys::LISTENER),
         probe_interval: Duration::from_millis(number(&keys::HEALTH_CHECK_INTERVAL)),
         api,
+        dns,
     }
 }
 

@@ -4,6 +4,7 @@ use arc_swap::ArcSwap;
 use catalog::cloud_map::Quotas;
 use jiff::Timestamp;
 use model::cloud_map::Namespace;
+use seams::NameServers;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -49,6 +50,8 @@ pub struct Settings {
     pub consul_services: Vec<String>,
     /// The zones of other naming schemes, in lower case. No namespace may be in one of them.
     pub reserved_domains: Vec<String>,
+    /// The names in the NS and SOA records of hosted zones.
+    pub name_servers: NameServers,
 }
 
 /// What is done with the signature of a request.
@@ -99,6 +102,7 @@ impl Default for Settings {
             consul_namespace: String::new(),
             consul_services: Vec::new(),
             reserved_domains: Vec::new(),
+            name_servers: NameServers::default(),
         }
     }
 }

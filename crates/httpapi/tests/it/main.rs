@@ -20,6 +20,7 @@ mod requests;
 mod response_cache;
 mod rights;
 mod round_trip;
+mod route53;
 mod same_task;
 mod support;
 mod txn;

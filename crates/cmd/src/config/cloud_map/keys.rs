@@ -1,5 +1,6 @@
 //! The keys of the block `cloud_map` for the API, and the values that `aws_compat` gives them.
 
+use super::dns;
 use lang::settings::Key;
 
 pub const PORT: Key = Key::whole(
@@ -125,6 +126,13 @@ pub const KEYS: &[Key] = &[
     CONSUL_NAME,
     CONSUL_NAMESPACE,
     CONSUL_SERVICES,
+    dns::MULTIVALUE_MAX,
+    dns::VPCS,
+    dns::VPC_DEFAULT,
+    dns::NS_NAMES,
+    dns::SOA_MNAME,
+    dns::SOA_RNAME,
+    dns::API_HOSTS,
 ];
 
 /// The values of AWS, where they differ from the defaults.

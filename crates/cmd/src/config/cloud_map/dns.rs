@@ -181,4 +181,23 @@ mod tests {
             assert!(error.starts_with(expected), "{error}");
         }
     }
+
+    #[test]
+    fn names_are_served_for_development_with_the_block_and_with_a_source_of_ecs() {
+        let loaded = crate::config::Inputs { dev: true, ..Default::default() }.load();
+        let crate::config::Loaded { mut config, mut own, .. } = loaded.expect("it is valid");
+        assert!(wanted(&config, &own, None).is_some());
+        config.dev = false;
+        for plug in sources::SOURCES {
+            let (name, settings) = ("main".to_owned(), Settings::default());
+            own.sources = vec![sources::Configured { plug, name, settings }];
+            assert_eq!(wanted(&config, &own, None).is_some(), plug.kind == "ecs", "{}", plug.kind);
+        }
+        own.sources.clear();
+        own.cloud_map = Some(Default::default());
+        config.http = vec![IpAddr::from([0, 0, 0, 0])];
+        config.advertise = IpAddr::from([10, 0, 0, 9]);
+        let names = wanted(&config, &own, None).expect("there is a block");
+        assert_eq!(names.api_hosts, ["localhost", "127.0.0.1", "10.0.0.9"]);
+    }
 }

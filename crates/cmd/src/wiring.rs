@@ -192,7 +192,7 @@ async fn start(
     let cluster = start_cluster(config, reserve, network, Arc::<dns::Table>::clone(&table)).await?;
     let access = cluster.access().clone();
     let settings = agent_settings(config, shares.probes, open_files);
-    let sources = start_sources(config, &settings, access.clone())?;
+    let sources = start_sources(config, &loaded.own, &settings, access.clone())?;
     let cloud_map_health = start_cloud_map_health(&loaded.own, &settings, access.clone());
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
@@ -429,6 +429,7 @@ fn agent_settings(config: &Config, most_probes: usize, open_files: Option<u64>) 
 /// The sources of this process, not started yet.
 fn start_sources(
     config: &Config,
+    own: &Own,
     settings: &agent::Config,
     access: CatalogAccess,
 ) -> anyhow::Result<Arc<sources::Running>> {
@@ -436,7 +437,9 @@ fn start_sources(
     addresses.push(config.advertise);
     let this = sources::ThisNode { name: config.node.name.clone(), addresses };
     let catalog = Arc::clone(&access.reader);
-    let tools = sources::Tools { definitions: crate::config::read_definitions, catalog };
+    let consul_name = own.cloud_map.clone().unwrap_or_default().api.consul_name.into();
+    let tools =
+        sources::Tools { definitions: crate::config::read_definitions, catalog, consul_name };
     let prober = Arc::new(agent::start_prober(settings));
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
 }

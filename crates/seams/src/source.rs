@@ -56,6 +56,8 @@ pub struct CloudMapSet {
     pub region: Text,
     /// The VPC of the private namespaces that are created.
     pub vpc: Text,
+    /// The name in Consul's API of a service that is created, with `{service}` and `{namespace}` in it.
+    pub consul_name: Text,
     /// The services with their instances.
     pub services: Vec<ServiceInstances>,
     /// If set, a service that was created for this source is deleted once it is empty and its

@@ -6,7 +6,7 @@
 use catalog::cloud_map::{Change, Directory};
 use catalog::{Command, Held, NodeKey, View, WantedNode};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
-use model::{Instance, InstanceId, Owner, Tenant, Text};
+use model::{Instance, InstanceId, Owner, ServiceName, Tenant, Text};
 use seams::{
     CloudMapInstance, CloudMapSet, Complaint, NamedService, ServiceInstances, ServiceRef, Set,
 };
@@ -68,7 +68,8 @@ pub fn changes(
         };
         let id = catalog::cloud_map::service_id(namespace, &named.name);
         if is_needed && directory.service(&id).is_none() && !used.contains(&id) {
-            changes.push(Change::CreateService(Box::new(new_service(owner, namespace, named))));
+            changes
+                .push(Change::CreateService(Box::new(new_service(owner, set, namespace, named))));
         }
         used.insert(id);
     }
@@ -180,13 +181,22 @@ fn new_namespace(
     namespace
 }
 
-fn new_service(owner: &Owner, namespace: &Namespace, named: &NamedService) -> Service {
+fn new_service(
+    owner: &Owner,
+    set: &CloudMapSet,
+    namespace: &Namespace,
+    named: &NamedService,
+) -> Service {
     let routing = if named.is_weighted { Routing::Weighted } else { Routing::Multivalue };
+    let name = if named.name == "." { &namespace.name } else { &named.name };
+    let consul_name = set.consul_name.replace("{service}", name);
     let has_dns = namespace.zone.is_some() && !named.records.is_empty();
     Service {
         namespace: namespace.id.clone(),
         name: named.name.clone(),
-        consul_name: named.name.as_str().into(),
+        consul_name: ServiceName::new(
+            consul_name.replace("{namespace}", &namespace.name.replace('.', "-")),
+        ),
         description: Some(description(owner, &named.origin)),
         dns: has_dns.then(|| DnsConfig { routing, records: named.records.clone() }),
         health: if named.has_health { HealthConfig::Custom } else { HealthConfig::None },
@@ -221,6 +231,7 @@ mod tests {
         CloudMapSet {
             region: "r".into(),
             vpc: "vpc-1".into(),
+            consul_name: "{service}".into(),
             services: services.iter().map(service).collect(),
             origins: origins.map(|origins| origins.iter().map(Text::new).collect()),
         }

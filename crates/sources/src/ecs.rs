@@ -63,7 +63,8 @@ fn check(settings: &Settings) -> Vec<String> {
 #[cfg(feature = "ecs")]
 fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
     // `check` has reported what is wrong.
-    let (config, _) = Config::read(settings);
+    let (mut config, _) = Config::read(settings);
+    config.rules.consul_name = tools.consul_name;
     Box::new(follow::Ecs { config, catalog: tools.catalog })
 }
 

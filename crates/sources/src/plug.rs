@@ -1,7 +1,7 @@
 //! The description of a kind of source, and a configured source.
 
 use lang::settings::{Adapter, Key, Settings};
-use model::Registration;
+use model::{Registration, Text};
 use seams::{Reader, Source};
 use std::path::Path;
 use std::sync::Arc;
@@ -38,6 +38,8 @@ pub struct Tools {
     pub definitions: Definitions,
     /// The catalog, for a source whose instances depend on what exists there.
     pub catalog: Arc<dyn Reader>,
+    /// The setting `cloud_map.consul_name`, for the services of Cloud Map that a source creates.
+    pub consul_name: Text,
 }
 
 /// A parser for files of definitions.

@@ -14,8 +14,6 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use seams::EventError;
 
 const SECRET: &str = "x-rutter-secret";
-/// The largest event, in bytes. EventBridge's are at most 256 KiB, and SNS escapes them once more.
-const LARGEST_EVENT: usize = 512 << 10;
 
 /// Passes the event to the source. A 200 means that the source has it, not yet the catalog.
 pub async fn receive(mut call: Call) -> Result<Answer, Problem> {
@@ -30,10 +28,7 @@ pub async fn receive(mut call: Call) -> Result<Answer, Problem> {
         Ok(inbox) => inbox,
         Err(error) => return Ok(refusal(name, &error)),
     };
-    let event = call.request.body(LARGEST_EVENT + 1).await?;
-    if event.len() > LARGEST_EVENT {
-        return Err(Problem::TooLarge(format!("an event has at most {LARGEST_EVENT} bytes")));
-    }
+    let event = call.body().await?;
     Ok(inbox.deliver(&event).map_or_else(|error| refusal(name, &error), |()| Answer::empty()))
 }
 

@@ -25,7 +25,7 @@ use super::settings::{Access, Login};
 use aws_config::retry::RetryConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
-use aws_sdk_ecs::config::IdentityCache;
+use aws_sdk_ecs::config::{IdentityCache, StalledStreamProtectionConfig};
 use credentials::CredentialCache;
 use limiter::Limiter;
 use model::Text;
@@ -135,6 +135,8 @@ fn loader(access: &Access) -> ConfigLoader {
     let limits = TimeoutConfig::builder().connect_timeout(CONNECT_LIMIT);
     let mut loader = aws_config::defaults(BehaviorVersion::latest())
         .retry_config(retries)
+        // It would take a busy process for a stalled server. An attempt has its own limit.
+        .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
         .timeout_config(limits.operation_attempt_timeout(ATTEMPT_LIMIT).build());
     if let Some(region) = &access.region {
         loader = loader.region(Region::new(region.clone()));

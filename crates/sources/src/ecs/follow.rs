@@ -213,6 +213,7 @@ impl Follower {
         let has_set = {
             let mut state = self.shared.lock();
             state.schedule.done(poll, failures.is_empty());
+            state.known.attempted_at = poll.at;
             failures.is_empty() || state.known.is_any_read()
         };
         if has_set {
@@ -328,7 +329,7 @@ impl Follower {
         let is_local =
             |id: &str| view.cloud_map(Tenant::DEFAULT).is_ok_and(|all| all.service(id).is_some());
         let mut state = self.shared.lock();
-        let mut listing = state.known.listing(self.shared.now(), &is_local);
+        let mut listing = state.known.listing(&is_local);
         listing
             .set
             .complaints

@@ -24,6 +24,8 @@ pub struct Known {
     rows: HashMap<Text, Vec<Row>>,
     /// When the last poll began that was applied.
     polled_at: Duration,
+    /// When the last poll began that has ended, whether it failed or not.
+    pub attempted_at: Duration,
 }
 
 /// A set, and what must be read to complete or to renew it.
@@ -37,8 +39,8 @@ pub struct Listing {
 impl Known {
     /// Nothing is known yet.
     pub fn new(rules: Rules, region: Text) -> Known {
-        let (clusters, lookups, rows) = Default::default();
-        Known { rules, region, clusters, lookups, rows, polled_at: Duration::ZERO }
+        let (clusters, lookups, rows, polled_at, attempted_at) = Default::default();
+        Known { rules, region, clusters, lookups, rows, polled_at, attempted_at }
     }
 
     /// Sets the clusters, by their names or ARNs. The tasks of others are forgotten.
@@ -91,8 +93,8 @@ impl Known {
     }
 
     /// The set. `is_local` says whether the catalog has a service of Cloud Map with an id.
-    pub fn listing(&mut self, now: Duration, is_local: &dyn Fn(&str) -> bool) -> Listing {
-        let Known { rules, region, clusters, lookups, rows, polled_at } = self;
+    pub fn listing(&mut self, is_local: &dyn Fn(&str) -> bool) -> Listing {
+        let Known { rules, region, clusters, lookups, rows, polled_at, attempted_at } = self;
         let (mut finder, mut complaints) = (Finder::new(lookups), BTreeSet::new());
         let (mut before, mut set, mut services) =
             (std::mem::take(rows), Set::default(), Services::default());
@@ -101,7 +103,7 @@ impl Known {
                 set.is_partial = true;
                 continue;
             };
-            let is_stale = rules.stale_after.is_some_and(|after| read_at + after < now);
+            let is_stale = rules.stale_after.is_some_and(|after| read_at + after < *attempted_at);
             let (finder, complaints) = (&mut finder, &mut complaints);
             let mut mapper = Mapper { rules, region, cluster: name, is_local, finder, complaints };
             set.ended.extend(cluster.ended().map(InstanceId::new));
@@ -131,6 +133,7 @@ impl Known {
         set.cloud_map = Some(CloudMapSet {
             region: region.clone(),
             vpc: rules.vpc.clone(),
+            consul_name: rules.consul_name.clone(),
             services: services.finish(),
             origins,
         });

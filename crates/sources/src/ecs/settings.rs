@@ -174,6 +174,8 @@ pub struct Rules {
     /// A domain name, in which `{cluster}` and `{region}` are replaced.
     pub namespace: Text,
     pub vpc: Text,
+    /// No key of this block: the program provides it.
+    pub consul_name: Text,
     pub ttl: u32,
     /// The namespace and the service, by the id in the registry's ARN.
     pub registries: BTreeMap<Text, (Text, Text)>,
@@ -281,6 +283,7 @@ impl Block<'_> {
         Rules {
             modes: self.each(&MAP, mode),
             namespace: namespace.into(),
+            consul_name: Text::EMPTY,
             vpc: settings.text(&VPC).into(),
             ttl: settings.whole(&TTL).try_into().expect("the key has limits"),
             registries: registries.map(|(arn, to)| (last_segment(&arn).into(), to)).collect(),

@@ -75,7 +75,7 @@ impl Case {
     /// The set after all lookups, of which those fail that `fails` selects.
     fn complete(&self, known: &mut Known, fails: fn(&Lookup) -> bool) -> Set {
         loop {
-            let Listing { set, due } = known.listing(NOW, &|id| id == "srv-local");
+            let Listing { set, due } = known.listing(&|id| id == "srv-local");
             if due.is_empty() {
                 return set;
             }
@@ -285,7 +285,8 @@ fn the_tasks_of_a_cluster_that_is_not_read_become_unhealthy_only_if_that_is_conf
     ] {
         let mut known = case.polled(block);
         case.complete(&mut known, |_| false);
-        let set = known.listing(Duration::from_secs(seconds), &|_| false).set;
+        known.attempted_at = Duration::from_secs(seconds);
+        let set = known.listing(&|_| false).set;
         assert!(shown(&set).ends_with(phase), "{block} after {seconds} s: {}", shown(&set));
     }
 }

@@ -2,12 +2,12 @@
 # Sourced by the scripts `play`, which run their examples on a machine of their own: in new namespaces.
 #
 # The machine, with all its processes and files, is removed when the script ends, also after an interrupt. With the
-# argument `sh`, the script opens a shell there. Its files are in the directory $dir.
+# argument `sh`, the script opens a shell there. Its files are in the directory $dir. $FEATURES are those of cargo.
 
 if [ "${1-}" != inside ]; then
     root=$(cd ../.. && pwd)
     if [ -z "${RUTTER_BIN-}" ] || [ -z "${FAKES_BIN-}" ]; then
-        (cd "$root" && cargo build --quiet --package rutter --package fakes --bins)
+        (cd "$root" && cargo build --quiet --package rutter --package fakes --bins --features "${FEATURES-}")
     fi
     built=${CARGO_TARGET_DIR:-$root/target}/debug
     export RUTTER_BIN="${RUTTER_BIN:-$built/rutter}" FAKES_BIN="${FAKES_BIN:-$built/fakes}"
@@ -27,12 +27,12 @@ if [ "${1-}" != inside ]; then
     exit
 fi
 
-# until_it COMMAND...   Waits until a command succeeds, 20 seconds at most.
+# until_it COMMAND...   Waits until a command succeeds, $PATIENCE seconds at most, or 20.
 until_it() {
-    tries=200
+    tries=$((${PATIENCE:-20} * 10))
     until "$@" >/dev/null 2>&1; do
         tries=$((tries - 1))
-        [ $tries -gt 0 ] || { echo "not within 20 s: $*" >&2; cat "$dir/log" >&2; exit 1; }
+        [ $tries -gt 0 ] || { echo "not within ${PATIENCE:-20} s: $*" >&2; cat "$dir/log" >&2; exit 1; }
         sleep 0.1
     done
 }

@@ -21,7 +21,7 @@ const LONGEST: &[&str] =
 
 /// Tests of the blackbox crate that put a machine under full load. They run last, one at a time, so that only simulations
 /// add to the load.
-const ALONE: [&str; 2] = ["storm::", "servers::outage::"];
+const ALONE: [&str; 3] = ["storm::", "servers::outage::", "ecs::sizes::t12"];
 
 /// Tests that use all processors for minutes, on a simulated clock. They run beside all others with the lowest priority,
 /// so they use the time in which those wait, and delay none that has a time limit.
@@ -88,7 +88,7 @@ pub fn run(mut all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Res
     let (mut alone, mut simulations) = (Vec::new(), Vec::new());
     for one in &mut all {
         if one.is_blackbox() {
-            one.words = &["--skip", ALONE[0], "--skip", ALONE[1]];
+            one.words = &["--skip", ALONE[0], "--skip", ALONE[1], "--skip", ALONE[2]];
             alone.push(Executable { words: &ALONE, ..one.clone() });
         } else if SIMULATING.iter().any(|home| one.home.ends_with(home)) {
             one.words = &["--skip", SIMULATIONS[0]];
@@ -226,8 +226,11 @@ mod tests {
         let script = format!("echo \"$RUST_TEST_THREADS $*\" >> calls; {PASSES}");
         let (tally, calls) = run_script(LONGEST[0], &script);
         assert_eq!(tally, "2 passed, 0 failed, 0 skipped");
-        assert!(calls[0].ends_with(" --skip storm:: --skip servers::outage::"), "{calls:?}");
-        assert_eq!(calls[1..], ["1 storm:: servers::outage::"]);
+        assert!(
+            calls[0].ends_with(" --skip storm:: --skip servers::outage:: --skip ecs::sizes::t12"),
+            "{calls:?}"
+        );
+        assert_eq!(calls[1..], ["1 storm:: servers::outage:: ecs::sizes::t12"]);
     }
 
     #[test]

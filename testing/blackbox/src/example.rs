@@ -27,6 +27,16 @@ fn fakes() -> Result<PathBuf> {
 /// Starts a script, if these programs are installed and network namespaces are allowed here. Its files are in a directory
 /// of the test.
 pub fn play(test: &str, script: &str, tools: &[&str]) -> Result<Option<(Launch, Process)>> {
+    play_with(test, script, tools, |launch| launch)
+}
+
+/// The same for a script that needs more, such as a variable.
+pub fn play_with(
+    test: &str,
+    script: &str,
+    tools: &[&str],
+    prepare: impl FnOnce(Launch) -> Launch,
+) -> Result<Option<(Launch, Process)>> {
     if !present(test, tools) {
         return Ok(None);
     }
@@ -42,7 +52,7 @@ pub fn play(test: &str, script: &str, tools: &[&str]) -> Result<Option<(Launch, 
         .env("FAKES_BIN", fakes()?);
     let temporary = launch.dir().join("tmp");
     std::fs::create_dir(&temporary)?;
-    let launch = launch.env("TMPDIR", temporary);
+    let launch = prepare(launch.env("TMPDIR", temporary));
     let process = launch.spawn()?;
     Ok(Some((launch, process)))
 }

@@ -45,6 +45,7 @@ mod dev_command;
 mod distributed_app;
 mod dns_names;
 mod draining;
+mod ecs;
 mod ecs_sidecar;
 mod edge;
 mod edge_admin;

@@ -1,6 +1,6 @@
 //! The documents that the fake serves, in the form of AWS's responses, and shortcuts that make the usual ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -19,6 +19,8 @@ pub fn arn(resource: &str) -> String {
 pub struct Account {
     /// The tasks, also those that are being stopped.
     pub tasks: BTreeMap<String, Value>,
+    /// The tasks that `ListTasks` wrongly leaves out.
+    pub unlisted: BTreeSet<String>,
     /// The services.
     pub services: BTreeMap<String, Value>,
     /// The task definitions, by family and revision.

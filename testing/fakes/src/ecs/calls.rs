@@ -31,6 +31,7 @@ pub(super) fn answer(account: &Account, operation: &str, input: &Value) -> Resul
         "ListTasks" => {
             let desired = input["desiredStatus"].as_str().unwrap_or("RUNNING");
             let tasks = account.tasks.iter().filter(|(_, task)| task["desiredStatus"] == desired);
+            let tasks = tasks.filter(|(id, _)| !account.unlisted.contains(*id));
             page(
                 account,
                 input,

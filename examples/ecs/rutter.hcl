@@ -1,0 +1,9 @@
+cloud_map {}
+
+source "ecs" "tutorial" {
+  region   = "us-east-1"
+  interval = "1s"
+
+  # The tutorial creates its cluster after rutter has started.
+  services_interval = "1s"
+}

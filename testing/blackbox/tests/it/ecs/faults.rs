@@ -1,0 +1,117 @@
+//! Polls that fail or lose much, and servers that end.
+
+use blackbox::cluster::eventually;
+use fakes::Fault;
+use fakes::ecs::CallFault;
+
+use super::*;
+
+#[test]
+fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
+    let ecs = web(7)?;
+    ecs.account().page = Some(3);
+    let server = start(&ecs, "")?;
+    let all = [1, 2, 3, 4, 5, 6, 7];
+    web_has(&server, &all)?;
+    let index = || server.client().get("/v1/catalog/service/web")?.index();
+    let before = index()?;
+    // Two faults in a row have different texts, so that the complaint about one is not taken for that of the next.
+    for (operation, fault, text) in [
+        ("ListTasks", CallFault::FailsLater, "ListTasks: ServerException"),
+        ("DescribeTasks", CallFault::Throttled(1), "AWS throttles the calls"),
+        ("ListTasks", CallFault::Empty, "ListTasks: a page has no list"),
+        ("DescribeTasks", CallFault::Halved, "not described"),
+        ("ListTasks", CallFault::Truncated, "cluster prod: ListTasks"),
+        ("DescribeServices", CallFault::Empty, "cluster prod: DescribeServices"),
+    ] {
+        ecs.account().faults = [(operation, fault)].into();
+        complains(&server, &["failing", text])?;
+    }
+    ecs.http.fault("/", Fault::Cut { after: 10 });
+    ecs.account().faults.clear();
+    complains(&server, &["failing", "AWS cannot be read"])?;
+    ensure!(index()? == before, "the instances were changed");
+
+    // The SDK repeats the calls that are throttled now and then.
+    ecs.account().faults = [("ListTasks", CallFault::Throttled(3))].into();
+    ecs.account().tasks.remove("t7");
+    ecs.http.heal();
+    web_has(&server, &all[..6])?;
+    reports(&server, "State", "current")
+}
+
+#[test]
+fn a_cluster_that_cannot_be_read_holds_up_no_other() -> Result<()> {
+    let ecs = web(1)?;
+    let server = start(&ecs, r#"clusters = ["gone", "prod"]"#)?;
+    complains(&server, &["cluster gone", "ClusterNotFoundException"])?;
+    web_has(&server, &[1])?;
+    ecs.account().tasks.clear();
+    ecs.account().task("web", "t2", "10.0.0.2");
+    web_has(&server, &[2])
+}
+
+#[test]
+fn t13_a_poll_that_lost_much_is_held_until_later_polls_confirm_it() -> Result<()> {
+    let ecs = web(25)?;
+    let server = start(&ecs, r#"interval = "1s" services_interval = "1h""#)?;
+    reports(&server, "InCatalog", 25)?;
+    ecs.account().unlisted = (1..=10).map(|number| format!("t{number}")).collect();
+    // The log still has this after the hold has ended.
+    wait("the hold", || {
+        server.process.wait_for_output(&["mass loss of a source", "instances=10"])
+    })?;
+    reports(&server, "InCatalog", 15)?;
+    reports(&server, "Held", 0)
+}
+
+#[test]
+fn t13_one_server_polls_and_another_takes_over_without_a_change() -> Result<()> {
+    // Each server has a fake of its own with the same tasks, which shows who polls.
+    let fakes = [web(3)?, web(3)?, web(3)?];
+    let mut servers: Vec<Server> = Vec::new();
+    for (ecs, name) in fakes.iter().zip(["n1", "n2", "n3"]) {
+        let mut launch = Launch::durable().args(&["-bootstrap-expect=3", "-node", name]);
+        if let Some(first) = servers.first() {
+            launch = launch.args(&["-join", &first.gossip.to_string()]);
+        }
+        servers.push(with_source(launch, &ecs.url(), QUICK).listen()?);
+    }
+    let mut servers: Vec<(Server, &Ecs)> = servers.into_iter().zip(&fakes).collect();
+    let polling = |servers: &[(Server, &Ecs)]| {
+        eventually("one server that polls", || {
+            let calls = || servers.iter().map(|(_, ecs)| ecs.account().calls_of("ListTasks"));
+            let before: Vec<usize> = calls().collect();
+            let states = servers.iter().map(|(one, _)| Ok(report(one)?["State"].take()));
+            let states: Vec<Value> = states.collect::<Result<_>>()?;
+            let has_polled: Vec<bool> =
+                calls().zip(before).map(|(now, before)| now > before).collect();
+            let is_current: Vec<bool> = states.iter().map(|state| state == "current").collect();
+            let standbys = states.iter().filter(|state| *state == "standby").count();
+            ensure!(standbys == servers.len() - 1, "{states:?}");
+            let at = is_current
+                .iter()
+                .position(|is| *is)
+                .filter(|_| !has_polled.iter().zip(&is_current).any(|(has, is)| *has && !is));
+            at.ok_or_else(|| anyhow::anyhow!("{states:?} {has_polled:?}"))
+        })
+    };
+    let rows = |server: &Server| {
+        eventually("the rows", || server.client().get_json("/v1/catalog/service/web"))
+    };
+    eventually("three servers", || {
+        let healthy = servers[0].0.client().get_json("/v1/health/service/consul?passing")?;
+        ensure!(healthy[2].is_object(), "{healthy}");
+        Ok(())
+    })?;
+    servers.iter().try_for_each(|(server, _)| web_has(server, &[1, 2, 3]))?;
+    let before = rows(&servers[0].0)?;
+    servers.remove(polling(&servers)?).0.kill()?;
+
+    let (next, ecs) = &servers[polling(&servers)?];
+    more_calls(ecs, "ListTasks", 3)?;
+    // The rows have the indexes of their creation and of their last change.
+    ensure!(rows(next)? == before, "{} instead of {before}", rows(next)?);
+    servers.iter().for_each(|(_, ecs)| drop(ecs.account().tasks.remove("t1")));
+    web_has(next, &[2, 3])
+}

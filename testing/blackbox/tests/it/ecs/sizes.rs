@@ -1,0 +1,78 @@
+//! Large clusters, and the calls that they cost.
+
+use std::collections::BTreeSet;
+
+use super::events::{SECRET, post, with_secret};
+use super::*;
+
+/// The calls of each poll that has ended, for a cluster whose list of tasks has so many pages.
+fn polls(ecs: &Ecs, pages: usize) -> Vec<Vec<String>> {
+    let calls = ecs.account().calls.clone();
+    let lists = calls.iter().enumerate().filter(|(_, call)| *call == "ListTasks");
+    let mut starts: Vec<usize> = lists.map(|(at, _)| at).step_by(pages).collect();
+    starts.iter_mut().take(1).for_each(|first| *first = 0);
+    starts.windows(2).map(|two| calls[two[0]..two[1]].to_vec()).collect()
+}
+
+fn count(poll: &[String], operations: &[&str]) -> usize {
+    poll.iter().filter(|call| operations.contains(&call.as_str())).count()
+}
+
+#[test]
+fn t5_many_services_and_tasks_are_read_in_full_pages() -> Result<()> {
+    let ecs = Ecs::start(5)?;
+    ecs.account().fill(250, 1200);
+    let server = start(&ecs, r#"interval = "1h""#)?;
+    reports(&server, "InCatalog", 1200)?;
+    let calls = ecs.account().calls.clone();
+    ensure!(count(&calls, &["ListTasks", "DescribeTasks"]) == 12 + 12, "{calls:?}");
+    ensure!(count(&calls, &["ListServices", "DescribeServices"]) == 3 + 25, "{calls:?}");
+    let (mut client, mut ids) = (server.client(), BTreeSet::new());
+    for number in 0..250 {
+        let rows = client.get_json(&format!("/v1/catalog/service/app-{number}"))?;
+        let rows = rows.as_array().cloned().unwrap_or_default();
+        ensure!(rows.len() == if number < 200 { 5 } else { 4 }, "app-{number}: {rows:?}");
+        ids.extend(rows.iter().map(|row| row["ServiceID"].to_string()));
+    }
+    ensure!(ids.len() == 1200, "{} different ids", ids.len());
+    resolves(
+        &server,
+        "app-249.prod.local A",
+        &["10.1.0.250", "10.1.1.250", "10.1.2.250", "10.1.3.250"],
+    )
+}
+
+#[test]
+fn t12_a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed() -> Result<()> {
+    let ecs = Ecs::start(12)?;
+    ecs.account().fill(100, 5000);
+    let keys =
+        r#"interval = "1s" push_interval = "1s" services_interval = "1h" calls_per_second = 1000"#;
+    let server = with_secret(&ecs, keys)?;
+    reports(&server, "InCatalog", 5000)?;
+    let index = || {
+        Ok::<_, anyhow::Error>(
+            server.client().get_json("/v1/agent/self")?["Stats"]["raft"]["last_log_index"].take(),
+        )
+    };
+    let before = index()?;
+    ensure!(!before.is_null());
+
+    // The second poll has begun without events. Those after the event need no descriptions.
+    wait("a second poll", || polls(&ecs, 50).pop().ok_or_else(|| anyhow::anyhow!("none")))?;
+    let event = ecs.account().event(&format!("{:032x}", 0)).to_string();
+    ensure!(post(&server, "prod", SECRET, &event)?.1 == 200);
+    let polls = wait("a poll with events", || {
+        let polls = polls(&ecs, 50);
+        ensure!(
+            polls.iter().any(|poll| poll.len() == 50),
+            "{:?}",
+            polls.iter().map(Vec::len).collect::<Vec<_>>()
+        );
+        Ok(polls)
+    })?;
+    ensure!(count(&polls[0], &["ListServices", "DescribeServices"]) == 11, "{:?}", polls[0]);
+    ensure!(polls[1].len() == 100 && count(&polls[1], &["DescribeTasks"]) == 50, "{:?}", polls[1]);
+    ensure!(index()? == before, "unchanged polls wrote to the log");
+    Ok(())
+}

@@ -30,6 +30,7 @@ const BENCHES: &[&str] = &[
     "ecs",
     "haproxy",
     "cluster",
+    "cloud-map",
     "turns",
 ];
 

@@ -16,8 +16,8 @@ pub use namespace::{HostedZone, Namespace, NamespaceKind, Vpc};
 pub use operation::{Conflict, Operation, OperationKind};
 pub use records::{Record, RecordData, SRV_PRIORITY_AND_WEIGHT};
 pub use service::{
-    DnsConfig, HealthConfig, HealthStatus, Membership, Probe, ProbeProtocol, RecordType, Routing,
-    Service, attribute,
+    CHECK_KIND, DnsConfig, HealthConfig, HealthStatus, Membership, Probe, ProbeProtocol,
+    RecordType, Routing, Service, attribute,
 };
 
 /// The tags of a resource as keys and values, in the order in which they were added.

@@ -4,7 +4,7 @@
 //! directly in the catalog, and no agent can end their maintenance.
 
 use super::Family;
-use model::{Check, Row, Text};
+use model::{Check, Row, Text, cloud_map};
 use std::sync::Arc;
 
 /// What has to be done for an instance to be served again. Each API has its own texts and requests
@@ -54,6 +54,9 @@ pub enum Remedy {
 impl Remedy {
     /// The remedy for a failing check.
     pub(super) fn of_check(check: &Arc<Row<Check>>) -> Remedy {
+        if check.kind == cloud_map::CHECK_KIND {
+            return Remedy::Run(Arc::clone(check));
+        }
         if !check.owner.reconciles() {
             return Remedy::Register(Arc::clone(check));
         }

@@ -24,6 +24,9 @@ pub mod attribute {
     pub const INITIAL_HEALTH: &str = "AWS_INIT_HEALTH_STATUS";
 }
 
+/// The type of the check that has an instance's health.
+pub const CHECK_KIND: &str = "cloud-map";
+
 /// A service; its key is its id.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Service {
@@ -207,7 +210,7 @@ impl Instance {
 
     /// That check with a result.
     pub fn cloud_map_check(&self, is_healthy: bool, output: Text) -> Check {
-        let details = CheckDetails { kind: Text::new("cloud-map"), ..CheckDetails::default() };
+        let details = CheckDetails { kind: Text::new(CHECK_KIND), ..CheckDetails::default() };
         Check {
             node: self.node.clone(),
             id: self.cloud_map_check_id(),

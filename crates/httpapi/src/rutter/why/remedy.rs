@@ -4,6 +4,7 @@
 
 use super::quoting::{path_segment, shell_word};
 use catalog::why::{Family, Remedy};
+use model::cloud_map::CHECK_KIND;
 use model::{Check, Owner, Row};
 
 /// The description of a remedy.
@@ -74,6 +75,15 @@ fn run(check: &Row<Check>) -> String {
             "wait until the leader reports it as passing".to_owned()
         }
         "" => "wait until it passes".to_owned(),
+        // A probe has its own output.
+        CHECK_KIND if check.output == "UNHEALTHY" => format!(
+            "report it as healthy: `aws servicediscovery update-instance-custom-health-status --service-id {} \
+             --instance-id {} --status HEALTHY`",
+            shell_word(check.node.as_str()),
+            // The row of an id that differs from another only in case has a suffix.
+            shell_word(check.instance.as_str().split('~').next().unwrap_or_default())
+        ),
+        CHECK_KIND => "wait until the leader's probes of its HealthCheckConfig pass".to_owned(),
         "alias" => "wait until the checks that it depends on pass".to_owned(),
         kind if check.interval.is_empty() => format!("wait for its next {kind} probe"),
         kind => format!("wait for its next {kind} probe, which runs every {}", check.interval),

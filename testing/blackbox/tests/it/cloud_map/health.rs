@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::addresses::ClosedPort;
 use blackbox::aws::{CloudMap, records};
+use blackbox::commands::Cli;
 use blackbox::wait::until;
 use blackbox::web::Web;
 use serde_json::{Value, json};
@@ -28,9 +29,14 @@ fn c6_an_unhealthy_instance_is_marked_and_withheld() -> Result<()> {
     set_health(&mut api, &web, "a", "UNHEALTHY")?;
     ensure!(statuses(&mut api, &web)? == json!({ "a": "UNHEALTHY", "b": "HEALTHY" }));
     ensure!(api.discover("tutorial", "web", json!({}))? == ["b"]);
-    for name in ["web.service.consul"] {
+    for name in ["web.tutorial", "web.service.consul"] {
         ensure!(server.dig(name)?.data() == ["10.0.0.2"], "{name}");
     }
+    let why = Cli::of(server.http).output(&["why", "web"])?;
+    ensure!(
+        why.contains(&format!("-status --service-id {web} --instance-id a --status HEALTHY")),
+        "{why}"
+    );
     let unknown = json!({ "ServiceId": web, "Instances": ["b", "c"] });
     api.fails(
         "GetInstancesHealthStatus",

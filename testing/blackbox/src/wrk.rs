@@ -2,12 +2,12 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use nix::sys::signal::Signal;
 
 use crate::server::{Launch, Process};
 use crate::tools::find;
-use crate::wait::{SOON, until_true};
+use crate::wait::{SOON, until, until_true};
 
 /// Longer than any test; a test ends it earlier.
 const LONGEST: &str = "300s";
@@ -47,7 +47,14 @@ impl Wrk {
     }
 
     fn ended(mut self) -> Result<(Counted, String)> {
-        self.0.signal(Signal::SIGINT)?;
+        // The signal ends its sleep. One that arrives before the sleep has begun, or in another thread, does not.
+        until("the end of wrk", SOON, || {
+            if self.0.ended()?.is_none() {
+                self.0.signal(Signal::SIGINT)?;
+                bail!("it is still running");
+            }
+            Ok(())
+        })?;
         let status = self.0.wait_end(SOON)?;
         let output = self.0.output();
         ensure!(status.success(), "wrk: {status}: {output}");

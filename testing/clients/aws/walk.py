@@ -38,7 +38,7 @@ def done(api: Client, response: dict[str, Any]) -> dict[str, str]:
     """The targets of an operation, which must have succeeded."""
     operation = api.get_operation(OperationId=response["OperationId"])["Operation"]
     assert operation["Status"] == "SUCCESS", operation
-    age = datetime.datetime.now(datetime.timezone.utc) - operation["CreateDate"]
+    age = datetime.datetime.now(datetime.UTC) - operation["CreateDate"]
     assert abs(age) < datetime.timedelta(hours=1), operation
     return dict(operation["Targets"])
 

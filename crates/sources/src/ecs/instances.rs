@@ -1,7 +1,7 @@
 //! Converts a task to its instances, with the attributes that ECS itself would register.
 
 use super::cluster::{Cluster, Tracked};
-use super::documents::{Addresses, Balancer, Network, Service, Task, last_segment};
+use super::documents::{Addresses, Balancer, Network, Service, Task, is_for_haproxy, last_segment};
 use super::lookups::{Found, Lookup, Unknown};
 use super::mapping::{Mapped, Mapper, Port};
 use super::settings::{Alias, Mode};
@@ -9,9 +9,13 @@ use super::task::{Described, given_addresses};
 use model::cloud_map::{RecordType, attribute};
 use model::{Phase, Text};
 use seams::{CloudMapInstance, ServiceRef};
+use std::collections::BTreeMap;
 
 /// The most attributes `PORT_name`. With the others they stay below Cloud Map's limit of 30.
 const MOST_NAMED_PORTS: usize = 20;
+
+/// The most labels for HAProxy of one task: more than all labels that exist for one port.
+const MOST_HAPROXY_LABELS: usize = 100;
 
 /// An instance in a service.
 #[derive(Debug, Clone, PartialEq)]
@@ -156,12 +160,32 @@ fn of_task(
         });
         attributes.extend(named.take(MOST_NAMED_PORTS));
     }
+    attributes.extend(haproxy_labels(mapper, of));
     let member = CloudMapInstance {
         id: of.task.id().into(),
         attributes: attributes.into_iter().collect(),
         phase,
     };
     Row { service: mapped.service, member }
+}
+
+/// The tags and Docker labels for HAProxy. A tag counts before a label, and an earlier container before a later one.
+fn haproxy_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
+    // In other modes, a task that an event has brought is registered before its tags are known.
+    let tags = Some(&of.task.tags).filter(|_| mapper.rules.modes.contains(&Mode::Label));
+    let labels = of.definition.containers.iter().map(|container| &container.labels);
+    let mut found = BTreeMap::new();
+    for (key, value) in tags.into_iter().chain(labels).flatten() {
+        if is_for_haproxy(key) {
+            found.entry(Text::from(key.to_ascii_uppercase())).or_insert_with(|| value.clone());
+        }
+    }
+    if found.len() > MOST_HAPROXY_LABELS {
+        let why = format!("it has more than {MOST_HAPROXY_LABELS} labels for HAProxy; remove some");
+        mapper.complain(of, "labels for HAProxy are ignored", &why);
+        return Vec::new();
+    }
+    found.into_iter().collect()
 }
 
 /// Complains about a task that runs and cannot be reached.

@@ -2,6 +2,7 @@
 //! `docs/protocols/ecs.md`.
 
 mod access;
+mod balancing;
 mod events;
 mod faults;
 mod mapping;
@@ -118,7 +119,7 @@ fn more_calls(ecs: &Ecs, operation: &str, count: usize) -> Result<()> {
 }
 
 #[test]
-fn t2_each_network_mode_has_its_address_and_its_port() -> Result<()> {
+fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
     let ecs = web(1)?;
     {
         let mut account = ecs.account();
@@ -199,7 +200,7 @@ fn t3_a_task_is_served_from_when_it_runs_until_ecs_decides_to_stop_it() -> Resul
 }
 
 #[test]
-fn t4_unhealthy_tasks_are_served_only_if_all_are_unhealthy() -> Result<()> {
+fn t4_c18_unhealthy_tasks_are_served_only_if_all_are_unhealthy() -> Result<()> {
     let ecs = web(3)?;
     let server = start(&ecs, "")?;
     web_has(&server, &[1, 2, 3])?;

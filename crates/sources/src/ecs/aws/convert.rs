@@ -2,13 +2,13 @@
 
 use crate::ecs::documents::{
     Attachment, Balancer, Binding, Connect, Container, ContainerDefinition, Definition, Deployment,
-    Detail, Host, Interface, Network, PortMapping, Registry, Service, Task, last_segment,
-    port_range,
+    Detail, Host, Interface, Network, PortMapping, Registry, Service, Task, is_for_haproxy,
+    last_segment, port_range,
 };
 use aws_sdk_ecs::types;
 use model::Text;
 
-/// Only these tags and labels are kept.
+/// Only these tags and labels are kept, and those for HAProxy.
 const LABEL_PREFIX: &str = "discovery.";
 
 /// A task.
@@ -164,5 +164,5 @@ fn port(value: Option<i32>) -> u16 {
 }
 
 fn label(key: &str, value: &str) -> Option<(Text, Text)> {
-    key.starts_with(LABEL_PREFIX).then(|| (key.into(), value.into()))
+    (key.starts_with(LABEL_PREFIX) || is_for_haproxy(key)).then(|| (key.into(), value.into()))
 }

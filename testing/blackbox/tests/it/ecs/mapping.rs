@@ -20,7 +20,7 @@ fn balance(ecs: &Ecs) {
 }
 
 #[test]
-fn t8_instances_move_when_the_registry_of_their_service_changes() -> Result<()> {
+fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<()> {
     // So many that the loss guard would hold them if they counted as lost.
     let ecs = web(12)?;
     let records =
@@ -65,7 +65,7 @@ fn t8_instances_move_when_the_registry_of_their_service_changes() -> Result<()> 
 }
 
 #[test]
-fn t10_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<()> {
+fn t10_c18_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<()> {
     let ecs = web(3)?;
     balance(&ecs);
     let target = |address: &str, port, state| (address.to_owned(), port, state);

@@ -54,8 +54,8 @@ fn create_service(ecs: &Clients) -> Result<String> {
 }
 
 #[test]
-fn t1_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
-    let test = "t1_the_tasks_of_moto_are_records_in_dns_and_route_53";
+fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
+    let test = "t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53";
     let Some(packages) = installed(test, "aws") else { return Ok(()) };
     let (_moto, at) = moto(&packages)?;
     let Some(ecs) = Clients::of(test, at) else { return Ok(()) };

@@ -24,11 +24,11 @@ def without_lookahead(pattern: str) -> Shape:
 def collect(name: str, model: dict[str, Shape], shapes: dict[str, Shape]) -> None:
     """Adds a shape and all that it contains."""
     given = model[name]
-    shape = {key: given[key] for key in ("type", "min", "max", "enum", "required") if key in given}
+    shape: Shape = {key: given[key] for key in ("type", "min", "max", "enum", "required") if key in given}
     shapes[name] = shape
     if "pattern" in given:
         shape["pattern"] = without_lookahead(given["pattern"])
-    inner = {key: given[key]["shape"] for key in ("member", "key", "value") if key in given}
+    inner: Shape = {key: given[key]["shape"] for key in ("member", "key", "value") if key in given}
     members = [[key, member["shape"]] for key, member in given.get("members", {}).items()]
     shape.update(inner, **({"members": members} if members else {}))
     for other in [*inner.values(), *(of for _, of in members)]:

@@ -6,7 +6,7 @@
 use catalog::cloud_map::{Change, Directory};
 use catalog::{Command, Held, NodeKey, View, WantedNode};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
-use model::{Instance, InstanceId, Owner, ServiceName, Tenant, Text};
+use model::{Instance, InstanceId, Owner, Tenant, Text};
 use seams::{
     CloudMapInstance, CloudMapSet, Complaint, NamedService, ServiceInstances, ServiceRef, Set,
 };
@@ -188,15 +188,11 @@ fn new_service(
     named: &NamedService,
 ) -> Service {
     let routing = if named.is_weighted { Routing::Weighted } else { Routing::Multivalue };
-    let name = if named.name == "." { &namespace.name } else { &named.name };
-    let consul_name = set.consul_name.replace("{service}", name);
     let has_dns = namespace.zone.is_some() && !named.records.is_empty();
     Service {
         namespace: namespace.id.clone(),
         name: named.name.clone(),
-        consul_name: ServiceName::new(
-            consul_name.replace("{namespace}", &namespace.name.replace('.', "-")),
-        ),
+        consul_name: namespace.consul_name(&set.consul_name, &named.name),
         description: Some(description(owner, &named.origin)),
         dns: has_dns.then(|| DnsConfig { routing, records: named.records.clone() }),
         health: if named.has_health { HealthConfig::Custom } else { HealthConfig::None },

@@ -11,7 +11,7 @@ use model::cloud_map::{
     DnsConfig, HealthConfig, Namespace, NamespaceKind, Probe, ProbeProtocol, RecordType, Routing,
     Service,
 };
-use model::{ServiceName, Text, TextMap};
+use model::{Text, TextMap};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -55,7 +55,7 @@ pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
     let service = Service {
         namespace: namespace.id.clone(),
         name: name.into(),
-        consul_name: consul_name(scope.settings, &namespace, name),
+        consul_name: namespace.consul_name(&scope.settings.consul_name, name),
         description: input.description(),
         dns: dns.is_present().then(|| DnsConfig { routing, records: records(dns) }),
         health,
@@ -68,12 +68,6 @@ pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
 
 const BOTH_CHECKS: &str =
     "You can specify either HealthCheckConfig or HealthCheckCustomConfig, but not both.";
-
-fn consul_name(settings: &Settings, namespace: &Namespace, name: &str) -> ServiceName {
-    let name = if name == "." { &namespace.name } else { name };
-    let name = settings.consul_name.replace("{service}", name);
-    ServiceName::new(name.replace("{namespace}", &namespace.name.replace('.', "-")))
-}
 
 fn records(dns: Input<'_>) -> Vec<(RecordType, u32)> {
     let record =

@@ -1,7 +1,7 @@
 //! A namespace: the services that share a domain name.
 
 use super::{Tags, base32, base36};
-use crate::{Text, Timestamp};
+use crate::{ServiceName, Text, Timestamp};
 
 /// A namespace; its key is its id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +86,13 @@ impl Namespace {
     /// The name as a domain: in lower case, without the last dot.
     pub fn domain(&self) -> String {
         self.name.trim_end_matches('.').to_ascii_lowercase()
+    }
+
+    /// The name in Consul's API of a new service in it, by the pattern of the setting `consul_name`.
+    pub fn consul_name(&self, pattern: &str, service: &str) -> ServiceName {
+        let service = if service == "." { &self.name } else { service };
+        let name = pattern.replace("{service}", service);
+        ServiceName::new(name.replace("{namespace}", &self.name.replace('.', "-")))
     }
 
     /// The VPCs that see its zone.

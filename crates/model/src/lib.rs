@@ -13,6 +13,7 @@ mod author;
 mod character;
 mod check;
 pub mod cloud_map;
+mod haproxy;
 mod in_path;
 mod instance;
 mod kv;
@@ -32,6 +33,7 @@ mod time;
 pub use author::{Author, Origin, Owner, RequestKey, SourceScope};
 pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_terminal_control};
 pub use check::{Check, CheckDefinition, CheckDetails, Status};
+pub use haproxy::{HAPROXY_PREFIX, is_haproxy_label};
 pub use in_path::{LONGEST_IN_PATH, PathError, check_in_path};
 pub use instance::{
     Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Weights, empty_tags,

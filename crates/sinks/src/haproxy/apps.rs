@@ -18,7 +18,7 @@ use super::labels;
 use super::settings::Options;
 use catalog::{Held, NodeKey, View};
 use endpoints::Host;
-use model::{Index, Instance, Mesos, Row, Tenant, Text};
+use model::{Index, Instance, Mesos, Row, Tenant, Text, is_haproxy_label};
 use seams::Complaint;
 use standing::{NodeChecks, Standing};
 use std::collections::BTreeMap;
@@ -98,7 +98,7 @@ fn own_labels(row: &Instance) -> impl Iterator<Item = (&str, &str)> {
     let meta = row.meta.iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()));
     let tags = row.tags.iter().filter_map(|tag| tag.split_once('='));
     let tags = tags.map(|(name, value)| (name.trim(), value.trim()));
-    meta.chain(tags).filter(|(name, _)| labels::is_label(name))
+    meta.chain(tags).filter(|(name, _)| is_haproxy_label(name))
 }
 
 /// An app while its tasks are collected.

@@ -11,14 +11,11 @@ pub use table::{LABELS, Label};
 use super::route::Route;
 use super::templates;
 use lang::spelling;
-use model::{Text, TextMap};
+use model::{HAPROXY_PREFIX as PREFIX, Text, TextMap, is_haproxy_label};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use table::Meaning;
-
-/// What the names of all labels begin with.
-const PREFIX: &str = "HAPROXY_";
 
 /// The most characters of a value that a message contains.
 const MOST_SHOWN: usize = 60;
@@ -203,7 +200,7 @@ pub fn normalised<'l>(
     pairs: impl Iterator<Item = (&'l str, &'l str)>,
     ignored: &mut Vec<String>,
 ) -> TextMap {
-    let own = pairs.filter(|(name, _)| is_label(name));
+    let own = pairs.filter(|(name, _)| is_haproxy_label(name));
     let mut found: Vec<(Cow<'_, str>, &str, &str)> =
         own.map(|(name, value)| (in_capitals(name), name, value)).collect();
     // Capitals sort before small letters.
@@ -217,11 +214,6 @@ pub fn normalised<'l>(
         is_same
     });
     found.into_iter().map(|(name, _, value)| (Text::from(name), Text::new(value))).collect()
-}
-
-/// Whether a name is that of a label, in any case.
-pub fn is_label(name: &str) -> bool {
-    name.get(..PREFIX.len()).is_some_and(|start| start.eq_ignore_ascii_case(PREFIX))
 }
 
 fn in_capitals(name: &str) -> Cow<'_, str> {

@@ -269,11 +269,6 @@ impl FromIterator<IpAddr> for Addresses {
     }
 }
 
-/// Whether a tag or a Docker label is a label for HAProxy, whose names may have small letters.
-pub fn is_for_haproxy(key: &str) -> bool {
-    key.split_once('_').is_some_and(|(start, _)| start.eq_ignore_ascii_case("HAPROXY"))
-}
-
 /// The name or id at the end of an ARN; a text without a slash is returned as it is.
 pub fn last_segment(arn: &str) -> &str {
     arn.rsplit('/').next().unwrap_or(arn)

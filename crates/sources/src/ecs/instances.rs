@@ -1,13 +1,13 @@
 //! Converts a task to its instances, with the attributes that ECS itself would register.
 
 use super::cluster::{Cluster, Tracked};
-use super::documents::{Addresses, Balancer, Network, Service, Task, is_for_haproxy, last_segment};
+use super::documents::{Addresses, Balancer, Network, Service, Task, last_segment};
 use super::lookups::{Found, Lookup, Unknown};
 use super::mapping::{Mapped, Mapper, Port};
 use super::settings::{Alias, Mode};
 use super::task::{Described, given_addresses};
 use model::cloud_map::{RecordType, attribute};
-use model::{Phase, Text};
+use model::{Phase, Text, is_haproxy_label};
 use seams::{CloudMapInstance, ServiceRef};
 use std::collections::BTreeMap;
 
@@ -176,7 +176,7 @@ fn haproxy_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes 
     let labels = of.definition.containers.iter().map(|container| &container.labels);
     let mut found = BTreeMap::new();
     for (key, value) in tags.into_iter().chain(labels).flatten() {
-        if is_for_haproxy(key) {
+        if is_haproxy_label(key) {
             found.entry(Text::from(key.to_ascii_uppercase())).or_insert_with(|| value.clone());
         }
     }

@@ -2,11 +2,11 @@
 
 use crate::ecs::documents::{
     Attachment, Balancer, Binding, Connect, Container, ContainerDefinition, Definition, Deployment,
-    Detail, Host, Interface, Network, PortMapping, Registry, Service, Task, is_for_haproxy,
-    last_segment, port_range,
+    Detail, Host, Interface, Network, PortMapping, Registry, Service, Task, last_segment,
+    port_range,
 };
 use aws_sdk_ecs::types;
-use model::Text;
+use model::{Text, is_haproxy_label};
 
 /// Only these tags and labels are kept, and those for HAProxy.
 const LABEL_PREFIX: &str = "discovery.";
@@ -164,5 +164,5 @@ fn port(value: Option<i32>) -> u16 {
 }
 
 fn label(key: &str, value: &str) -> Option<(Text, Text)> {
-    (key.starts_with(LABEL_PREFIX) || is_for_haproxy(key)).then(|| (key.into(), value.into()))
+    (key.starts_with(LABEL_PREFIX) || is_haproxy_label(key)).then(|| (key.into(), value.into()))
 }

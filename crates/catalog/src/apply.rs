@@ -2,6 +2,7 @@
 
 use crate::entry::{Claim, Command, Entry, Outcome, Reply};
 use crate::state::{State, Tx};
+use crate::tables::Before;
 use crate::tables::history::{HistoryEntry, past_rows};
 use crate::watch::{EntryChanges, Touched};
 use crate::{Refusal, View};
@@ -96,9 +97,12 @@ fn carry_out(
         tx.roll_back(0, tables);
         tx.state.history.limits = limits;
     }
-    let Tx { state, touched: changed, before, .. } = tx;
+    let Tx { state, touched: changed, mut before, .. } = tx;
     let replies = replies?;
     touched.add(changed);
+    if state.tables.coordinates == index {
+        before.retain(|row| !matches!(row, Before::Coordinate(..)));
+    }
     if !before.is_empty() {
         let (rows, bytes) = past_rows(before);
         state.history.add(index, HistoryEntry { time, author: entry.author, tables, rows, bytes });
@@ -128,6 +132,16 @@ impl Tx<'_> {
             Command::EndHolds(since) => self.end_holds(since),
             Command::TakeLease(take) => return Ok(self.take_lease(take)),
             Command::CloudMap(request) => return self.change_cloud_map(*request),
+            Command::CreateQuery(query) => self.put_query(*query)?,
+            Command::UpdateQuery(query) => return self.update_query(*query),
+            Command::RemoveQuery(id) => return Ok(self.remove_query(id)),
+            Command::PutConfigEntry(entry, unchanged) => {
+                return Ok(self.put_config_entry(*entry, unchanged));
+            }
+            Command::RemoveConfigEntry { kind, name, unchanged } => {
+                return Ok(self.remove_config_entry(&kind, &name, unchanged));
+            }
+            Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
         }
         Ok(Reply::Done)
     }

@@ -6,8 +6,9 @@
 
 use crate::{Operation, Refusal, Shown, cloud_map};
 use model::{
-    Author, Check, CheckId, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner, RequestKey,
-    Session, SessionId, Tenant, Text, Timestamp,
+    Author, Check, CheckId, ConfigEntry, Index, Instance, InstanceId, KvKey, Node, NodeCoordinate,
+    NodeName, Owner, PreparedQuery, QueryId, RequestKey, Session, SessionId, Tenant, Text,
+    Timestamp,
 };
 use std::sync::Arc;
 
@@ -88,6 +89,26 @@ pub enum Command {
     TakeLease(TakeLease),
     /// Change a resource of AWS Cloud Map.
     CloudMap(Box<cloud_map::Request>),
+    /// Create a prepared query.
+    CreateQuery(Box<PreparedQuery>),
+    /// Replace a prepared query, if it exists.
+    UpdateQuery(Box<PreparedQuery>),
+    /// Remove a prepared query, if it exists.
+    RemoveQuery(QueryId),
+    /// Write a config entry; with an index, only if it was last changed at that index (0: never).
+    PutConfigEntry(Box<ConfigEntry>, Option<Index>),
+    /// Remove a config entry.
+    RemoveConfigEntry {
+        /// Its kind.
+        kind: Text,
+        /// Its name.
+        name: Text,
+        /// If set, it is removed only if it was last changed at this index.
+        unchanged: Option<Index>,
+    },
+    /// Write the coordinates of nodes; those of unknown nodes are ignored. The first such entry raises
+    /// the data directory to format 8, which older programs cannot open.
+    PutCoordinates(Vec<NodeCoordinate>),
 }
 
 /// A change of the lease of a source.

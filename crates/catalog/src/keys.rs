@@ -52,6 +52,17 @@ pub struct KvRowKey {
     pub key: KvKey,
 }
 
+/// The key of a config entry.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ConfigEntryKey {
+    /// The tenant.
+    pub tenant: Tenant,
+    /// The folded kind.
+    pub kind: Folded,
+    /// The folded name.
+    pub name: Folded,
+}
+
 impl NodeKey {
     /// The key of the node of that name.
     pub fn new(tenant: Tenant, node: &NodeName) -> NodeKey {
@@ -100,6 +111,13 @@ impl ServiceKey {
     /// The key of the service of that name.
     pub fn new(tenant: Tenant, service: &ServiceName) -> ServiceKey {
         ServiceKey { tenant, service: service.fold() }
+    }
+}
+
+impl ConfigEntryKey {
+    /// The key of the entry of that kind and name.
+    pub fn new(tenant: Tenant, kind: &str, name: &str) -> ConfigEntryKey {
+        ConfigEntryKey { tenant, kind: Folded::new(kind), name: Folded::new(name) }
     }
 }
 

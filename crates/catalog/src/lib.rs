@@ -33,7 +33,7 @@ pub use apply::{Applied, apply, replay};
 pub use entry::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Reply, TakeLease,
 };
-pub use keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};
 pub use reconcile::{
     Batch, Batches, Conflict, Contested, Difference, Split, Wanted, WantedNode, additions,

@@ -48,7 +48,7 @@ pub enum Refusal {
     /// A check of a session is critical.
     #[error("check {0} is in critical state")]
     SessionCheckCritical(CheckId),
-    /// The session that should acquire a lock does not exist.
+    /// The session that should acquire a lock, or to which a prepared query is bound, does not exist.
     #[error("invalid session {0}")]
     InvalidSession(SessionId),
     /// A reconciler tried to write a row of another reconciler.
@@ -76,6 +76,12 @@ pub enum Refusal {
     /// A change of Cloud Map is against its rules. Its API has limited the length of all ids.
     #[error(transparent)]
     CloudMap(#[from] Rejection),
+    /// Another prepared query has this name. If it is empty, both are templates.
+    #[error("another prepared query has the name {0:?}")]
+    QueryNameTaken(Text),
+    /// The name of a prepared query is the id of one.
+    #[error("the name {0:?} is the id of a prepared query")]
+    QueryNameIsId(Text),
 }
 
 impl Refusal {
@@ -113,7 +119,9 @@ impl Refusal {
             Refusal::Failed(failures) => {
                 Refusal::Failed(failures.into_iter().map(Failure::shortened).collect())
             }
+            Refusal::QueryNameTaken(name) => Refusal::QueryNameTaken(text(name)),
             Refusal::SessionWithoutNode
+            | Refusal::QueryNameIsId(_)
             | Refusal::InvalidSession(_)
             | Refusal::TooLateToKnow
             | Refusal::CloudMap(_) => self,

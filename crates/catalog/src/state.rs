@@ -7,7 +7,7 @@
 //! snapshots.
 
 use crate::entry::HistoryLimits;
-use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::tables::Before;
 use crate::tables::cloud_map::CloudMap;
 use crate::tables::history::History;
@@ -18,8 +18,8 @@ use crate::tables::sorted::{ByCheckId, ById, ByInstance, ByService, SortKey, Tab
 use crate::watch::EntryChanges;
 use imbl::{OrdMap, OrdSet};
 use model::{
-    Check, Folded, Index, Instance, KvEntry, KvKey, Node, NodeId, NodeName, Owner, Row, Session,
-    SessionId, Tenant, Timestamp,
+    Check, ConfigEntry, Folded, Index, Instance, KvEntry, KvKey, Node, NodeCoordinate, NodeId,
+    NodeName, Owner, PreparedQuery, QueryId, Row, Session, SessionId, Tenant, Text, Timestamp,
 };
 use std::sync::Arc;
 
@@ -48,6 +48,11 @@ pub struct State {
     pub(crate) node_sessions: OrdSet<(NodeKey, SessionId)>,
     pub(crate) check_sessions: OrdSet<(CheckKey, SessionId)>,
     pub(crate) session_keys: OrdSet<(Tenant, SessionId, KvKey)>,
+    pub(crate) queries: OrdMap<(Tenant, QueryId), Arc<Row<PreparedQuery>>>,
+    pub(crate) query_names: OrdMap<(Tenant, Folded), QueryId>,
+    pub(crate) session_queries: OrdSet<(Tenant, SessionId, QueryId)>,
+    pub(crate) config_entries: OrdMap<ConfigEntryKey, Arc<Row<ConfigEntry>>>,
+    pub(crate) coordinates: OrdMap<(NodeKey, Text), Arc<NodeCoordinate>>,
     /// Behind one pointer, because the state is cloned for each batch and most batches do not change it.
     pub(crate) cloud_map: Arc<CloudMap>,
     pub(crate) requests: Requests,
@@ -73,6 +78,12 @@ pub struct TableIndexes {
     pub kv_reaped: Index,
     /// The last change of a session.
     pub sessions: Index,
+    /// The last change of a prepared query.
+    pub queries: Index,
+    /// The last change of a config entry.
+    pub config_entries: Index,
+    /// The last change of a coordinate.
+    pub coordinates: Index,
 }
 
 /// The indexes of a service that has instances.

@@ -56,6 +56,12 @@ pub enum Interest {
     Owner(Tenant, Owner),
     /// All resources of Cloud Map, with their instances.
     CloudMap(Tenant),
+    /// All prepared queries.
+    Queries(Tenant),
+    /// All config entries.
+    ConfigEntries(Tenant),
+    /// The coordinates of all nodes.
+    Coordinates(Tenant),
 }
 
 /// The view does not hold the requested rows; they may exist.

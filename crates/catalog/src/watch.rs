@@ -29,6 +29,12 @@ pub enum Watch {
     Namespaces(Tenant),
     /// All services of Cloud Map without their instances, and the custom statuses that are about to change.
     CloudMapServices(Tenant),
+    /// All prepared queries.
+    Queries(Tenant),
+    /// All config entries.
+    ConfigEntries(Tenant),
+    /// The coordinates of all nodes.
+    Coordinates(Tenant),
 }
 
 /// The keys and rows that a batch changed, or everything after a snapshot was loaded.

@@ -82,6 +82,9 @@ impl Marks {
             | Watch::Services(_)
             | Watch::Checks(_)
             | Watch::Sessions(_)
+            | Watch::Queries(_)
+            | Watch::ConfigEntries(_)
+            | Watch::Coordinates(_)
             | Watch::Namespaces(_)
             | Watch::CloudMapServices(_) => at(&self.tables, self.hash(watch)),
         }

@@ -9,8 +9,8 @@ use crate::{
 };
 use bytes::Bytes;
 use model::{
-    Author, CheckId, Index, InstanceId, KvKey, NodeName, Origin, Owner, RequestKey, Tenant,
-    Timestamp,
+    Author, CheckId, ConfigEntry, Index, InstanceId, KvKey, NodeName, Origin, Owner, RequestKey,
+    Tenant, Text, Timestamp,
 };
 use prost::Message;
 
@@ -206,9 +206,29 @@ impl From<&Command> for wire::Command {
                 expected: take.expected.map(|term| term.0),
             }),
             Command::CloudMap(request) => CommandKind::CloudMap(Box::new((&**request).into())),
+            Command::CreateQuery(query) => CommandKind::CreateQuery(Box::new((&**query).into())),
+            Command::UpdateQuery(query) => CommandKind::UpdateQuery(Box::new((&**query).into())),
+            Command::RemoveQuery(id) => CommandKind::RemoveQuery(uuid_bytes(id)),
+            Command::PutConfigEntry(entry, unchanged) => {
+                CommandKind::PutConfigEntry(change(entry, *unchanged))
+            }
+            Command::RemoveConfigEntry { kind, name, unchanged } => {
+                let entry =
+                    ConfigEntry { kind: kind.clone(), name: name.clone(), body: Text::EMPTY };
+                CommandKind::RemoveConfigEntry(change(&entry, *unchanged))
+            }
+            Command::PutCoordinates(rows) => {
+                let items = rows.iter().map(Into::into).collect();
+                CommandKind::PutCoordinates(wire::queries::Coordinates { items })
+            }
         };
         wire::Command { kind: Some(kind) }
     }
+}
+
+fn change(entry: &ConfigEntry, unchanged: Option<Index>) -> wire::queries::ConfigEntryChange {
+    let unchanged = unchanged.map(|index| index.0);
+    wire::queries::ConfigEntryChange { entry: Some(entry.into()), unchanged }
 }
 
 impl TryFrom<wire::Command> for Command {
@@ -251,6 +271,21 @@ impl TryFrom<wire::Command> for Command {
                 expected: take.expected.map(Index),
             }),
             CommandKind::CloudMap(request) => Command::CloudMap(Box::new((*request).try_into()?)),
+            CommandKind::CreateQuery(query) => Command::CreateQuery(Box::new((*query).try_into()?)),
+            CommandKind::UpdateQuery(query) => Command::UpdateQuery(Box::new((*query).try_into()?)),
+            CommandKind::RemoveQuery(id) => Command::RemoveQuery(uuid(&id)?),
+            CommandKind::PutConfigEntry(change) => {
+                let entry = change.entry.unwrap_or_default().into();
+                Command::PutConfigEntry(Box::new(entry), change.unchanged.map(Index))
+            }
+            CommandKind::RemoveConfigEntry(change) => {
+                let ConfigEntry { kind, name, .. } = change.entry.unwrap_or_default().into();
+                Command::RemoveConfigEntry { kind, name, unchanged: change.unchanged.map(Index) }
+            }
+            CommandKind::PutCoordinates(rows) => {
+                let rows = rows.items.into_iter().map(TryInto::try_into);
+                Command::PutCoordinates(rows.collect::<Result<_, _>>()?)
+            }
         })
     }
 }
@@ -369,6 +404,8 @@ impl From<&Refusal> for wire::Refusal {
                 })
             }
             Refusal::CloudMap(rejection) => RefusalKind::CloudMap(rejection.into()),
+            Refusal::QueryNameTaken(name) => RefusalKind::QueryNameTaken(name.to_string()),
+            Refusal::QueryNameIsId(name) => RefusalKind::QueryNameIsId(name.to_string()),
             Refusal::TooLateToKnow => RefusalKind::TooLateToKnow(true),
             Refusal::Failed(failures) => RefusalKind::Failed(failures.as_slice().into()),
             Refusal::LeaseLost { owner, holder } => RefusalKind::LeaseLost(wire::LeaseLost {
@@ -408,6 +445,8 @@ impl TryFrom<wire::Refusal> for Refusal {
                 Refusal::OwnedByOther { what: owned.what, owner: Owner::new(&owned.owner) }
             }
             RefusalKind::CloudMap(rejection) => Refusal::CloudMap(rejection.try_into()?),
+            RefusalKind::QueryNameTaken(name) => Refusal::QueryNameTaken(name.into()),
+            RefusalKind::QueryNameIsId(name) => Refusal::QueryNameIsId(name.into()),
             RefusalKind::TooLateToKnow(_) => Refusal::TooLateToKnow,
             RefusalKind::Failed(failures) => Refusal::Failed(failures.try_into()?),
             RefusalKind::LeaseLost(lost) => Refusal::LeaseLost {

@@ -8,7 +8,7 @@ use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{AnyRow, Cause, Command, Entry, Outcome, Refusal, Reply};
-use model::{Instance, Mesos};
+use model::{Index, Instance, Mesos};
 
 /// The format since which there are named ports.
 const PORTS: u32 = 2;
@@ -22,6 +22,8 @@ const APPS: u32 = 5;
 const SERVERS: u32 = 6;
 /// The format since which there are the resources of AWS Cloud Map.
 const CLOUD_MAP: u32 = 7;
+/// The format since which there are prepared queries, config entries and coordinates.
+const QUERIES: u32 = 8;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -35,6 +37,12 @@ fn of_command(command: &Command) -> u32 {
         Command::HoldInstance(..) | Command::EndHolds(_) => HOLDS,
         Command::TakeLease(_) => SERVERS,
         Command::CloudMap(_) => CLOUD_MAP,
+        Command::CreateQuery(_)
+        | Command::UpdateQuery(_)
+        | Command::RemoveQuery(_)
+        | Command::PutConfigEntry(..)
+        | Command::RemoveConfigEntry { .. }
+        | Command::PutCoordinates(_) => QUERIES,
         Command::Transact(operations) => {
             highest(operations.iter().filter_map(|one| one.does.as_deref()).map(of_command))
         }
@@ -87,6 +95,7 @@ fn of_refusal(refusal: &Refusal) -> u32 {
     match refusal {
         Refusal::LeaseLost { .. } => SERVERS,
         Refusal::CloudMap(_) => CLOUD_MAP,
+        Refusal::QueryNameTaken(_) | Refusal::QueryNameIsId(_) => QUERIES,
         Refusal::Failed(failures) => highest(failures.iter().map(|failure| match &failure.cause {
             Cause::Refused(refusal) => of_refusal(refusal),
             _ => 1,
@@ -98,6 +107,11 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    // The index of a table stays when its rows and their history are gone.
+    let tables = &state.tables;
+    if tables.queries.max(tables.config_entries).max(tables.coordinates) > Index(0) {
+        return QUERIES;
+    }
     if !state.cloud_map.is_empty() {
         return CLOUD_MAP;
     }

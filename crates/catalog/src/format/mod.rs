@@ -15,6 +15,7 @@ mod error;
 mod frame;
 mod lowest;
 mod mesos;
+mod queries;
 mod record;
 mod snapshot;
 mod transaction;
@@ -27,4 +28,4 @@ pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 7;
+pub const FORMAT: u32 = 8;

@@ -5,7 +5,7 @@
 use super::error::Fault;
 use super::frame::Table;
 use super::wire::{self, Claimed, uuid, uuid_bytes};
-use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
 use crate::tables::history::PastRow;
@@ -190,6 +190,7 @@ keys! {
     InstanceKey { node: name, id: id }
     CheckKey { node: name, id: id }
     ServiceKey { service: name }
+    ConfigEntryKey { kind: name, name: id }
 }
 
 impl Key for KvRowKey {
@@ -210,6 +211,17 @@ impl Key for (Tenant, SessionId) {
 
     fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
         Ok((tenant, uuid(&key.bytes)?))
+    }
+}
+
+impl Key for (NodeKey, Text) {
+    fn write(&self) -> (Tenant, wire::Key) {
+        let (tenant, key) = self.0.write();
+        (tenant, wire::Key { id: self.1.to_string(), ..key })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((NodeKey::read(tenant, key)?, Text::new(&key.id)))
     }
 }
 
@@ -244,6 +256,9 @@ impl From<&TableIndexes> for wire::TableIndexes {
             kv: tables.kv.0,
             kv_reaped: tables.kv_reaped.0,
             sessions: tables.sessions.0,
+            queries: tables.queries.0,
+            config_entries: tables.config_entries.0,
+            coordinates: tables.coordinates.0,
         }
     }
 }
@@ -259,6 +274,9 @@ impl From<wire::TableIndexes> for TableIndexes {
             kv: Index(tables.kv),
             kv_reaped: Index(tables.kv_reaped),
             sessions: Index(tables.sessions),
+            queries: Index(tables.queries),
+            config_entries: Index(tables.config_entries),
+            coordinates: Index(tables.coordinates),
         }
     }
 }

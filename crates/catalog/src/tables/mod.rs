@@ -26,6 +26,9 @@ macro_rules! each_table {
             18 Revision: crate::tables::cloud_map::Revisions;
             19 Operation: crate::tables::cloud_map::Operations;
             20 PendingHealth: crate::tables::cloud_map::PendingHealth;
+            21 Query: crate::tables::queries::Queries;
+            22 ConfigEntry: crate::tables::config_entries::ConfigEntries;
+            23 Coordinate: crate::tables::coordinates::Coordinates;
         }
     };
 }
@@ -33,12 +36,15 @@ pub(crate) use each_table;
 
 mod checks;
 pub(crate) mod cloud_map;
+mod config_entries;
+mod coordinates;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;
 pub(crate) mod leases;
 mod nodes;
 pub(crate) mod owners;
+mod queries;
 pub(crate) mod requests;
 #[cfg(test)]
 pub(crate) mod rig;

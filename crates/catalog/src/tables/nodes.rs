@@ -234,6 +234,7 @@ impl Tx<'_> {
             self.remove_check_at(&check);
         }
         self.end_sessions_of(key);
+        self.remove_coordinates_of(key);
         self.write_node(key, None);
         self.mark::<NodeMarks>(key, None);
         self.state.tables.nodes = self.index;

@@ -3,7 +3,7 @@
 //! A session ends when it is destroyed, when it expires (the leader has the timer and writes an entry),
 //! when its node is removed, and when one of its checks becomes critical or is removed. Its keys are
 //! then released or deleted, and cannot be acquired during the lock-delay, which is measured in log
-//! time.
+//! time. The prepared queries that are bound to it are removed.
 
 use super::kv::LockDelays;
 use super::rows::{Rows, pairs, replace};
@@ -112,6 +112,7 @@ impl Tx<'_> {
                 self.mark::<LockDelays>(&key, until);
             }
         }
+        self.remove_queries_of(id);
         self.write::<Sessions>(&(self.tenant, id), None);
         self.sessions_changed();
     }

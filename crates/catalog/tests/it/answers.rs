@@ -121,7 +121,11 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             answer.sessions = sessions.value.into_iter().cloned().collect();
             answer.indexes = vec![sessions.index];
         }
-        Watch::Namespaces(_) | Watch::CloudMapServices(_) => unreachable!("not in `watches`"),
+        Watch::Namespaces(_)
+        | Watch::Queries(_)
+        | Watch::ConfigEntries(_)
+        | Watch::Coordinates(_)
+        | Watch::CloudMapServices(_) => unreachable!("not in `watches`"),
     }
     answer
 }

@@ -462,6 +462,9 @@ fn command_name(command: &Command) -> &'static str {
         Command::EndHolds(_) => "EndHolds",
         Command::TakeLease(_) => "TakeLease",
         Command::CloudMap(_) => "CloudMap",
+        Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
+        Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",
+        Command::PutCoordinates(_) => "PutCoordinates",
     }
 }
 
@@ -480,6 +483,7 @@ fn refusal_name(refusal: &Refusal) -> &'static str {
         Refusal::TooLateToKnow => "taken for forgotten",
         Refusal::Failed(_) => "transaction failed",
         Refusal::CloudMap(_) => "Cloud Map",
+        Refusal::QueryNameTaken(_) | Refusal::QueryNameIsId(_) => "name of a query",
     }
 }
 

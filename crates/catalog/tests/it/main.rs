@@ -12,6 +12,7 @@ mod laws;
 mod logs;
 mod memory;
 mod ownership;
+mod queries;
 mod registrations;
 mod samples;
 mod shared_apps;

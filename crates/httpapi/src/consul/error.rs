@@ -170,6 +170,11 @@ pub fn refusal_text(refusal: &Refusal) -> String {
         Refusal::SessionWithoutCheck(check) => format!("Missing check '{check}' registration"),
         Refusal::SessionCheckCritical(check) => format!("Check '{check}' is in critical state"),
         Refusal::InvalidSession(id) => format!("invalid session \"{id}\""),
+        Refusal::QueryNameTaken(name) if name.is_empty() => {
+            "a query template with an empty name already exists".to_owned()
+        }
+        Refusal::QueryNameTaken(name) => format!("name '{name}' aliases an existing query name"),
+        Refusal::QueryNameIsId(name) => format!("name '{name}' aliases an existing query ID"),
         Refusal::OwnedByOther { .. }
         | Refusal::LeaseLost { .. }
         | Refusal::TooLateToKnow

@@ -3,9 +3,9 @@
 //! Every enum is a `oneof`, and decoding fails if it is absent, so that a variant of a newer version is
 //! never taken for "none".
 
-use super::cloud_map;
 use super::rows::{Check, Instance, Node, Session};
 use super::transaction::{Failures, Results, Transaction};
+use super::{cloud_map, queries};
 use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
@@ -43,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -90,6 +90,19 @@ pub(in crate::format) enum CommandKind {
     TakeLease(TakeLease),
     #[prost(message, tag = "20")]
     CloudMap(Box<cloud_map::Request>),
+    /// Since format 8, like the next five.
+    #[prost(message, tag = "21")]
+    CreateQuery(Box<queries::Query>),
+    #[prost(message, tag = "22")]
+    UpdateQuery(Box<queries::Query>),
+    #[prost(bytes = "vec", tag = "23")]
+    RemoveQuery(Vec<u8>),
+    #[prost(message, tag = "24")]
+    PutConfigEntry(queries::ConfigEntryChange),
+    #[prost(message, tag = "25")]
+    RemoveConfigEntry(queries::ConfigEntryChange),
+    #[prost(message, tag = "26")]
+    PutCoordinates(queries::Coordinates),
 }
 
 /// Since format 6.
@@ -198,7 +211,7 @@ pub(in crate::format) struct Replies {
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Refusal {
-    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub kind: Option<RefusalKind>,
 }
 
@@ -228,6 +241,11 @@ pub(in crate::format) enum RefusalKind {
     LeaseLost(LeaseLost),
     #[prost(message, tag = "12")]
     CloudMap(cloud_map::Rejection),
+    /// Since format 8, like the next one.
+    #[prost(string, tag = "13")]
+    QueryNameTaken(String),
+    #[prost(string, tag = "14")]
+    QueryNameIsId(String),
 }
 
 /// Since format 6.

@@ -8,6 +8,7 @@
 pub(super) mod cloud_map;
 mod log;
 pub(super) mod mesos;
+pub(super) mod queries;
 mod rows;
 mod tables;
 mod transaction;

@@ -1,12 +1,13 @@
 //! The records of a snapshot, one message for each table, in the order of `frame::Table`.
 
 use super::super::error::Fault;
-use super::cloud_map;
 use super::log::{Author, HistoryLimits, Outcome, RequestKey};
 use super::rows::{Check, Instance, KvEntry, Node, Session};
+use super::{cloud_map, queries};
 use crate::{state, tables};
 use model::{Index, NodeName, Timestamp};
 use prost::{Message, Oneof};
+use std::sync::Arc;
 
 /// The first record, with the data that is not in a table.
 #[derive(Clone, PartialEq, Message)]
@@ -47,6 +48,13 @@ pub(in crate::format) struct TableIndexes {
     pub kv_reaped: u64,
     #[prost(uint64, tag = "8")]
     pub sessions: u64,
+    /// Since format 8, like the next two.
+    #[prost(uint64, tag = "9")]
+    pub queries: u64,
+    #[prost(uint64, tag = "10")]
+    pub config_entries: u64,
+    #[prost(uint64, tag = "11")]
+    pub coordinates: u64,
 }
 
 /// The owner and the indexes of a row.
@@ -76,20 +84,23 @@ pub(in crate::format) struct Record {
     pub key: Option<Key>,
     #[prost(message, optional, tag = "3")]
     pub stamp: Option<Stamp>,
-    #[prost(oneof = "Claim", tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(
+        oneof = "Claim",
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+    )]
     pub claim: Option<Claim>,
 }
 
 /// A key; which fields are used depends on the table.
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Key {
-    /// A folded node or service name, an owner, or the id of a resource of Cloud Map.
+    /// A folded node or service name, an owner, the kind of a config entry, or the id of a resource of Cloud Map.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// A folded instance or check id.
+    /// A folded instance or check id, the name of a config entry, or the segment of a coordinate.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// A key of the KV store, or a session's id.
+    /// A key of the KV store, or the id of a session or a prepared query.
     #[prost(bytes = "vec", tag = "3")]
     pub bytes: Vec<u8>,
 }
@@ -126,6 +137,13 @@ pub(in crate::format) enum Claim {
     Revision(cloud_map::Revision),
     #[prost(message, tag = "17")]
     Operation(Box<cloud_map::Operation>),
+    /// Since format 8, like the next two.
+    #[prost(message, tag = "18")]
+    Query(Box<queries::Query>),
+    #[prost(message, tag = "19")]
+    ConfigEntry(queries::ConfigEntry),
+    #[prost(message, tag = "20")]
+    Coordinate(queries::Coordinate),
 }
 
 /// A value that a record can contain.
@@ -162,6 +180,9 @@ claims! {
     model::cloud_map::Service: CloudMapService(it) = Box::new(it.into()), (*it).try_into();
     model::cloud_map::Operation: Operation(it) = Box::new(it.into()), (*it).try_into();
     crate::cloud_map::Revision: Revision(it) = it.into(), Ok(it.into());
+    model::PreparedQuery: Query(it) = Box::new(it.into()), (*it).try_into();
+    model::ConfigEntry: ConfigEntry(it) = it.into(), Ok(it.into());
+    Arc<model::NodeCoordinate>: Coordinate(it) = (&**it).into(), it.try_into().map(Arc::new);
     Index: NodeMark(index) = index.0, Ok(Index(index));
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));
     tables::leases::Lease: Lease(lease) =

@@ -1,0 +1,152 @@
+//! Config entries, by kind and name. The catalog does not look into them.
+//!
+//! A write that would change nothing succeeds whatever its condition is, as in Consul, which skips it
+//! before it compares indexes.
+
+use super::rows::{Rows, pairs, replace};
+use crate::entry::Reply;
+use crate::keys::ConfigEntryKey;
+use crate::state::{State, Tx};
+use crate::{Held, Indexed, Interest, View, Watch};
+use model::{ConfigEntry, Index, Row, Tenant};
+use std::sync::Arc;
+
+type Stored = Arc<Row<ConfigEntry>>;
+
+/// Config entries by folded kind and name.
+pub(crate) struct ConfigEntries;
+
+impl Rows for ConfigEntries {
+    type Key = ConfigEntryKey;
+    type Row = Stored;
+    const COUNTED: Option<&'static str> = Some("config_entries");
+
+    fn get(state: &State, key: &ConfigEntryKey) -> Option<Stored> {
+        state.config_entries.get(key).cloned()
+    }
+
+    fn put(state: &mut State, key: &ConfigEntryKey, row: Option<Stored>) {
+        replace(&mut state.config_entries, key, row);
+    }
+
+    fn all(state: &State) -> impl Iterator<Item = (ConfigEntryKey, Stored)> {
+        pairs(&state.config_entries)
+    }
+
+    fn count(state: &State) -> usize {
+        state.config_entries.len()
+    }
+
+    fn weight(_: &ConfigEntryKey, row: Option<&Stored>) -> u64 {
+        row.map_or(0, |entry| 128 + entry.body.len() as u64)
+    }
+}
+
+impl View {
+    /// The config entries of a kind, or with an empty one all; by folded kind, then folded name.
+    pub fn config_entries(&self, tenant: Tenant, kind: &str) -> Held<Indexed<Vec<&Stored>>> {
+        self.holds(|| Interest::ConfigEntries(tenant))?;
+        let first = ConfigEntryKey::new(tenant, kind, "");
+        let rows = self.state().config_entries.range(first.clone()..).take_while(|(key, _)| {
+            key.tenant == tenant && (kind.is_empty() || key.kind == first.kind)
+        });
+        let value = rows.map(|(_, row)| row).collect();
+        Ok(Indexed { value, index: self.tables().config_entries.max(Index(1)) })
+    }
+
+    /// A config entry. The index is that of the table.
+    pub fn config_entry(&self, key: &ConfigEntryKey) -> Held<Indexed<Option<&Stored>>> {
+        self.holds(|| Interest::ConfigEntries(key.tenant))?;
+        let value = self.state().config_entries.get(key);
+        Ok(Indexed { value, index: self.tables().config_entries.max(Index(1)) })
+    }
+}
+
+impl Tx<'_> {
+    /// Writes an entry; with an index, only if it was last changed at that index, where 0 means never.
+    pub fn put_config_entry(&mut self, entry: ConfigEntry, unchanged: Option<Index>) -> Reply {
+        let key = ConfigEntryKey::new(self.tenant, &entry.kind, &entry.name);
+        let old = ConfigEntries::get(self.state, &key);
+        if old.as_ref().is_some_and(|old| old.claim == entry) {
+            return Reply::Done;
+        }
+        let modified = old.as_ref().map_or(Index(0), |old| old.modified);
+        if unchanged.is_some_and(|index| index != modified) {
+            return Reply::ConditionFailed;
+        }
+        let row = self.row(entry, old.as_deref());
+        self.write_config_entry(&key, Some(Arc::new(row)))
+    }
+
+    /// Removes an entry, if it exists; with an index, only if it was last changed at that index.
+    pub fn remove_config_entry(
+        &mut self,
+        kind: &str,
+        name: &str,
+        unchanged: Option<Index>,
+    ) -> Reply {
+        let key = ConfigEntryKey::new(self.tenant, kind, name);
+        let Some(old) = self.state.config_entries.get(&key) else { return Reply::Done };
+        if unchanged.is_some_and(|index| index != old.modified) {
+            return Reply::ConditionFailed;
+        }
+        self.write_config_entry(&key, None)
+    }
+
+    fn write_config_entry(&mut self, key: &ConfigEntryKey, row: Option<Stored>) -> Reply {
+        self.write::<ConfigEntries>(key, row);
+        self.state.tables.config_entries = self.index;
+        self.touched.touch(Watch::ConfigEntries(self.tenant));
+        Reply::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::rig::{HELD, Rig};
+    use super::*;
+    use crate::Command;
+
+    fn put(kind: &str, name: &str, body: &str, unchanged: Option<Index>) -> Command {
+        let entry = ConfigEntry { kind: kind.into(), name: name.into(), body: body.into() };
+        Command::PutConfigEntry(Box::new(entry), unchanged)
+    }
+
+    fn remove(name: &str, unchanged: Option<Index>) -> Command {
+        Command::RemoveConfigEntry { kind: "k".into(), name: name.into(), unchanged }
+    }
+
+    #[track_caller]
+    fn check(rig: &Rig, kind: &str, bodies: &[&str], index: Index) {
+        let found = rig.view.config_entries(Tenant::DEFAULT, kind).expect(HELD);
+        let rows: Vec<&str> = found.value.iter().map(|row| row.body.as_str()).collect();
+        assert_eq!((rows.as_slice(), found.index), (bodies, index));
+    }
+
+    #[test]
+    fn entries_are_listed_by_kind_and_identified_without_case() {
+        let mut rig = Rig::new();
+        rig.does(put("k", "b", "1", None));
+        rig.does(put("kk", "a", "2", None));
+        rig.does(put("k", "a", "3", None));
+        let last = rig.does(put("k", "B", "4", None));
+        check(&rig, "k", &["3", "4"], last);
+        check(&rig, "", &["3", "4", "2"], last);
+        check(&rig, "j", &[], last);
+    }
+
+    #[test]
+    fn a_condition_is_compared_only_if_the_write_would_change_something() {
+        let mut rig = Rig::new();
+        rig.fails(put("k", "a", "1", Some(Index(7))));
+        let created = rig.does(put("k", "a", "1", Some(Index(0))));
+        rig.fails(put("k", "a", "2", Some(Index(0))));
+        rig.does(put("k", "a", "1", Some(Index(0))));
+        rig.does(remove("absent", Some(Index(1))));
+        check(&rig, "k", &["1"], created);
+        let changed = rig.does(put("k", "a", "2", Some(created)));
+        rig.fails(remove("a", Some(created)));
+        let removed = rig.does(remove("A", Some(changed)));
+        check(&rig, "k", &[], removed);
+    }
+}

@@ -5,7 +5,7 @@
 TOOLS = dig=bind9-dnsutils curl=curl python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go cc=gcc c++=g++ ip=iproute2 nft=nftables
 # Programs that find services through rutter. `uwsgi_python3` is the command that uWSGI's Python plugin installs.
 TOOLS += haproxy=haproxy dnsmasq=dnsmasq-base named=bind9 unbound=unbound uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3
-TOOLS += nginx=nginx redis-server=redis-server wrk=wrk
+TOOLS += nginx=nginx redis-server=redis-server wrk=wrk setcap=libcap2-bin sysctl=procps
 TOOLS += javac=default-jdk-headless mvn=maven pg_ctlcluster=postgresql prometheus=prometheus dh=debhelper
 
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.

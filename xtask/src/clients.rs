@@ -14,7 +14,15 @@ const SETS: &[Set] = &[
     Set { name: "patroni", pins: &["requirements.txt"], install: pip },
     Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "java", pins: &["pom.xml"], install: maven },
+    Set { name: "resolved", pins: &["packages.txt"], install: debian },
 ];
+
+/// Unpacks the Debian packages of `packages.txt`, whose installation would change the machine.
+fn debian(to: &Path) -> Command {
+    let mut unpack = Command::new("xargs");
+    unpack.arg("--arg-file").arg(to.join("packages.txt")).arg("testing/clients/unpack").arg(to);
+    unpack
+}
 
 /// Maven stores all downloads, its own plugins too, next to the libraries, and so within `target`.
 fn maven(to: &Path) -> Command {

@@ -7,7 +7,7 @@
 //! `net.ListenPacket`, which Consul uses. It is an IPv6 socket that also accepts IPv4. IPv4 clients then have
 //! mapped addresses such as `::ffff:10.0.0.1`, which [`client`] converts back.
 
-use crate::udp::BindError;
+use crate::udp::{BindError, refused};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -20,10 +20,7 @@ const BACKLOG: i32 = 1024;
 ///
 /// The listener is non-blocking, as async runtimes require.
 pub fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
-    bind(address).map_err(|source| match source.kind() {
-        io::ErrorKind::AddrInUse => BindError::InUse { address, transport: "TCP" },
-        _ => BindError::Refused { address, transport: "TCP", source },
-    })
+    bind(address).map_err(|source| refused(address, "TCP", source))
 }
 
 pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpListener> {

@@ -19,5 +19,6 @@ mod pin;
 mod tests;
 
 pub use batch::{Batch, Peer, Sent, Socket};
+pub(crate) use bind::refused;
 pub use bind::{BindError, Bound, bind};
 pub use pin::pin_to_cpu;

@@ -21,6 +21,20 @@ pub enum BindError {
         /// `TCP` or `UDP`.
         transport: &'static str,
     },
+    /// The port is reserved for privileged processes.
+    #[error(
+        "cannot listen on {transport} address {address}: permission denied; use a port from 1024, \
+         or give the program the capability CAP_NET_BIND_SERVICE (setcap cap_net_bind_service=+ep \
+         PROGRAM; in a systemd unit AmbientCapabilities=CAP_NET_BIND_SERVICE), or allow the port \
+         for all users (sysctl net.ipv4.ip_unprivileged_port_start={})",
+        address.port()
+    )]
+    Privileged {
+        /// The address.
+        address: SocketAddr,
+        /// `TCP` or `UDP`.
+        transport: &'static str,
+    },
     /// Another error of the system.
     #[error("cannot listen on {transport} address {address}")]
     Refused {
@@ -71,9 +85,19 @@ fn bind_once(address: SocketAddr, sockets: usize) -> Result<Bound, BindError> {
     Ok(Bound { address, tcp, udp: sockets })
 }
 
-fn refused(address: SocketAddr, transport: &'static str, source: io::Error) -> BindError {
+/// The ports that need privileges by default.
+const PRIVILEGED: std::ops::Range<u16> = 1..1024;
+
+pub(crate) fn refused(
+    address: SocketAddr,
+    transport: &'static str,
+    source: io::Error,
+) -> BindError {
     match source.kind() {
         io::ErrorKind::AddrInUse => BindError::InUse { address, transport },
+        io::ErrorKind::PermissionDenied if PRIVILEGED.contains(&address.port()) => {
+            BindError::Privileged { address, transport }
+        }
         _ => BindError::Refused { address, transport, source },
     }
 }

@@ -55,14 +55,14 @@ impl Machine {
             .join(path)
     }
 
-    fn command(&self, user: &str, words: &[&str]) -> Command {
-        let mut command = self.host.command(&["chroot", &format!("--userspec={user}:{user}")]);
+    fn command(&self, words: &[&str]) -> Command {
+        let mut command = self.host.command(&["chroot"]);
         command.arg(self.directory.path().join("root")).args(words);
         command
     }
 
     fn run(&self, words: &[&str]) -> Result<String> {
-        let mut command = self.command("root", words);
+        let mut command = self.command(words);
         command.env("DEBIAN_FRONTEND", "noninteractive").stdin(Stdio::null());
         printed(command)
     }
@@ -87,9 +87,14 @@ impl Machine {
         let manager = UnixDatagram::bind(&socket)?;
         std::fs::set_permissions(&socket, Permissions::from_mode(0o777))?;
         manager.set_read_timeout(Some(SOON))?;
-        let line = self.unit("ExecStart")?;
-        let words: Vec<&str> = line.split(' ').collect();
-        let mut service = self.command(&self.unit("User")?, &words);
+        let (user, group) = (self.unit("User")?, self.unit("Group")?);
+        let capability = self.unit("AmbientCapabilities")?.to_lowercase().replace("cap_", "+");
+        let line = format!(
+            "setpriv --reuid={user} --regid={group} --clear-groups --no-new-privs \
+             --inh-caps={capability} --ambient-caps={capability} {}",
+            self.unit("ExecStart")?
+        );
+        let mut service = self.command(&line.split(' ').collect::<Vec<_>>());
         service.env("NOTIFY_SOCKET", "/run/notify").stdin(Stdio::null()).stdout(Stdio::null());
         let service = Service(service.spawn()?);
         let mut message = [0; 64];
@@ -183,11 +188,13 @@ fn the_package_is_installed_run_upgraded_with_its_data_removed_and_purged() -> R
 
     let configuration = machine.path("etc/rutter/rutter.hcl");
     let text = std::fs::read_to_string(&configuration)?;
-    std::fs::write(&configuration, format!("{text}\nports {{ http = 8501 }}\n"))?;
+    std::fs::write(&configuration, format!("{text}\nports {{ http = 8501 dns = 53 }}\n"))?;
     machine.install(&later(&package, machine.path("tmp").as_path())?)?;
     let service = machine.start()?;
     let kept = machine.host.curl(&["http://127.0.0.1:8501/v1/kv/a?raw"])?;
     ensure!(kept == "kept", "{kept}");
+    let at_53 = machine.host.run(&["dig", "@127.0.0.1", "n1.node.consul"])?;
+    ensure!(at_53.contains("flags: qr aa"), "{at_53}");
     service.stop()?;
 
     let there = |path: &str| machine.path(path).exists();

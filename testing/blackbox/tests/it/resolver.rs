@@ -1,6 +1,8 @@
 //! Resolvers find services by name: the system's resolver through dnsmasq, which forwards `consul.`, and with a list of
 //! servers of which rutter is the first; BIND and Unbound through a delegation of the zone.
 
+mod page;
+
 use anyhow::{Result, ensure};
 use blackbox::netns::Host;
 use blackbox::server::{Launch, Process};

@@ -11,6 +11,12 @@ pub struct Counts {
     pub left: usize,
     /// The node's own health score now: 0 is best. The higher it is, the more time others get for a response.
     pub health_score: u32,
+    /// The Lamport time of the next event.
+    pub event_time: u64,
+    /// Events that are still to be repeated to others now.
+    pub unsent_events: usize,
+    /// How often the coordinate became invalid and began again.
+    pub coordinate_resets: u64,
     /// Datagrams sent.
     pub sent: u64,
     /// Datagrams received and accepted.

@@ -17,7 +17,9 @@ fn node(id: u128, started_ms: u64) -> Protocol {
         is_open: true,
         timing: Timing::default(),
     };
-    Protocol::new(&options, started_ms, 1)
+    let mut node = Protocol::new(&options, started_ms, 1);
+    node.enable_coordinates();
+    node
 }
 
 /// Two nodes know each other. Then one receives messages: each is its kind (1 byte), its length (2), and its content.
@@ -25,7 +27,7 @@ fn node(id: u128, started_ms: u64) -> Protocol {
 pub fn received(mut bytes: &[u8]) {
     let (mut node, mut other) = (node(1, 1), node(2, 1));
     let mut now = Duration::ZERO;
-    if let Ok(Answer::Return(response)) = node.answer(now, &other.state(), true) {
+    if let Ok(Answer::Return(response)) = node.answer(now, &other.state(Duration::ZERO), true) {
         other.answered(now, &response).expect("both are valid");
     }
     while let Some(([kind, high, low], rest)) = bytes.split_first_chunk::<3>() {
@@ -64,13 +66,16 @@ fn example() -> Vec<u8> {
         input.extend(u16::try_from(message.len()).expect("short").to_be_bytes());
         input.extend(message);
     };
-    add(1, &other.state());
-    let Ok(Answer::Return(response)) = first.answer(Duration::ZERO, &other.state(), true) else {
+    add(1, &other.state(Duration::ZERO));
+    let Ok(Answer::Return(response)) =
+        first.answer(Duration::ZERO, &other.state(Duration::ZERO), true)
+    else {
         panic!("rejected");
     };
     other.answered(Duration::ZERO, &response).expect("accepted");
     add(2, &response);
     other.set_tags(Tags::from([("a".into(), "b".into())]));
+    other.fire(Duration::ZERO, b"event".to_vec());
     for second in 1..8 {
         other.tick(Duration::from_secs(second));
         for output in other.take_outputs() {

@@ -1,11 +1,13 @@
 //! Which nodes exist, and whether each is alive.
 //!
-//! Every node probes a few others and passes on what it learns. This crate does not interpret the tags
-//! of a member, and knows nothing of services or of the replicated log.
+//! Every node probes a few others and passes on what it learns, and from the delays of its probes it computes its
+//! network coordinate. This crate does not interpret the tags of a member or the content of an event, and
+//! knows nothing of services or of the replicated log.
 //!
 //! Decision 0002.
 
 mod counts;
+mod event;
 #[doc(hidden)]
 pub mod fuzzing;
 mod member;
@@ -15,9 +17,12 @@ mod protocol;
 mod seal;
 mod shell;
 mod stream;
+mod vivaldi;
 mod wire;
 
 pub use counts::Counts;
+pub use event::{EVENT_MAX, Event, EventTooLong};
 pub use member::{Member, NAME_MAX, ProfileError, Status, TAG_COUNT_MAX, TAGS_MAX, Tags};
 pub use node::{Gossip, JoinError, StartError, start};
 pub use options::{Key, Options, Sockets, Timing};
+pub use vivaldi::{Coordinate, DIMENSIONS};

@@ -1,9 +1,11 @@
 //! A running node, as its user sees it.
 
 use crate::counts::Counts;
+use crate::event::{EVENT_MAX, Event, EventTooLong};
 use crate::member::{Member, ProfileError, Tags, check_name, check_tags};
 use crate::options::{Options, Sockets};
 use crate::shell::{Shell, Stopped};
+use crate::vivaldi::Coordinate;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -68,6 +70,30 @@ impl Gossip {
         check_tags(&tags)?;
         self.shell.with(|protocol, _| protocol.set_tags(tags));
         Ok(())
+    }
+
+    /// Sends an event to all other members, and returns its Lamport time. Nothing confirms that it has arrived.
+    pub fn fire(&self, content: Vec<u8>) -> Result<u64, EventTooLong> {
+        if content.len() > EVENT_MAX {
+            return Err(EventTooLong);
+        }
+        Ok(self.shell.with(|protocol, now| protocol.fire(now, content)))
+    }
+
+    /// Waits for events of other nodes, and returns them in the order of their arrival. Each is returned once, to one
+    /// caller; those from before this node joined are not.
+    pub async fn events(&self) -> Vec<Event> {
+        self.shell.events().await
+    }
+
+    /// Begins to compute a network coordinate, and to send it to the members that probe this node.
+    pub fn enable_coordinates(&self) {
+        self.shell.with(|protocol, _| protocol.enable_coordinates());
+    }
+
+    /// The network coordinate of this node, which changes with each measurement; `None` before the first.
+    pub fn coordinate(&self) -> watch::Receiver<Option<Coordinate>> {
+        self.shell.coordinate()
     }
 
     /// Begins to exchange messages, if the node was started without.

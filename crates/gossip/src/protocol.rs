@@ -9,17 +9,21 @@
 //! | `suspicion`, `health` | Lifeguard: a slow node gives others more time, and needs agreement |
 //! | `clock` | time in which this process did not run does not count |
 //! | `names` | the decision between two nodes of the same name |
+//! | `events` | events, repeated like other news and part of the full state |
+//! | `probes` | network coordinates, from the delays of probes |
 //! | `window` | datagrams that were received before are dropped |
 //!
 //! A simulation runs hundreds of these in one thread (`sim`).
 
 mod clock;
+mod events;
 mod exchange;
 mod health;
 mod learn;
 mod leave;
 mod members;
 mod names;
+mod probes;
 mod queue;
 mod suspicion;
 mod timers;
@@ -30,16 +34,19 @@ mod sim;
 
 use crate::member::Tags;
 use crate::options::{Options, Timing};
+use crate::vivaldi::{RoundTrips, Vivaldi};
 use crate::wire::{
     BODY_MAX, Codec, Datagram, Identity, Malformed, PAYLOAD_MAX, Profile, Reader, Record,
     read_header,
 };
 use clock::Clock;
+use events::Events;
 pub(crate) use exchange::{Answer, Rejection, rejection};
 use foca::{AccumulatingRuntime, Foca, Message, NoCustomBroadcast, OwnedNotification};
 use health::Health;
 pub(crate) use members::Report;
 use names::Vote;
+use probes::Probe;
 use queue::{Queue, Topic};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -103,6 +110,7 @@ struct Peer {
     /// `true`, it is forgotten. Any message of it cancels this.
     leaves: Option<bool>,
     window: Window,
+    round_trips: RoundTrips,
 }
 
 /// A node's part in the protocol.
@@ -120,6 +128,12 @@ pub(crate) struct Protocol {
     refuted: u16,
     health: Health,
     vote: Option<Vote>,
+    events: Events,
+    probe: Option<Probe>,
+    /// `None` unless coordinates are enabled.
+    vivaldi: Option<Vivaldi>,
+    /// Whether the published coordinate is outdated.
+    has_moved: bool,
     clock: Clock,
     timers: Timers,
     /// The number of the last datagram.
@@ -157,6 +171,10 @@ impl Protocol {
             refuted: 0,
             health: Health::default(),
             vote: None,
+            events: Events::default(),
+            probe: None,
+            vivaldi: None,
+            has_moved: false,
             clock: Clock::default(),
             timers,
             number: 0,
@@ -194,9 +212,13 @@ impl Protocol {
             }
             self.has_changed |= peer.leaves.take().is_some();
         }
+        self.events.join(now);
+        let mut coordinate = None;
         for record in datagram.records {
-            if let Some(record) = Record::decode(record)? {
-                self.learn(record, sender);
+            match Record::decode(record)? {
+                Some(Record::Coordinate(of_sender)) => coordinate = Some(of_sender),
+                Some(record) => self.learn(record, sender, true),
+                None => {}
             }
         }
         let result = match datagram.payload.is_empty() || self.is_leaving {
@@ -204,6 +226,9 @@ impl Protocol {
             false => self.probe_message(sender, datagram.payload),
         };
         self.settle();
+        if result.is_ok() {
+            self.measure(datagram.payload, coordinate);
+        }
         result
     }
 
@@ -269,7 +294,7 @@ impl Protocol {
                 self.schedule(after, timer);
             }
             while let Some((to, payload)) = self.runtime.to_send() {
-                self.send(to, &payload, Vec::new());
+                self.send_message(to, &payload);
             }
         }
         self.set_needed();
@@ -294,9 +319,12 @@ impl Protocol {
         records.extend(self.suspicions.get(&to.id).map(|suspicion| {
             self.suspicion_record(suspicion.about, suspicion.incarnation, self.own.id).encode()
         }));
-        let used: usize = records.iter().map(|record| record.len() + 2).sum();
-        let room = BODY_MAX.saturating_sub(payload.len() + used);
-        records.extend(self.queue.take(room, self.repetitions()));
+        let room = |records: &[Vec<u8>]| {
+            let used: usize = records.iter().map(|record| record.len() + 2).sum();
+            BODY_MAX.saturating_sub(payload.len() + used)
+        };
+        records.extend(self.queue.take(room(&records), self.repetitions()));
+        records.extend(self.take_event_news(room(&records)));
         if payload.is_empty() && records.is_empty() {
             return;
         }

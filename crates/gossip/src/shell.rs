@@ -8,11 +8,13 @@ mod exchange;
 mod report;
 
 use crate::counts::Counts;
+use crate::event::Event;
 use crate::member::Member;
 use crate::node::JoinError;
 use crate::options::{Options, Sockets};
 use crate::protocol::{Dropped, Output, Protocol, Time};
 use crate::seal::{Ring, Unreadable};
+use crate::vivaldi::Coordinate;
 use crate::wire::DATAGRAM_MAX;
 use counters::Counters;
 use report::Rejections;
@@ -36,6 +38,9 @@ const ERROR_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Shell {
     protocol: Mutex<Protocol>,
     members: watch::Sender<Arc<Vec<Member>>>,
+    coordinate: watch::Sender<Option<Coordinate>>,
+    /// The protocol has events of other nodes.
+    has_events: Notify,
     udp: UdpSocket,
     ring: Ring,
     started: Instant,
@@ -84,6 +89,8 @@ impl Shell {
         let shell = Arc::new(Shell {
             protocol: Mutex::new(protocol),
             members: watch::Sender::new(Arc::new(members)),
+            coordinate: watch::Sender::new(None),
+            has_events: Notify::new(),
             udp,
             ring: Ring::new(&options.keys),
             started: Instant::now(),
@@ -118,6 +125,20 @@ impl Shell {
         self.members.subscribe()
     }
 
+    pub(crate) fn coordinate(&self) -> watch::Receiver<Option<Coordinate>> {
+        self.coordinate.subscribe()
+    }
+
+    pub(crate) async fn events(&self) -> Vec<Event> {
+        loop {
+            let events = self.lock().take_events();
+            if !events.is_empty() {
+                return events;
+            }
+            self.has_events.notified().await;
+        }
+    }
+
     pub(crate) fn counts(&self) -> Counts {
         let mut counts = self.counters.read();
         self.lock().count(&mut counts);
@@ -150,6 +171,12 @@ impl Shell {
         // Within the lock, so that the latest members are published last.
         if let Some(members) = protocol.take_members() {
             self.members.send_replace(Arc::new(members));
+        }
+        if let Some(coordinate) = protocol.take_coordinate() {
+            self.coordinate.send_replace(Some(coordinate));
+        }
+        if protocol.has_events() {
+            self.has_events.notify_one();
         }
         drop(protocol);
         for output in outputs {

@@ -6,6 +6,7 @@
 //! | state | sender, datacenter, the records, each after its length (2) |
 //! | record | its kind (1), its fields; unknown kinds and additional fields are ignored |
 //! | identity | ID (16), generation (8), 4 or 6 (1), IP address (4 or 16), port (2) |
+//! | real number | IEEE 754 (8) |
 //! | text | its length (2), UTF-8 |
 
 mod codec;
@@ -28,8 +29,11 @@ const HEAD_MAX: usize = 16 + 8 + 1 + 16 + 2 + 8 + 1;
 /// The room for foca's message and records in a datagram.
 pub(crate) const BODY_MAX: usize = DATAGRAM_MAX - SEAL_LENGTH - HEAD_MAX;
 
+/// The room that a suspicion needs in a datagram.
+pub(crate) const SUSPICION_LENGTH: usize = 2 + 1 + 16 + 8 + 2 + 16;
+
 /// The limit for foca's message, so that a suspicion of the receiver always fits beside it.
-pub(crate) const PAYLOAD_MAX: usize = BODY_MAX - (2 + 1 + 16 + 8 + 2 + 16);
+pub(crate) const PAYLOAD_MAX: usize = BODY_MAX - SUSPICION_LENGTH;
 
 /// A datagram without its encryption.
 #[derive(Debug)]

@@ -24,6 +24,11 @@ impl Clock {
         self.awake
     }
 
+    /// The last time that the shell gave, which includes stalls.
+    pub(super) fn last_real(&self) -> Time {
+        self.real
+    }
+
     /// Sets the time. `due` is when the next timer was to be handled. Returns whether the process has stalled.
     pub(super) fn advance(&mut self, real: Time, due: Option<Time>) -> bool {
         let passed = real.saturating_sub(self.real);

@@ -49,7 +49,8 @@ pub(crate) fn rejection(reason: &str) -> Vec<u8> {
 
 impl Protocol {
     /// The state of this node, to send to another one.
-    pub(crate) fn state(&self) -> Vec<u8> {
+    pub(crate) fn state(&mut self, now: Time) -> Vec<u8> {
+        self.advance(now);
         let own = *self.foca.identity();
         let mut records = vec![Record::Profile(self.own.clone())];
         if self.is_leaving {
@@ -74,6 +75,7 @@ impl Protocol {
             let down_s = if peer.is_up { 0 } else { down.as_secs().try_into().unwrap_or(u32::MAX) };
             Some(Record::Member { member: member.clone(), down_s })
         }));
+        records.extend(self.event_records());
         State { sender: own, datacenter: self.datacenter.clone(), records }.encode()
     }
 
@@ -101,7 +103,7 @@ impl Protocol {
         }
         self.replace_namesakes(&state);
         self.merge(state);
-        Ok(Answer::Return([&[ACCEPTED], self.state().as_slice()].concat()))
+        Ok(Answer::Return([&[ACCEPTED], self.state(now).as_slice()].concat()))
     }
 
     /// Learns the response of the node to which [`state`](Self::state) was sent.
@@ -121,6 +123,7 @@ impl Protocol {
         if self.foca.num_members() == 0 {
             self.has_joined();
         }
+        self.replace_namesakes(&state);
         self.merge(state);
         Ok(())
     }
@@ -135,8 +138,9 @@ impl Protocol {
     }
 
     fn merge(&mut self, state: State) {
+        self.events.join(self.clock.last_real());
         for record in state.records {
-            self.learn(record, state.sender);
+            self.learn(record, state.sender, false);
             self.settle();
         }
     }
@@ -146,7 +150,10 @@ impl Protocol {
         let State { sender, datacenter, records } = state;
         let own = *self.foca.identity();
         if *datacenter != self.datacenter {
-            let reason = format!("datacenter {datacenter:?} is not {:?}", self.datacenter);
+            let reason = format!(
+                "datacenter {datacenter:?} is not {:?}; correct -datacenter or the address to join",
+                self.datacenter
+            );
             return Err(reason.into());
         }
         let profiles = records.iter().filter_map(|record| match record {
@@ -187,7 +194,8 @@ impl Protocol {
         let conflict = |holder: Identity| {
             let (name, id, address) = (&profile.name, uuid(holder.id), holder.address);
             format!(
-                "the name {name:?} belongs to the node at {address} with the ID {id}; choose another one (-node)"
+                "the name {name:?} belongs to the node at {address} with the ID {id}; choose another one (-node), \
+                 or if this node replaces that one, join again when that one has failed"
             )
         };
         if is_same(&profile.name, &self.own.name) {

@@ -13,13 +13,15 @@ const UNCONFIRMED_TIME: Duration = Duration::from_secs(60);
 impl Protocol {
     /// What is known about a node, which may be nothing yet; `None` if too many are known.
     fn peer(&mut self, id: u128) -> Option<&mut Peer> {
+        self.timers.needs_care = true;
         let is_full = self.peers.len() >= MEMBERS_MAX && !self.peers.contains_key(&id);
         let forgotten = self.clock.now() + UNCONFIRMED_TIME;
         let unknown = || Peer { forgotten, ..Peer::default() };
         (!is_full && id != self.own.id).then(|| self.peers.entry(id).or_insert_with(unknown))
     }
 
-    pub(super) fn learn(&mut self, record: Record, sender: Identity) {
+    /// Learns a record of a datagram, which is news, or of the full state.
+    pub(super) fn learn(&mut self, record: Record, sender: Identity, is_news: bool) {
         match record {
             Record::Profile(profile) => self.learn_profile(profile),
             Record::Departure { id, generation, is_pruned } => {
@@ -38,6 +40,10 @@ impl Protocol {
             Record::Relayed => self.health.probe_relayed(),
             Record::NameQuery { name } => self.name_query(name, sender),
             Record::NameHolder { name, id } => self.name_holder(&name, id, sender),
+            Record::Event { event, age, datacenter } if datacenter == self.datacenter => {
+                self.learn_event(event, age, is_news);
+            }
+            Record::Event { .. } | Record::Coordinate(_) => {}
         }
     }
 

@@ -92,6 +92,8 @@ impl Protocol {
         counts.failed = count(Status::Failed);
         counts.left = count(Status::Left);
         counts.health_score = self.health.score();
+        (counts.event_time, counts.unsent_events) = (self.events.clock(), self.events.unsent());
+        counts.coordinate_resets = self.vivaldi.as_ref().map_or(0, |vivaldi| vivaldi.resets);
     }
 
     /// What is logged about a member; `None` if its name is not known.

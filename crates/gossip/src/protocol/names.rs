@@ -34,7 +34,7 @@ impl Protocol {
     fn begin_vote(&mut self) {
         let mut living = self.peers.values().filter(|peer| peer.is_up);
         let rival = living.find(|peer| peer.is_named(&self.own.name)).and_then(|peer| peer.run);
-        let Some(rival) = rival else { return };
+        let Some(rival) = rival.filter(|_| !self.is_leaving) else { return };
         let ends = self.clock.now() + VOTE_TIME;
         self.vote = Some(Vote { rival, ends, holders: BTreeMap::new() });
         let query = Record::NameQuery { name: self.own.name.clone() }.encode();

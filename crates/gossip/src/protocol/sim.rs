@@ -1,5 +1,8 @@
 //! Many nodes in one thread with simulated time, from one seed: loss, delay, doubled datagrams, partitions, stalls.
 
+mod agents;
+mod coordinates;
+mod events;
 mod faults;
 mod joining;
 mod scale;
@@ -25,6 +28,8 @@ struct Node {
     /// Until then, it handles nothing.
     stalled: Time,
     ticks_at: Time,
+    /// How often it woke for a timer.
+    ticks: u64,
     reports: Vec<Report>,
 }
 
@@ -59,6 +64,8 @@ struct World {
     /// The share of datagrams that are lost, and of those that arrive twice.
     loss: f64,
     doubled: f64,
+    /// The delay of a datagram from one node to another, to which up to 2 % are added. Without it, all are near.
+    latency: Option<fn(usize, usize) -> Duration>,
     /// From which node to which one nothing arrives.
     cut: BTreeSet<(usize, usize)>,
     /// The wall clock at the start of the simulation.
@@ -96,6 +103,7 @@ impl World {
             count: 0,
             loss: 0.0,
             doubled: 0.0,
+            latency: None,
             cut: BTreeSet::new(),
             wall_ms: 1_700_000_000_000,
             joined: BTreeMap::new(),
@@ -128,6 +136,7 @@ impl World {
             is_running: true,
             stalled: Duration::ZERO,
             ticks_at: Time::MAX,
+            ticks: 0,
             reports: Vec::new(),
         }
     }
@@ -184,8 +193,11 @@ impl World {
             self.schedule(at, Event::Datagram { from, to, bytes: bytes.clone() });
         }
         if !self.rng.random_bool(self.loss) {
-            let at = self.now + self.delay();
-            self.schedule(at, Event::Datagram { from, to, bytes });
+            let delay = match self.latency.zip(self.running_at(to)) {
+                Some((latency, to)) => latency(from, to).mul_f64(self.rng.random_range(1.0..1.02)),
+                None => self.delay(),
+            };
+            self.schedule(self.now + delay, Event::Datagram { from, to, bytes });
         }
     }
 
@@ -195,7 +207,8 @@ impl World {
     }
 
     fn exchange(&mut self, from: usize, to: SocketAddr) {
-        let state = self.nodes[from].protocol.state();
+        let node = &mut self.nodes[from];
+        let state = node.protocol.state(self.now - node.started);
         let at = self.now + self.delay();
         self.schedule(at, Event::Request { from, to, state });
     }
@@ -235,6 +248,7 @@ impl World {
             Event::Tick(_) => {
                 if self.nodes[index].ticks_at <= self.now {
                     self.nodes[index].ticks_at = Time::MAX;
+                    self.nodes[index].ticks += 1;
                     self.with(index, Protocol::tick);
                 }
             }

@@ -16,7 +16,8 @@ const EXCHANGE_MEMBERS: usize = 32;
 /// How long after joining the state is exchanged again, at most.
 const JOINED_TIME: Duration = Duration::from_secs(4);
 
-/// How often it is checked whether profiles are missing, names clash or members are to be forgotten.
+/// How soon after news about members it is checked whether profiles are missing or names clash, and how often while they
+/// do.
 const CARE_PERIOD: Duration = Duration::from_secs(1);
 
 /// How often this node contacts nodes that remember an earlier run of it.
@@ -34,7 +35,7 @@ pub(super) enum Timer {
     ExchangeAgain,
     /// Try failed members again.
     Reconnect,
-    /// See [`CARE_PERIOD`].
+    /// See [`CARE_PERIOD`]; also when a member is to be forgotten.
     Care,
     /// Remind the member that is suspected with this incarnation, or declare it failed.
     Suspicion(Identity, u16),
@@ -46,9 +47,12 @@ pub(super) struct Timers {
     set: BTreeMap<(Time, u64), Timer>,
     count: u64,
     returned: Option<Time>,
-    /// Whether [`Timer::Gossip`] and [`Timer::Care`] are set.
+    /// Whether [`Timer::Gossip`] is set.
     is_gossiping: bool,
-    is_caring: bool,
+    /// The key of [`Timer::Care`], if it is set.
+    care: Option<(Time, u64)>,
+    /// Whether there was news about members for which [`Timer::Care`] is not set yet.
+    pub(super) needs_care: bool,
 }
 
 impl Timers {
@@ -61,6 +65,15 @@ impl Timers {
     pub(super) fn add_periodic(&mut self, timing: &Timing, rng: &mut SmallRng) {
         self.add(timing.exchange_period.mul_f64(rng.random_range(0.5..1.0)), Timer::Exchange);
         self.add(timing.reconnect_period.mul_f64(rng.random_range(0.5..1.0)), Timer::Reconnect);
+    }
+
+    /// Makes [`Timer::Care`] due at this time or earlier.
+    fn care_by(&mut self, at: Time) {
+        if self.care.is_none_or(|(set, _)| set > at) {
+            self.care.and_then(|key| self.set.remove(&key));
+            self.add(at, Timer::Care);
+            self.care = Some((at, self.count));
+        }
     }
 
     pub(super) fn next(&self) -> Option<Time> {
@@ -154,16 +167,26 @@ impl Protocol {
         }
     }
 
+    /// The member has responded. foca needs the timer of the indirect probe all the same, but need not wake for it.
+    pub(super) fn skip_indirect_probe(&mut self, member: Identity) {
+        let is_its = |_: &(Time, u64), timer: &mut Timer| matches!(timer, Timer::Foca(foca::Timer::SendIndirectProbe { probed_id, .. }) if *probed_id == member);
+        let found = self.timers.set.extract_if(.., is_its).next();
+        if let Some((_, Timer::Foca(timer))) = found {
+            self.foca_timer(timer);
+            self.settle();
+        }
+    }
+
     /// Sets the timers that are needed only while there are other nodes, or news for them.
     pub(super) fn set_needed(&mut self) {
-        let has_news = !self.queue.is_empty() || self.foca.updates_backlog() > 0;
+        let has_news =
+            !self.queue.is_empty() || self.events.unsent() > 0 || self.foca.updates_backlog() > 0;
         if has_news && self.foca.num_members() > 0 && !self.timers.is_gossiping {
             self.timers.is_gossiping = true;
             self.set(self.timing.gossip_period, Timer::Gossip);
         }
-        if !self.peers.is_empty() && !self.timers.is_caring {
-            self.timers.is_caring = true;
-            self.set(CARE_PERIOD, Timer::Care);
+        if std::mem::take(&mut self.timers.needs_care) {
+            self.timers.care_by(self.clock.now() + CARE_PERIOD);
         }
     }
 
@@ -212,7 +235,7 @@ impl Protocol {
     }
 
     fn care(&mut self) {
-        self.timers.is_caring = false;
+        self.timers.care = None;
         let config = configuration(&self.timing, self.foca.num_members() + 1);
         self.foca.set_config(config).expect("only the number of transmissions differs");
         if let Some(address) = self.without_profile() {
@@ -220,6 +243,13 @@ impl Protocol {
         }
         self.forget_old();
         self.care_for_name();
+        let is_unsettled =
+            |peer: &Peer| peer.is_up && (peer.profile.is_none() || peer.is_named(&self.own.name));
+        self.timers.needs_care |= self.vote.is_some() || self.peers.values().any(is_unsettled);
+        let down = self.peers.values().filter(|peer| !peer.is_up);
+        if let Some(first) = down.map(|peer| peer.forgotten).min() {
+            self.timers.care_by(first.max(self.clock.now() + CARE_PERIOD));
+        }
     }
 
     /// A member of which only the address is known: the news about it was lost.

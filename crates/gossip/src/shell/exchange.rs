@@ -3,7 +3,7 @@
 use super::Shell;
 use super::counters::Counters;
 use crate::node::JoinError;
-use crate::protocol::{Answer, Rejection, rejection};
+use crate::protocol::{Answer, Protocol, Rejection, rejection};
 use crate::stream::{Challenge, ReadError, STATE_MAX, Side, read, write};
 use std::io;
 use std::net::SocketAddr;
@@ -61,7 +61,7 @@ impl Shell {
         let mut stream = TcpStream::connect(with).await?;
         let mut challenge = Challenge::default();
         stream.read_exact(&mut challenge).await?;
-        let state = self.with(|protocol, _| protocol.state());
+        let state = self.with(Protocol::state);
         write(&mut stream, &self.ring, &challenge, Side::Initiator, &state).await?;
         let response = read(&mut stream, &self.ring, &challenge, Side::Acceptor).await;
         let response = response.map_err(|error| match error {

@@ -53,6 +53,10 @@ impl<'a> Reader<'a> {
         self.array().map(u128::from_be_bytes)
     }
 
+    pub(crate) fn f64(&mut self) -> Result<f64, Malformed> {
+        self.array().map(f64::from_be_bytes)
+    }
+
     /// Bytes after their length.
     pub(crate) fn block(&mut self) -> Result<&'a [u8], Malformed> {
         let length = usize::from(self.u16()?);

@@ -1,9 +1,12 @@
 //! News about members. A datagram has those that fit; an exchange of the state has them all.
 
 use super::codec::{Identity, put_member, read_member};
-use super::put_text;
 use super::reader::{Malformed, Reader};
+use super::{put_block, put_text};
+use crate::event::{EVENT_MAX, Event};
 use crate::member::{Tags, check_name, check_tags};
+use crate::vivaldi::Coordinate;
+use std::time::Duration;
 
 /// What a node publishes about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,7 +22,7 @@ pub(crate) struct Profile {
 }
 
 /// News about a member.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Record {
     /// What a node publishes about itself.
     Profile(Profile),
@@ -48,6 +51,16 @@ pub(crate) enum Record {
     NameQuery { name: String },
     /// The response: the ID of the node with this name.
     NameHolder { name: String, id: u128 },
+    /// An event.
+    Event {
+        event: Event,
+        /// How long ago it was fired, without the time that it spent in the network.
+        age: Duration,
+        /// Where it was fired: a node of another datacenter may have taken over the address of a member.
+        datacenter: String,
+    },
+    /// The coordinate of the sender, which may be invalid. Only beside the acknowledgement of a probe.
+    Coordinate(Coordinate),
 }
 
 impl Record {
@@ -96,6 +109,10 @@ impl Record {
                 put_text(&mut out, name);
                 out.extend(id.to_be_bytes());
             }
+            Record::Event { event, age, datacenter } => {
+                put_event(&mut out, event, *age, datacenter)
+            }
+            Record::Coordinate(coordinate) => put_coordinate(&mut out, coordinate),
         }
         out
     }
@@ -121,6 +138,8 @@ impl Record {
             6 => Record::Relayed,
             7 => Record::NameQuery { name: read_name(&mut reader)? },
             8 => Record::NameHolder { name: read_name(&mut reader)?, id: reader.u128()? },
+            9 => read_event(&mut reader)?,
+            10 => Record::Coordinate(read_coordinate(&mut reader)?),
             _ => return Ok(None),
         }))
     }
@@ -140,4 +159,40 @@ fn read_profile(reader: &mut Reader<'_>) -> Result<Profile, Malformed> {
     }
     check_tags(&tags).map_err(|_| Malformed)?;
     Ok(Profile { id, version, name, tags })
+}
+
+fn put_event(out: &mut Vec<u8>, event: &Event, age: Duration, datacenter: &str) {
+    out.push(9);
+    out.extend(event.time.to_be_bytes());
+    out.extend(u64::try_from(age.as_micros()).unwrap_or(u64::MAX).to_be_bytes());
+    put_text(out, datacenter);
+    put_block(out, &event.content);
+}
+
+fn read_event(reader: &mut Reader<'_>) -> Result<Record, Malformed> {
+    let (time, age) = (reader.u64()?, Duration::from_micros(reader.u64()?));
+    let (datacenter, content) = (read_name(reader)?, reader.block()?);
+    if content.len() > EVENT_MAX {
+        return Err(Malformed);
+    }
+    Ok(Record::Event { event: Event { time, content: content.to_vec() }, age, datacenter })
+}
+
+fn put_coordinate(out: &mut Vec<u8>, coordinate: &Coordinate) {
+    let Coordinate { vector, error, adjustment, height } = coordinate;
+    out.push(10);
+    out.extend(vector.iter().chain([error, adjustment, height]).flat_map(|it| it.to_be_bytes()));
+}
+
+fn read_coordinate(reader: &mut Reader<'_>) -> Result<Coordinate, Malformed> {
+    let mut vector = Coordinate::default().vector;
+    for part in &mut vector {
+        *part = reader.f64()?;
+    }
+    Ok(Coordinate {
+        vector,
+        error: reader.f64()?,
+        adjustment: reader.f64()?,
+        height: reader.f64()?,
+    })
 }

@@ -42,6 +42,14 @@ fn records() -> impl Strategy<Value = Record> {
         (members(), any::<u32>()).prop_map(|(member, down_s)| Record::Member { member, down_s }),
         any::<u64>().prop_map(|generation| Record::Contested { generation }),
         Just(Record::Relayed),
+        any::<(u64, u64, Vec<u8>)>().prop_map(|(time, micros, content)| Record::Event {
+            event: crate::Event { time, content },
+            age: std::time::Duration::from_micros(micros),
+            datacenter: "dc1".into(),
+        }),
+        any::<([f64; 8], [f64; 3])>().prop_map(|(vector, [error, adjustment, height])| {
+            Record::Coordinate(crate::Coordinate { vector, error, adjustment, height })
+        }),
         "\\PC{1,20}".prop_map(|name| Record::NameQuery { name }),
         ("\\PC{1,20}", any::<u128>()).prop_map(|(name, id)| Record::NameHolder { name, id }),
     ]

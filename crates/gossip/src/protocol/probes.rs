@@ -1,0 +1,69 @@
+//! Follows foca's direct probes: an acknowledgement has the coordinate of its sender, and its delay is a measurement.
+
+use super::{Protocol, Time};
+use crate::vivaldi::{Coordinate, Vivaldi};
+use crate::wire::{BODY_MAX, Identity, Reader, Record, SUSPICION_LENGTH, read_header};
+use foca::Message;
+use rand::RngExt;
+
+/// A direct probe that was not acknowledged yet.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Probe {
+    member: Identity,
+    number: u8,
+    sent: Time,
+}
+
+impl Protocol {
+    /// Begins to compute a coordinate and to send it to others.
+    pub(crate) fn enable_coordinates(&mut self) {
+        let seed = self.rng.random();
+        self.vivaldi.get_or_insert_with(|| Vivaldi::new(seed));
+    }
+
+    /// The coordinate of this node, if there was a measurement since the last call.
+    pub(crate) fn take_coordinate(&mut self) -> Option<Coordinate> {
+        let vivaldi = self.vivaldi.as_ref()?;
+        std::mem::take(&mut self.has_moved).then_some(vivaldi.own)
+    }
+
+    /// Sends a message of foca.
+    pub(super) fn send_message(&mut self, to: Identity, payload: &[u8]) {
+        let mut records = Vec::new();
+        match read_header(&mut Reader::new(payload)).map(|header| header.message) {
+            Ok(Message::Ping(number)) => {
+                self.probe = Some(Probe { member: to, number, sent: self.clock.last_real() });
+            }
+            Ok(Message::Ack(_)) => {
+                let own = self.vivaldi.as_ref().map(|it| Record::Coordinate(it.own).encode());
+                // News about members may have filled the datagram.
+                let fits =
+                    |own: &Vec<u8>| payload.len() + SUSPICION_LENGTH + 2 + own.len() <= BODY_MAX;
+                records.extend(own.filter(fits));
+            }
+            _ => {}
+        }
+        self.send(to, payload, records);
+    }
+
+    /// Handles a message that foca has handled, if it acknowledges the current probe.
+    pub(super) fn measure(&mut self, payload: &[u8], coordinate: Option<Coordinate>) {
+        let Ok(header) = read_header(&mut Reader::new(payload)) else { return };
+        let is_acknowledged = |probe: &mut Probe| {
+            header.message == Message::Ack(probe.number)
+                && (header.src, header.dst) == (probe.member, *self.foca.identity())
+        };
+        let Some(probe) = self.probe.take_if(is_acknowledged) else { return };
+        self.skip_indirect_probe(probe.member);
+        let round_trip = self.clock.last_real().saturating_sub(probe.sent);
+        // A later response measures a process that has stalled, not the network.
+        if round_trip <= self.timing.probe_timeout
+            && let Some(other) = coordinate.filter(Coordinate::is_valid)
+            && let Some(vivaldi) = &mut self.vivaldi
+            && let Some(peer) = self.peers.get_mut(&probe.member.id)
+        {
+            vivaldi.update(&other, peer.round_trips.add(round_trip));
+            self.has_moved = true;
+        }
+    }
+}

@@ -135,6 +135,8 @@ fn context(catalog: &Arc<FakeCatalog>) -> Context {
         limits: net::http::Limits::default(),
         datacenters: catalog.datacenters(),
         membership: None,
+        pool: None,
+        log: None,
         names: None,
         sources: None,
         sinks: None,

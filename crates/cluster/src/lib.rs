@@ -34,6 +34,7 @@ mod meters;
 mod neighbours;
 mod network;
 mod options;
+mod pool;
 mod port;
 mod reader;
 #[cfg(test)]
@@ -45,4 +46,5 @@ mod writer;
 pub use duties::members::ServerRow;
 pub use meters::Meters;
 pub use options::{Expect, Join, Network, Options};
+pub use pool::pool;
 pub use start::{Cluster, StartError, start};

@@ -197,6 +197,11 @@ impl Cluster {
         Arc::clone(&self.members) as Arc<dyn Membership>
     }
 
+    /// This node's gossip; `None` if it has no port for it.
+    pub fn gossip(&self) -> Option<gossip::Gossip> {
+        self.members.gossip.clone()
+    }
+
     /// The subscriptions of waiting requests.
     pub fn waiters(&self) -> &Waiters {
         &self.core.waiters

@@ -1,4 +1,4 @@
-//! Writes log lines to the terminal and to a file, as text or JSON.
+//! Writes log lines to the terminal, to a file and to the clients that follow them, as text or JSON.
 //!
 //! A single layer writes them, because scripts depend on Consul's formats: its file rotates by size and by any age
 //! (`tracing-appender` only by hours and days), its JSON has other keys than that of `tracing-subscriber`, and some of
@@ -6,6 +6,7 @@
 
 mod file;
 mod line;
+mod monitors;
 mod words;
 
 pub use file::Rotation;
@@ -14,8 +15,10 @@ use crate::config::{Config, LogTo};
 use anyhow::Context as _;
 use file::RotatingFile;
 use line::{Fields, Format, Line};
+use monitors::{MONITORS_MAX, Monitor, Monitors};
+use seams::{BoxFuture, LogLines, LogMonitor, TooManyMonitors};
 use std::io::{IsTerminal, Write};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Registry;
@@ -25,23 +28,90 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// The present log level.
-pub struct LogLevel(reload::Handle<Targets, Registry>);
+/// The present log level, and the clients that follow the log. Clones refer to the same.
+#[derive(Clone)]
+pub struct LogLevel {
+    /// Lets through what any destination wants, so that other lines cost nothing. The lock orders its changes.
+    filter: Arc<Mutex<reload::Handle<Targets, Registry>>>,
+    wanted: Arc<Wanted>,
+}
+
+/// Who wants which lines.
+struct Wanted {
+    /// The level of the terminal and the file.
+    configured: RwLock<Level>,
+    monitors: Monitors,
+}
+
+impl Wanted {
+    fn configured(&self) -> Level {
+        *self.configured.read().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// Starts logging; called once in a process. Invoked as `consul`, lines go to standard output and include Consul's
 /// messages, otherwise to standard error.
 pub fn start(config: &Config, invoked_as: &str) -> anyhow::Result<LogLevel> {
     let (filter, handle) = reload::Layer::new(targets(config.log_level));
-    let lines = Lines::new(&config.log, invoked_as)?;
+    let configured = RwLock::new(config.log_level);
+    let wanted = Arc::new(Wanted { configured, monitors: Monitors::default() });
+    let lines = Lines::new(&config.log, invoked_as, Arc::clone(&wanted))?;
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
-    Ok(LogLevel(handle))
+    Ok(LogLevel { filter: Arc::new(Mutex::new(handle)), wanted })
 }
 
 impl LogLevel {
     /// Changes the log level.
     pub fn set(&self, level: Level) {
+        *self.wanted.configured.write().unwrap_or_else(PoisonError::into_inner) = level;
+        self.update_filter();
+    }
+
+    fn update_filter(&self) {
+        let filter = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
+        let level = self.wanted.monitors.level().unwrap_or(Level::ERROR);
         // This fails only after logging has ended.
-        let _ = self.0.reload(targets(level));
+        let _ = filter.reload(targets(level.max(self.wanted.configured())));
+    }
+}
+
+impl LogMonitor for LogLevel {
+    fn follow(
+        &self,
+        level: seams::LogLevel,
+        is_json: bool,
+    ) -> Result<Box<dyn LogLines>, TooManyMonitors> {
+        let level = match level {
+            seams::LogLevel::Error => Level::ERROR,
+            seams::LogLevel::Warn => Level::WARN,
+            seams::LogLevel::Info => Level::INFO,
+            seams::LogLevel::Debug => Level::DEBUG,
+            seams::LogLevel::Trace => Level::TRACE,
+        };
+        let format = if is_json { Format::Json } else { Format::Text };
+        let monitor = self.wanted.monitors.add(level, format);
+        let monitor = monitor.ok_or(TooManyMonitors(MONITORS_MAX))?;
+        self.update_filter();
+        Ok(Box::new(Following { monitor, log: self.clone() }))
+    }
+}
+
+/// A client follows the log until this is dropped.
+struct Following {
+    monitor: Arc<Monitor>,
+    log: LogLevel,
+}
+
+impl LogLines for Following {
+    fn next(&mut self) -> BoxFuture<'_, String> {
+        Box::pin(self.monitor.next())
+    }
+}
+
+impl Drop for Following {
+    fn drop(&mut self) {
+        self.log.wanted.monitors.remove(&self.monitor);
+        self.log.update_filter();
     }
 }
 
@@ -61,10 +131,11 @@ struct Lines {
     colours: bool,
     as_consul: bool,
     file: Option<Mutex<RotatingFile>>,
+    wanted: Arc<Wanted>,
 }
 
 impl Lines {
-    fn new(to: &LogTo, invoked_as: &str) -> anyhow::Result<Lines> {
+    fn new(to: &LogTo, invoked_as: &str, wanted: Arc<Wanted>) -> anyhow::Result<Lines> {
         let as_consul = invoked_as == "consul";
         let terminal = match as_consul {
             true => std::io::stdout().is_terminal(),
@@ -81,6 +152,7 @@ impl Lines {
             colours: terminal && !plain && !to.json,
             as_consul,
             file: file.transpose()?.map(Mutex::new),
+            wanted,
         })
     }
 
@@ -114,19 +186,31 @@ impl<S: Subscriber + for<'s> LookupSpan<'s>> Layer<S> for Lines {
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        let mut fields = Fields::default();
-        event.record(&mut fields);
-        for span in context.event_scope(event).into_iter().flatten() {
-            if let Some(outer) = span.extensions().get::<Fields>() {
-                fields.add(outer);
+        let level = *event.metadata().level();
+        // A monitor enables further spans, whose fields the other destinations do not get.
+        let lines = |widest: Level, write: &dyn Fn(&Line<'_>)| {
+            let mut fields = Fields::default();
+            event.record(&mut fields);
+            let spans = context.event_scope(event).into_iter().flatten();
+            for span in spans.filter(|span| *span.metadata().level() <= widest) {
+                if let Some(outer) = span.extensions().get::<Fields>() {
+                    fields.add(outer);
+                }
             }
-        }
-        let line = Line::now(*event.metadata().level(), event.metadata().target(), fields);
-        if self.as_consul {
-            for words in words::of_consul(&line) {
-                self.write(&line.with_message(words));
+            let line = Line::now(level, event.metadata().target(), fields);
+            if self.as_consul {
+                for words in words::of_consul(&line) {
+                    write(&line.with_message(words));
+                }
             }
+            write(&line);
+        };
+        let (configured, monitors) = (self.wanted.configured(), &self.wanted.monitors);
+        if level <= configured {
+            lines(configured, &|line| self.write(line));
         }
-        self.write(&line);
+        if let Some(widest) = monitors.level().filter(|widest| level <= *widest) {
+            lines(widest, &|line| monitors.write(level, line));
+        }
     }
 }

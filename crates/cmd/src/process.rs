@@ -8,7 +8,7 @@ use crate::config::mesos_dns::{self, MesosDns};
 use crate::config::{Inputs, Loaded, Own, changed};
 use crate::logs::LogLevel;
 use crate::notify::Manager;
-use seams::{BoxFuture, Lifecycle, Registrar, ReloadError};
+use seams::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
@@ -77,6 +77,11 @@ impl Process {
         let adapters = std::sync::Mutex::default();
         let manager = Manager::from_environment();
         Process { inputs, started_with, level, leaving, manager, parts, adapters, reloading }
+    }
+
+    /// The log, for clients that follow it.
+    pub fn log(&self) -> Arc<dyn LogMonitor> {
+        Arc::new(self.level.clone())
     }
 
     /// Sets the running parts.

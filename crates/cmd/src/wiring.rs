@@ -279,6 +279,8 @@ fn serve(
         limits: http_limits(config, &shares),
         datacenters: Datacenters::only(&config.datacenter, access),
         membership: Some(cluster.membership()),
+        pool: cluster.gossip().map(cluster::pool),
+        log: Some(process.log()),
         names: Some(Arc::new(dns.live())),
         registrar: agent.registrar(),
         sources: Some(sources),

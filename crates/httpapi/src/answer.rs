@@ -8,10 +8,10 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
-use net::http::{Body, Response};
+use net::http::{Body, PieceSource, Response};
 use serde::Serialize;
 use std::io::Write;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// Smaller responses are not compressed, as in Consul.
 const SMALLEST_COMPRESSED: usize = 1400;
@@ -41,9 +41,41 @@ pub enum Content {
     Text(Bytes),
     /// Content with this `Content-Type`.
     Typed(&'static str, Bytes),
+    /// Plain text without a known end, which is sent as it comes.
+    Stream(Stream),
     /// No content and no `Content-Type`.
     Nothing,
 }
+
+/// The source of a text without a known end. Only one of its clones is sent.
+#[derive(Clone)]
+pub struct Stream(Arc<Mutex<Option<Body>>>);
+
+impl Stream {
+    /// The text that this source makes.
+    pub fn new(source: impl PieceSource + 'static) -> Stream {
+        Stream(Arc::new(Mutex::new(Some(Body::pieces(source)))))
+    }
+
+    fn take(&self) -> Body {
+        let body = self.0.lock().ok().and_then(|mut body| body.take());
+        body.unwrap_or_else(|| Body::whole(Bytes::new()))
+    }
+}
+
+impl std::fmt::Debug for Stream {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("Stream")
+    }
+}
+
+impl PartialEq for Stream {
+    fn eq(&self, other: &Stream) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Stream {}
 
 /// The value as compact JSON.
 pub fn json<T: Serialize + ?Sized>(value: &T) -> Bytes {
@@ -102,7 +134,7 @@ impl Answer {
         match &self.content {
             Content::Json(body) | Content::Text(body) | Content::Typed(_, body) => body.len(),
             Content::Long(list) => list.size(),
-            Content::Nothing => 0,
+            Content::Stream(_) | Content::Nothing => 0,
         }
     }
 
@@ -147,7 +179,8 @@ impl Content {
             Content::Long(list) => {
                 return (Some(JSON), Body::pieces(list.send(encoding)), encoding.gzip);
             }
-            Content::Text(text) => ("text/plain; charset=utf-8", text, plain),
+            Content::Stream(stream) => return (Some(TEXT), stream.take(), false),
+            Content::Text(text) => (TEXT, text, plain),
             Content::Typed(kind, text) => (kind, text, plain),
             Content::Nothing => return (None, Body::whole(Bytes::new()), false),
         };
@@ -163,6 +196,7 @@ impl Content {
 }
 
 const JSON: &str = "application/json";
+const TEXT: &str = "text/plain; charset=utf-8";
 
 /// Indents and compresses a text. Returns whether it is compressed.
 fn encode(text: &Bytes, encoding: Encoding) -> (Bytes, bool) {

@@ -4,7 +4,9 @@ use crate::meters::Meters;
 use crate::metrics::Metrics;
 use http::header::{HeaderName, HeaderValue};
 use model::{Nanos, NodeName, TextMap};
-use seams::{Datacenters, Lifecycle, Membership, Names, Registrar, Sinks, Sources};
+use seams::{
+    Datacenters, GossipPool, Lifecycle, LogMonitor, Membership, Names, Registrar, Sinks, Sources,
+};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -24,6 +26,10 @@ pub struct Context {
     pub datacenters: Datacenters,
     /// The members of this node's datacenter and the servers of its log; `None` if this node is always alone.
     pub membership: Option<Arc<dyn Membership>>,
+    /// Carries events to and from other nodes; `None` if this node has no gossip.
+    pub pool: Option<Arc<dyn GossipPool>>,
+    /// The log of the process; `None` if clients cannot follow it.
+    pub log: Option<Arc<dyn LogMonitor>>,
     /// Explains DNS responses; `None` if the process does not serve DNS.
     pub names: Option<Arc<dyn Names>>,
     /// This node's own registrations.

@@ -15,7 +15,7 @@ impl Listener {
     /// The HTTP port. To add a dialect, implement [`Dialect`] in a new file and add
     /// it here before Consul's, which gets all requests that no other dialect claims.
     pub fn http(socket: TcpListener) -> Listener {
-        Listener { socket, dialects: vec![Arc::new(Consul(&ROUTES))] }
+        Listener { socket, dialects: vec![consul()] }
     }
 
     /// Adds dialects before those that the port has.
@@ -23,6 +23,11 @@ impl Listener {
         self.dialects.splice(..0, dialects.iter().cloned());
         self
     }
+}
+
+/// Consul's API with our own endpoints.
+pub(crate) fn consul() -> Arc<dyn Dialect> {
+    Arc::new(Consul(&ROUTES))
 }
 
 /// The dialects of AWS, for their own port and for the HTTP port. Without settings they only report that they are not

@@ -2,9 +2,12 @@
 //!
 //! Events are not part of the replicated state. They are broadcast, and each agent keeps those that are
 //! addressed to it. So the index of a list only identifies the newest event, and indexes do not increase.
-//! Until there is gossip, an event reaches only the node where it was fired.
+//! Gossip assigns the times; a node without it has a clock of its own.
+
+mod format;
 
 use bytes::Bytes;
+use seams::GossipPool;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
@@ -12,6 +15,9 @@ use uuid::Uuid;
 
 /// The most events that are kept; the oldest are dropped.
 const KEPT: usize = 256;
+
+/// The event by which Consul's `exec` starts programs. It has no effect here, and is not listed, as in Consul.
+const REMOTE_EXEC: &str = "_rexec";
 
 /// A user event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,28 +82,41 @@ pub fn index(newest: Option<&Event>) -> u64 {
 pub struct Events {
     ring: Mutex<Ring>,
     changed: watch::Sender<()>,
-}
-
-impl Default for Events {
-    fn default() -> Events {
-        Events { ring: Mutex::new(Ring::new()), changed: watch::Sender::new(()) }
-    }
+    pool: Option<Arc<dyn GossipPool>>,
 }
 
 impl Events {
-    /// Fires an event: assigns its time, and keeps it if it is addressed to this node.
+    /// No events yet; those that are fired are sent to this pool.
+    pub fn new(pool: Option<Arc<dyn GossipPool>>) -> Events {
+        Events { ring: Mutex::new(Ring::new()), changed: watch::Sender::new(()), pool }
+    }
+
+    /// Fires an event: sends it to the other nodes, and keeps it if it is addressed to this one. Returns false if it is
+    /// too long for gossip.
     ///
     /// Both happen under one lock, so that concurrent events are kept in the order of their times.
-    pub fn fire(&self, event: Event, is_for_this_node: bool) {
+    pub fn fire(&self, event: Event, is_for_this_node: bool) -> bool {
         let mut ring = self.lock();
-        let time = ring.tick();
-        if is_for_this_node {
+        let time = match &self.pool {
+            Some(pool) => event.encode().and_then(|content| pool.fire(content)),
+            None => Some(ring.tick()),
+        };
+        if let Some(time) = time.filter(|_| is_for_this_node) {
             self.keep(ring, Event { time, ..event });
         }
+        time.is_some()
+    }
+
+    /// Keeps an event of another node.
+    pub fn receive(&self, event: Event) {
+        self.keep(self.lock(), event);
     }
 
     /// Keeps an event that has its time, and notifies subscribers.
     fn keep(&self, mut ring: MutexGuard<'_, Ring>, event: Event) {
+        if event.name == REMOTE_EXEC {
+            return;
+        }
         ring.keep(event);
         drop(ring);
         self.changed.send_replace(());
@@ -137,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_index_of_a_list_identifies_its_newest_event() {
-        let events = Events::default();
+        let events = Events::new(None);
         assert_eq!(index(None), 1);
         events.fire(event((5 << 64) | 3, "a"), true);
         events.fire(event((9 << 64) | 1, "b"), true);
@@ -149,11 +168,12 @@ mod tests {
 
     #[test]
     fn events_for_other_nodes_advance_the_clock() {
-        let events = Events::default();
+        let events = Events::new(None);
         events.fire(event(1, "a"), true);
         events.fire(event(2, "b"), false);
         events.fire(event(3, "c"), true);
-        events.keep(events.lock(), Event { time: 40, ..event(4, "d") });
+        events.receive(Event { time: 40, ..event(4, "d") });
+        events.receive(event(9, REMOTE_EXEC));
         events.fire(event(5, "e"), true);
         let times: Vec<u64> = events.list(None).iter().map(|event| event.time).collect();
         assert_eq!(times, [2, 4, 40, 41]);
@@ -161,7 +181,7 @@ mod tests {
 
     #[test]
     fn concurrent_events_are_kept_in_the_order_of_their_times() {
-        let events = Events::default();
+        let events = Events::new(None);
         let start = std::sync::Barrier::new(4);
         for round in 0..50 {
             std::thread::scope(|scope| {
@@ -182,7 +202,7 @@ mod tests {
 
     #[test]
     fn the_oldest_events_are_dropped() {
-        let events = Events::default();
+        let events = Events::new(None);
         for n in 0..300 {
             events.fire(event(n, "a"), true);
         }
@@ -192,7 +212,7 @@ mod tests {
 
     #[test]
     fn subscribers_are_notified_of_kept_events() {
-        let events = Events::default();
+        let events = Events::new(None);
         let waiting = events.subscribe();
         events.fire(event(1, "a"), false);
         assert!(!waiting.has_changed().unwrap());

@@ -4,8 +4,10 @@ use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
 use crate::cache::ResponseCache;
 use crate::call::{Call, Shared};
+use crate::consul::event;
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
+use crate::dialects;
 use crate::events::Events;
 use crate::meters::EndpointMeters;
 use crate::problem::Problem;
@@ -32,6 +34,7 @@ use uuid::Uuid;
 /// A running HTTP server.
 pub struct Server {
     server: net::http::Server,
+    local: net::http::Local,
 }
 
 /// A port, and the dialects that are served there.
@@ -56,29 +59,41 @@ pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Serv
         mounted.extend(dialects.into_iter().map(Mounted::new));
         sockets.push((socket, first..mounted.len()));
     }
+    let own = mounted.len();
+    mounted.push(Mounted::new(dialects::consul()));
     let shared = Arc::new(Shared {
         cache: ResponseCache::new(context.settings.cache_bytes, context.meters.cache()),
+        events: Events::new(context.pool.clone()),
         context,
         dialects: mounted,
         scheduler: Scheduler::default(),
-        events: Events::default(),
         recent: Recent::default(),
         since: Timestamp::now(),
         ending: ending.clone(),
     });
+    if let Some(pool) = shared.context.pool.clone() {
+        tokio::spawn(event::receive(Arc::clone(&shared), pool));
+    }
     let ids = Arc::new(Ids::new());
+    let face = Face { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects: own..own + 1 };
     let listeners = sockets.into_iter().map(|(socket, dialects)| {
         let face = Face { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects };
         (socket, Arc::new(face) as Arc<dyn Service>)
     });
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
-    Ok(Server { server })
+    let local = server.local(Arc::new(face));
+    Ok(Server { server, local })
 }
 
 impl Server {
     /// The listeners' addresses, in their order.
     pub fn addresses(&self) -> &[SocketAddr] {
         self.server.addresses()
+    }
+
+    /// Consul's API for this process itself, which needs no port.
+    pub fn local(&self) -> net::http::Local {
+        self.local.clone()
     }
 
     /// Stops the server. Blocking queries get a 500, and running requests have a grace period.

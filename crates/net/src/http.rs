@@ -7,6 +7,7 @@
 
 mod body;
 mod dispatcher;
+mod local;
 mod pieces;
 mod pool;
 mod rejection;
@@ -16,6 +17,7 @@ mod traffic;
 mod writer;
 
 pub use body::BodyError;
+pub use local::Local;
 pub use pieces::{Body, NextPiece, PIECE, PieceSource};
 pub use traffic::{Limit, Traffic};
 
@@ -113,10 +115,11 @@ pub struct Request {
     pub head: http::request::Parts,
     /// The client's address.
     pub peer: SocketAddr,
-    body: Incoming,
+    /// Like `watch`, `None` for a request of this process itself.
+    body: Option<Incoming>,
     space: BodySpace,
     wait_flag: WaitFlag,
-    watch: Watch,
+    watch: Option<Watch>,
     received_at: Instant,
 }
 
@@ -124,7 +127,18 @@ impl Request {
     /// Whether the client has disconnected, for work that is not cancelled by dropping the response's future.
     /// In the first second, a client that only closed its sending side is not treated as disconnected.
     pub fn has_gone(&self) -> bool {
-        self.received_at.elapsed() >= WATCH_DELAY && self.watch.has_gone()
+        self.received_at.elapsed() >= WATCH_DELAY
+            && self.watch.as_ref().is_some_and(Watch::has_gone)
+    }
+
+    /// Waits until the client disconnects, for a response that has begun and may have nothing to send for long.
+    pub fn gone(&self) -> impl Future<Output = ()> + Send + use<> {
+        let watch = self.watch.clone();
+        async move {
+            let Some(watch) = watch else { return std::future::pending().await };
+            watch.delay().await;
+            watch.gone().await;
+        }
     }
 
     /// Marks the request as waiting, so that its connection frees memory. Of the head, only the method and the
@@ -158,6 +172,7 @@ pub struct Server {
     ending: CancellationToken,
     tasks: TaskTracker,
     grace: Duration,
+    shared: Arc<Shared>,
 }
 
 struct Shared {
@@ -200,13 +215,18 @@ pub fn serve(
         let listener = TcpListener::from_std(listener)?;
         tasks.spawn(accept(listener, service, Arc::clone(&shared)));
     }
-    Ok(Server { addresses, ending, tasks, grace })
+    Ok(Server { addresses, ending, tasks, grace, shared })
 }
 
 impl Server {
     /// The listeners' addresses, in their order.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// A client of a service for this process itself.
+    pub fn local(&self, service: Arc<dyn Service>) -> Local {
+        Local::new(service, Arc::clone(&self.shared))
     }
 
     /// Stops the server: accepts no more connections, and drops running requests after `shutdown_grace`.

@@ -14,7 +14,9 @@ mod lifecycle;
 mod logged;
 mod marks;
 mod membership;
+mod monitor;
 mod names;
+mod pool;
 mod prober;
 mod projection;
 mod reader;
@@ -36,10 +38,12 @@ pub use membership::{
     LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError, ServerHealth,
     ServerRef,
 };
+pub use monitor::{LogLevel, LogLines, LogMonitor, TooManyMonitors};
 pub use names::{
     Authority, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, NameServers, Names,
     Presence, RecordData, ZoneRecord, escaped_name,
 };
+pub use pool::{GossipPool, PoolEvent, PoolStats};
 pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::{Consistency, Leadership, LogPosition, ReadError, Reader, evaluate};

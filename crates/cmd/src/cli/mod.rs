@@ -29,6 +29,7 @@ mod lock;
 mod maint;
 mod manual_pages;
 mod members;
+mod monitor;
 mod operator;
 mod output;
 mod register_ecs_task;
@@ -108,6 +109,8 @@ enum Command {
     ManualPages(manual_pages::ManualPages),
     /// List the members of the cluster
     Members(members::Members),
+    /// Print the log of an agent as it is written
+    Monitor(monitor::Monitor),
     /// Inspect and change the servers of the cluster
     Operator(operator::Operator),
     /// Register the ECS task that this runs in, in a service of Cloud Map
@@ -152,6 +155,7 @@ impl Command {
             Command::Maint(command) => command.run(),
             Command::ManualPages(command) => command.run(tree(invoked_as)),
             Command::Members(command) => command.run(),
+            Command::Monitor(command) => command.run(),
             Command::Operator(command) => command.run(),
             Command::RegisterEcsTask(command) => command.run(),
             Command::Reload(command) => command.run(),

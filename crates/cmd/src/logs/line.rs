@@ -41,6 +41,11 @@ pub struct Line<'l> {
 }
 
 impl Fields {
+    /// A message with one field.
+    pub fn of(message: &str, name: &'static str, value: Value) -> Fields {
+        Fields { message: message.to_owned(), values: vec![(name, value)] }
+    }
+
     /// Adds the fields of an enclosing span, except for those that exist already.
     pub fn add(&mut self, outer: &Fields) {
         for (name, value) in &outer.values {

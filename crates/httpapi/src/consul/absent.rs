@@ -20,17 +20,6 @@ pub async fn unsupported(call: Call) -> Result<Answer, Problem> {
     Err(Problem::Unsupported(format!("{path} is not supported by this version")))
 }
 
-/// `GET /v1/agent/monitor`: the log is not available over HTTP. An invalid level is reported first.
-pub async fn monitor(call: Call) -> Result<Answer, Problem> {
-    call.must_read_agent()?;
-    let level = call.query.first("loglevel").unwrap_or_default();
-    let known = ["", "TRACE", "DEBUG", "INFO", "WARN", "ERR", "ERROR"];
-    if !known.contains(&level.to_ascii_uppercase().as_str()) {
-        return Err(Problem::Bad(format!("Unknown log level: {level}")));
-    }
-    unsupported(call).await
-}
-
 /// The response to requests that need the mesh's certificates.
 pub async fn no_mesh(_: Call) -> Result<Answer, Problem> {
     Err(Problem::invalid("Connect must be enabled in order to use this endpoint"))

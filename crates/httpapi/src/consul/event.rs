@@ -7,7 +7,7 @@
 use super::filter::search_error;
 use super::params;
 use crate::answer::Answer;
-use crate::call::Call;
+use crate::call::{Call, Shared};
 use crate::events::{Event, Events, index};
 use crate::problem::Problem;
 use crate::read;
@@ -15,12 +15,13 @@ use crate::scheduler::OnOverload;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{HeaderName, HeaderValue};
-use lang::filter::{Halt, Pattern, States, Work};
+use lang::filter::{Halt, Pattern, States, Unsupervised, Work};
 use model::Instance;
-use seams::ReadError;
+use seams::{GossipPool, PoolEvent, ReadError};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep_until};
+use tracing::{debug, warn};
 use uuid::Uuid;
 
 /// The version of the event format, which has never changed.
@@ -54,8 +55,46 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
         false => search()?,
     };
     let shown = shape(&event);
-    call.events.fire(event, is_for_this_node);
-    Ok(Answer::json(&shown))
+    match call.events.fire(event, is_for_this_node) {
+        true => Ok(Answer::json(&shown)),
+        false => Err(too_large("after")),
+    }
+}
+
+/// Keeps the events of other nodes that are addressed to this one, until the server ends.
+pub async fn receive(shared: Arc<Shared>, pool: Arc<dyn GossipPool>) {
+    while let Some(events) = shared.ending.run_until_cancelled(pool.events()).await {
+        let shared = Arc::clone(&shared);
+        // A filter may have to be matched with thousands of instances.
+        let keep = move || events.iter().for_each(|event| receive_one(&shared, event));
+        // An error means that the process ends.
+        let _ = tokio::task::spawn_blocking(keep).await;
+    }
+}
+
+fn receive_one(shared: &Shared, received: &PoolEvent) {
+    let Some(event) = Event::decode(received.time, &received.content) else {
+        return warn!("an event of another node cannot be read and is ignored");
+    };
+    let context = &shared.context;
+    let instances = match event.service.is_empty() {
+        true => Vec::new(),
+        false => context.registrar.instances(),
+    };
+    let matched = Filters::of(&event).and_then(|filters| {
+        let (node, work) = (context.identity.node_name.as_str(), Work::new(&Unsupervised));
+        filters.match_node(node, &instances, &work).map_err(search_error)
+    });
+    match matched {
+        Ok(true) => {
+            debug!(event = event.name, id = %event.id, "event received");
+            shared.events.receive(event);
+        }
+        Ok(false) => {}
+        Err(error) => {
+            warn!(event = event.name, ?error, "an event is ignored because of its filter")
+        }
+    }
 }
 
 /// `GET list`: the newest events, oldest first. Blocks while the newest event has the index in the request.
@@ -124,19 +163,20 @@ fn shape(event: &Event) -> Value {
 /// Rejects events that are too large for gossip, with the size that Consul calculates.
 fn check_size(event: &Event) -> Result<(), Problem> {
     let size = packed_size(event);
-    let too_large = |when: &str| {
-        Err(Problem::Invalid(format!(
-            "error broadcasting event: user event exceeds configured limit of {MOST_BYTES} bytes \
-             {when} encoding"
-        )))
-    };
     if size > MOST_BYTES {
-        return too_large("before");
+        return Err(too_large("before"));
     }
     if size + ENVELOPE > MOST_BYTES {
-        return too_large("after");
+        return Err(too_large("after"));
     }
     Ok(())
+}
+
+fn too_large(when: &str) -> Problem {
+    Problem::Invalid(format!(
+        "error broadcasting event: user event exceeds configured limit of {MOST_BYTES} bytes \
+         {when} encoding"
+    ))
 }
 
 /// The size of Serf's message without the name and the payload.
@@ -238,7 +278,6 @@ impl Filters {
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use lang::filter::Unsupervised;
 
     fn event(payload: usize, node: &str, service: &str, tag: &str) -> Event {
         Event {

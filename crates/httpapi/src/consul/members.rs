@@ -10,7 +10,7 @@ use crate::call::Call;
 use crate::context::{Context, Identity};
 use crate::problem::Problem;
 use lang::duration;
-use seams::{Leadership, LogPosition, LogServer, Member, MemberStatus};
+use seams::{Leadership, LogPosition, LogServer, Member, MemberStatus, PoolStats};
 use serde_json::{Map, Value, json};
 use std::net::SocketAddr;
 
@@ -183,6 +183,7 @@ fn stats(call: &Call, members: &[Member]) -> Value {
     let registrar = &call.context.registrar;
     let checks = registrar.checks();
     let of_ttl = checks.iter().filter(|check| check.kind == "ttl").count();
+    let pool = call.context.pool.as_ref().map(|pool| pool.stats());
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     json!({
         "agent": {
@@ -214,8 +215,8 @@ fn stats(call: &Call, members: &[Member]) -> Value {
             "os": std::env::consts::OS,
             "version": "rust",
         },
-        "serf_lan": serf_stats(members, is.encrypted),
-        "serf_wan": serf_stats(&[wan_member(is)], is.encrypted),
+        "serf_lan": serf_stats(members, is.encrypted, pool.unwrap_or_default()),
+        "serf_wan": serf_stats(&[wan_member(is)], is.encrypted, PoolStats::default()),
     })
 }
 
@@ -267,19 +268,14 @@ fn raft_stats(
     stats
 }
 
-fn serf_stats(members: &[Member], is_encrypted: bool) -> Map<String, Value> {
-    let mut stats = zeros(&[
-        "coordinate_resets",
-        "event_queue",
-        "event_time",
-        "health_score",
-        "intent_queue",
-        "member_time",
-        "query_queue",
-        "query_time",
-    ]);
+fn serf_stats(members: &[Member], is_encrypted: bool, pool: PoolStats) -> Map<String, Value> {
+    let mut stats = zeros(&["intent_queue", "member_time", "query_queue", "query_time"]);
     let count = |status| members.iter().filter(|member| member.status == status).count();
     for (name, value) in [
+        ("coordinate_resets", pool.coordinate_resets.to_string()),
+        ("event_queue", pool.unsent_events.to_string()),
+        ("event_time", pool.event_time.to_string()),
+        ("health_score", pool.health_score.to_string()),
         ("encrypted", is_encrypted.to_string()),
         ("failed", count(MemberStatus::Failed).to_string()),
         ("left", count(MemberStatus::Left).to_string()),

@@ -25,6 +25,7 @@ pub mod maintenance;
 pub mod members;
 mod mesh;
 pub mod metrics;
+mod monitor;
 mod names;
 pub mod operations;
 pub mod operator;

@@ -83,7 +83,7 @@ pub static ROUTES: &[Route] = &[
     route("/v1/agent/maintenance", Partition, Write, &[(Put, act!(maintenance::of_node))]),
     route("/v1/agent/health/service/id/", Both, Read, &[(Get, act!(local_health::by_id))]),
     route("/v1/agent/health/service/name/", Both, Read, &[(Get, act!(local_health::by_name))]),
-    route("/v1/agent/monitor", Unread, Read, &[(Get, act!(absent::monitor))]),
+    route("/v1/agent/monitor", Unread, Read, &[(Get, wait!(super::monitor::monitor))]),
     route("/v1/agent/services", Both, Bulk, &[(Get, act!(agent::services))]),
     route("/v1/agent/service/", Both, Read, &[(Get, wait!(hashed::service))]),
     route("/v1/agent/service/register", Both, Write, &[(Put, act!(agent::register))]),

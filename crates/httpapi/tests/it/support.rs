@@ -83,6 +83,8 @@ pub fn start_on(ports: Vec<Listener>, acl: Acl, change: impl FnOnce(&mut Context
         limits: net::http::Limits::default(),
         datacenters: catalog.datacenters(),
         membership: None,
+        pool: None,
+        log: None,
         names: None,
         registrar: Arc::<FakeAgent>::clone(&agent),
         sources: None,

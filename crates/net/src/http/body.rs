@@ -151,8 +151,8 @@ impl Request {
         let announced = announced.and_then(|length| usize::try_from(length).ok());
         let mut kept = Vec::new();
         let mut length = 0usize;
-        loop {
-            let next = timeout_at(budget.deadline(began, length), self.body.frame()).await;
+        while let Some(body) = &mut self.body {
+            let next = timeout_at(budget.deadline(began, length), body.frame()).await;
             let Some(frame) = next.map_err(|_| BodyError::TooSlow)? else { break };
             let Ok(data) = frame.map_err(|_| BodyError::Cut)?.into_data() else { continue };
             length += data.len();

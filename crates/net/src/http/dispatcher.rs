@@ -131,7 +131,8 @@ impl Dispatcher {
         self.wait_flag.0.store(false, Ordering::Relaxed);
         let space = BodySpace::empty(&self.shared.bodies, self.peer.ip());
         let wait_flag = self.wait_flag.clone();
-        let (watch, received_at) = (self.watch.clone(), Instant::now());
+        let (watch, received_at) = (Some(self.watch.clone()), Instant::now());
+        let body = Some(body);
         let request = Request { head, peer: self.peer, body, space, wait_flag, watch, received_at };
         current.answer = Some(self.service.call(request));
         None

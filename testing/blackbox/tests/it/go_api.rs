@@ -9,20 +9,14 @@ use blackbox::server::Launch;
 use blackbox::tools::printed;
 use serde_json::json;
 
-/// Scenarios of missing features. One that passes must be removed from this list.
-const PENDING: &[&str] = &["an agent's log is followed"];
-
 fn walk(test: &str, launch: Launch) -> Result<()> {
     let Some(program) = golang::program(test, "api")? else { return Ok(()) };
     let server = launch.config(&json!({ "session_ttl_min": "1s" })).start()?;
     let mut list = Command::new(&program);
     list.arg("list");
     let listed = printed(list)?;
-    let mut scenarios: BTreeSet<&str> = listed.lines().collect();
+    let scenarios: BTreeSet<&str> = listed.lines().collect();
     ensure!(scenarios.len() >= 36, "a scenario is missing:\n{listed}");
-    for pending in PENDING {
-        ensure!(scenarios.remove(pending), "no scenario is called {pending:?}");
-    }
 
     let mut walk = Command::new(&program);
     for setting in ["CONSUL_HTTP_ADDR", "CONSUL_HTTP_TOKEN", "CONSUL_HTTP_SSL"] {

@@ -68,6 +68,7 @@ mod mesos;
 mod mesos_dns;
 mod mesos_example;
 mod metrics;
+mod monitor;
 mod older_data;
 mod patroni;
 mod power_failures;

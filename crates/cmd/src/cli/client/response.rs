@@ -42,9 +42,14 @@ pub struct Response {
 impl ResponseStream {
     /// The next chunk of the body; `None` at its end.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
+        let chunk = tokio::time::timeout(CHUNK_TIMEOUT, self.next_without_timeout()).await;
+        chunk.map_err(|_| incomplete("i/o timeout"))?
+    }
+
+    /// The same for a body that may pause for any time. TCP keepalive detects a lost host.
+    pub async fn next_without_timeout(&mut self) -> Result<Option<Bytes>, ClientError> {
         loop {
-            let chunk = tokio::time::timeout(CHUNK_TIMEOUT, self.body.frame()).await;
-            let chunk = chunk.map_err(|_| incomplete("i/o timeout"))?.transpose();
+            let chunk = self.body.frame().await.transpose();
             let chunk = chunk.map_err(|error| incomplete(&error.to_string()))?;
             match chunk.map(|frame| frame.into_data()) {
                 None => return Ok(None),

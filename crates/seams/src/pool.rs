@@ -1,0 +1,38 @@
+//! What a node has from gossip besides the members: events, and figures about itself.
+
+use crate::BoxFuture;
+
+/// An event of another node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolEvent {
+    /// Its Lamport time.
+    pub time: u64,
+    /// What was given to [`GossipPool::fire`].
+    pub content: Vec<u8>,
+}
+
+/// Figures of this node's gossip, for operators.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PoolStats {
+    /// The Lamport time of the next event.
+    pub event_time: u64,
+    /// Events that are still to be repeated to others.
+    pub unsent_events: usize,
+    /// 0 is best. The higher it is, the more time others get for a response.
+    pub health_score: u32,
+    /// How often the coordinate became invalid and began again.
+    pub coordinate_resets: u64,
+}
+
+/// The nodes of this datacenter that gossip with each other, servers and client agents alike.
+pub trait GossipPool: Send + Sync {
+    /// Sends an event to all other nodes, and returns its Lamport time; `None` if it is too long and was not sent.
+    fn fire(&self, content: Vec<u8>) -> Option<u64>;
+
+    /// Waits for events of other nodes, and returns them in the order of their arrival. Each is returned once, so there
+    /// must be only one caller.
+    fn events(&self) -> BoxFuture<'_, Vec<PoolEvent>>;
+
+    /// The figures at this moment.
+    fn stats(&self) -> PoolStats;
+}

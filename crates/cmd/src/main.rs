@@ -7,6 +7,7 @@
 //! | the order in which parts start and end | `wiring` |
 //! | which ports are bound | `sockets` |
 //! | leave, reload, SIGHUP | `process` |
+//! | the watches of the configuration | `watches` |
 //! | notifications to systemd | `notify` |
 //! | the sample service of `rutter dev` | `sample` |
 
@@ -25,6 +26,7 @@ mod process;
 mod sample;
 mod signals;
 mod sockets;
+mod watches;
 mod wiring;
 
 use std::process::ExitCode;

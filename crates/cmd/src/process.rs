@@ -8,6 +8,7 @@ use crate::config::mesos_dns::{self, MesosDns};
 use crate::config::{Inputs, Loaded, Own, changed};
 use crate::logs::LogLevel;
 use crate::notify::Manager;
+use crate::watches;
 use seams::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
@@ -17,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// The keys that a reload applies, including all keys of a block.
-const APPLIED: [&str; 6] =
-    ["log_level", "dns_config", "recursors", "source", "sink", "zone_recursors"];
+const APPLIED: [&str; 7] =
+    ["log_level", "dns_config", "recursors", "source", "sink", "zone_recursors", "watches"];
 
 /// How often files are checked for changes if they are reloaded automatically.
 const WATCH: Duration = Duration::from_secs(1);
@@ -34,6 +35,8 @@ pub struct Process {
     pub manager: Manager,
     /// The parts that accept new settings; empty until they run.
     parts: OnceLock<Parts>,
+    /// Empty until the HTTP API runs.
+    watches: OnceLock<watches::Running>,
     adapters: std::sync::Mutex<Adapters>,
     /// Allows one reload at a time, so that the last version of a file is the one that is applied.
     reloading: Mutex<()>,
@@ -76,7 +79,18 @@ impl Process {
         let (parts, reloading) = (OnceLock::new(), Mutex::new(()));
         let adapters = std::sync::Mutex::default();
         let manager = Manager::from_environment();
-        Process { inputs, started_with, level, leaving, manager, parts, adapters, reloading }
+        let watches = OnceLock::new();
+        Process {
+            inputs,
+            started_with,
+            level,
+            leaving,
+            manager,
+            parts,
+            watches,
+            adapters,
+            reloading,
+        }
     }
 
     /// The log, for clients that follow it.
@@ -88,6 +102,18 @@ impl Process {
     pub fn runs(&self, parts: Parts) {
         // The parts are started once.
         let _ = self.parts.set(parts);
+    }
+
+    /// Starts the watches, which query this API.
+    pub fn start_watches(&self, api: &httpapi::Server, own: &Own) {
+        self.watches.get_or_init(|| watches::Running::start(api.local(), &own.watches));
+    }
+
+    /// Ends the watches and their running handlers.
+    pub async fn stop_watches(&self) {
+        if let Some(watches) = self.watches.get() {
+            watches.stop().await;
+        }
     }
 
     /// Opens and closes sources and sinks as configured, once the catalog is complete.
@@ -143,6 +169,7 @@ impl Process {
     }
 
     async fn apply(&self, loaded: &Loaded) -> anyhow::Result<()> {
+        self.watches.get().map(|running| running.check(&loaded.own.watches)).transpose()?;
         if let Some(parts) = self.parts.get() {
             let mut config = loaded.config.clone();
             let started = &parts.dns_started_with;
@@ -173,6 +200,9 @@ impl Process {
             if let Some((block, api)) = mesos_dns {
                 api.reconfigure(&block.report(&config, &loaded.own.sources));
             }
+        }
+        if let Some(running) = self.watches.get() {
+            running.follow(&loaded.own.watches);
         }
         for warning in &loaded.warnings {
             warn!(warning, "configuration");

@@ -153,7 +153,7 @@ async fn run_until_stopped(
         }
     };
     tokio::select! {
-        () = async { leave.await; running.stop().await } => {}
+        () = async { process.stop_watches().await; leave.await; running.stop().await } => {}
         () = tokio::time::sleep(END_LIMIT + LEAVE_LIMIT) => warn!("the end took too long and was cut short"),
         signal = signals.next() => warn!(signal, "the end was cut short"),
     }
@@ -292,6 +292,7 @@ fn serve(
     let mesos_dns = mesos_dns.map(|(_, api)| (faces.mesos_dns, api));
     let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws));
     let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
+    process.start_watches(&http, &loaded.own);
     Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health })
 }
 

@@ -6,8 +6,8 @@
 
 mod agent;
 mod catalog;
-mod child;
-mod client;
+pub mod child;
+pub mod client;
 mod completion;
 mod converge;
 mod dev;
@@ -40,7 +40,7 @@ mod sources;
 mod status;
 mod validate;
 mod version;
-mod watch;
+pub mod watch;
 mod why;
 
 use clap::error::ErrorKind;

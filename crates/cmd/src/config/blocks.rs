@@ -7,6 +7,7 @@ use super::cloud_map::{self, CloudMap};
 use super::mesos_dns::{self, MesosDns};
 use super::own::{self, DISK_RESERVE_BYTES};
 use super::recursors;
+use super::watches::{self, Watches};
 use lang::settings::{Adapter, Complaint, Configured, Settings, members};
 use lang::tree::{Member, Tree, Value};
 
@@ -25,6 +26,8 @@ pub struct Own {
     pub mesos_dns: Option<MesosDns>,
     /// The block `cloud_map`, if there is one.
     pub cloud_map: Option<CloudMap>,
+    /// The watches.
+    pub watches: Watches,
 }
 
 /// One of rutter's own keys or blocks in a file.
@@ -43,7 +46,12 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let (mut sources, mut sinks) = (Vec::new(), Vec::new());
     let mut zone_recursors = recursors::Zones::new();
     let (mut mesos_dns, mut cloud_map) = (None, None);
-    for Typed { file, member } in typed {
+    let mut watches = Watches::default();
+    for one @ Typed { file, member } in typed {
+        if member.key == watches::KEY {
+            watches.read(one);
+            continue;
+        }
         let Member { key, place, tree } = member;
         let mut complain = |all: Vec<Complaint>| {
             let located =
@@ -84,7 +92,9 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let conflicts = sinks::conflicts(&sinks).into_iter();
     complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     let disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    (Own { disk_reserve_bytes, sources, sinks, zone_recursors, mesos_dns, cloud_map }, complaints)
+    let own =
+        Own { disk_reserve_bytes, sources, sinks, zone_recursors, mesos_dns, cloud_map, watches };
+    (own, complaints)
 }
 
 /// Reads the blocks of sources or sinks under a key, and returns what is wrong with them. A block replaces an earlier one

@@ -136,6 +136,10 @@ impl Inputs {
         all.complaints.extend(refusals(&all.guards));
         let (own, wrong) = blocks::resolve(&all.own);
         all.complaints.extend(wrong);
+        all.warnings.extend(own.watches.warnings.iter().cloned());
+        if self.only_checked {
+            all.complaints.extend(own.watches.complaints());
+        }
         let wanted = match (self.dev, self.only_checked) {
             (true, _) => Use::Dev,
             (false, true) => Use::Check,

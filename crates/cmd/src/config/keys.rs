@@ -134,7 +134,6 @@ pub(super) const LATER: &[&str] = &[
     "version",
     "version_metadata",
     "version_prerelease",
-    "watches",
     "xds",
 ];
 

@@ -26,6 +26,7 @@ mod registrations;
 mod resolve;
 mod sockaddr;
 mod sort;
+pub mod watches;
 
 pub use blocks::Own;
 pub use inputs::{Format, Inputs};

@@ -31,8 +31,9 @@ pub const MESOS_DNS: &str = "mesos_dns";
 /// The block with the APIs of AWS: `cloud_map { … }`.
 pub const CLOUD_MAP: &str = "cloud_map";
 
-/// All blocks. Their adapters interpret them.
-pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP];
+/// All blocks. Their adapters interpret them. `watches` is Consul's, and is read in the same way.
+pub const BLOCKS: &[&str] =
+    &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, super::watches::KEY];
 
 #[cfg(test)]
 mod tests {

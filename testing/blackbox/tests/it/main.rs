@@ -38,6 +38,7 @@ mod cloud_map_dns;
 mod command_line;
 mod config_definitions;
 mod config_validate;
+mod config_watches;
 mod consul_template;
 mod dashboard;
 mod debian_package;

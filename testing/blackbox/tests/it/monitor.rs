@@ -64,10 +64,12 @@ fn monitors_are_limited_and_one_that_disconnects_from_a_quiet_log_makes_room() -
 #[test]
 fn the_command_prints_the_log_until_the_agent_ends() -> Result<()> {
     let server = Launch::dev().start()?;
-    let refusal = "Error starting monitor: Unexpected response code: 400 (Unknown log level: loud)\n";
+    let refusal =
+        "Error starting monitor: Unexpected response code: 400 (Unknown log level: loud)\n";
     Cli::of(server.http).fails(&["monitor", "-log-level=loud"], 1, refusal)?;
     let address = format!("-http-addr={}", server.http);
-    let mut monitor = Launch::bare(&["monitor", &address, "-log-level=debug", "-log-json"]).spawn()?;
+    let mut monitor =
+        Launch::bare(&["monitor", &address, "-log-level=debug", "-log-json"]).spawn()?;
     // Its own request is the first line.
     monitor.wait_for_output(&[r#""@level":"debug""#, r#""path":"/v1/agent/monitor""#])?;
     server.stop()?;

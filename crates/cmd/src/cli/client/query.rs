@@ -11,7 +11,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 const WAIT_MARGIN: Duration = Duration::from_secs(30);
 
 /// The query parameters of a request, and its timeout.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Query {
     parameters: BTreeMap<&'static str, Vec<String>>,
     wait: Option<Duration>,

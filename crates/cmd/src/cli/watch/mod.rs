@@ -5,15 +5,16 @@
 
 mod plan;
 
+pub use plan::{Follower, Plan, Subject};
+
 use super::child::{self, Forwarded, Shutdown};
-use super::client::{self, Client, ClientError};
+use super::client::{self, Client};
 use super::failure::Outcome;
 use super::flags::{ClientFlags, ServerFlags};
 use super::output;
 use bytes::Bytes;
 use clap::{ArgAction, Args};
-use http::{Method, StatusCode};
-use plan::{Plan, Position};
+use http::Method;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::Duration;
@@ -35,36 +36,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(180);
                   $ rutter watch -type=checks -state=critical -shell=false ./alarm"
 )]
 pub struct Watch {
-    /// What to watch: key, keyprefix, services, nodes, service, checks, event or agent_service
-    #[arg(long = "type", value_name = "TYPE", default_value = "", hide_default_value = true)]
-    kind: String,
-    /// Key to watch; for type key
-    #[arg(long, value_name = "KEY")]
-    key: Option<String>,
-    /// Prefix of the keys to watch; for type keyprefix
-    #[arg(long, value_name = "PREFIX")]
-    prefix: Option<String>,
-    /// Name of the service; for types service and checks
-    #[arg(long, value_name = "NAME")]
-    service: Option<String>,
-    /// Id of an instance on the local agent; for type agent_service
-    #[arg(long, value_name = "ID")]
-    service_id: Option<String>,
-    /// Watch only instances with this tag; may be repeated; for type service
-    #[arg(long, value_name = "TAG")]
-    tag: Vec<String>,
-    /// Watch only instances whose checks pass; for type service
-    #[arg(long, value_name = "BOOL")]
-    passingonly: Option<String>,
-    /// Watch only checks with this status: any, passing, warning or critical; for type checks
-    #[arg(long, value_name = "STATUS")]
-    state: Option<String>,
-    /// Name of the event; for type event
-    #[arg(long, value_name = "NAME")]
-    name: Option<String>,
-    /// Filter expression; for types services, nodes, service and checks
-    #[arg(long, value_name = "EXPRESSION")]
-    filter: Option<String>,
+    #[command(flatten)]
+    subject: Subject,
     /// Run the program through $SHELL or /bin/sh; default: true
     #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
           default_missing_value = "true", value_parser = super::go_bool)]
@@ -81,7 +54,7 @@ pub struct Watch {
 impl Watch {
     /// Prints the result once, or runs the program until it fails.
     pub fn run(self) -> Outcome {
-        let plan = Plan::of(&self)?;
+        let plan = Plan::of(&self.subject, self.server.datacenter.as_deref(), self.server.stale)?;
         let client = self.client.client()?;
         client::run(async {
             let mut shutdown = Shutdown::listen()?;
@@ -94,38 +67,32 @@ impl Watch {
     }
 
     async fn follow(&self, client: &Client, plan: Plan) -> Outcome {
-        let mut position = Position::default();
-        let mut last: Option<Value> = None;
+        let (path, mut follower) = (plan.path.clone(), Follower::new(plan));
         let mut failures = 0;
         loop {
-            let (next, result) = match query(client, &plan, &position).await {
-                Ok(response) => response,
+            let response = client.send(Method::GET, &path, &follower.query(), Bytes::new()).await;
+            let change = match response.and_then(|response| follower.accept(&response)) {
+                Ok(change) => change,
                 // A watch with a program continues when the agent restarts.
                 Err(error) if !self.program.is_empty() && error.is_transient() => {
                     failures += 1;
                     let pause = retry_delay(failures);
-                    let (kind, seconds) = (&self.kind, pause.as_secs());
+                    let (kind, seconds) = (&self.subject.kind, pause.as_secs());
                     output::eprint(&format!(
                         "Watch (type: {kind}) errored: {error}, retry in {seconds}s"
                     ));
                     tokio::time::sleep(pause).await;
-                    position = Position::default();
+                    follower.restart();
                     continue;
                 }
                 Err(error) => return Err(format!("Error querying Consul agent: {error}").into()),
             };
             failures = 0;
-            let unchanged = position.is_at(&next) || last.as_ref() == Some(&result);
-            let index = next.label();
-            position.move_to(next, &plan);
-            if unchanged && last.is_some() {
-                continue;
-            }
+            let Some((index, result)) = change else { continue };
             if self.program.is_empty() {
-                return output::print_json(&result, "    ");
+                return output::print_json(result, "    ");
             }
-            self.run_program(&index, &result).await?;
-            last = Some(result);
+            self.run_program(&index, result).await?;
         }
     }
 
@@ -146,22 +113,6 @@ impl Watch {
         };
         let (_, ended) = tokio::join!(written, child::wait(&mut child, &mut forwarded));
         Ok(ended.map_err(|error| format!("Error executing handler: {error}"))?)
-    }
-}
-
-async fn query(
-    client: &Client,
-    plan: &Plan,
-    position: &Position,
-) -> Result<(Position, Value), ClientError> {
-    let query = position.next_query(plan.query.clone());
-    let response = client.send(Method::GET, &plan.path, &query, Bytes::new()).await?;
-    match response.status {
-        StatusCode::NOT_FOUND if plan.may_be_missing() => {
-            Ok((Position::of(&response), Value::Null))
-        }
-        status if status.is_success() => plan.read(&response, position),
-        _ => Err(response.status_error()),
     }
 }
 

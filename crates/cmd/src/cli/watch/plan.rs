@@ -1,9 +1,13 @@
 //! The request of each type of watch, and the part of its response that is the result.
+//!
+//! The command and the watches of the configuration share this.
 
-use super::Watch;
 use crate::cli::client::{ClientError, Query, Response, path};
 use crate::cli::go_bool;
+use clap::Args;
+use http::StatusCode;
 use serde_json::Value;
+use std::fmt;
 use std::time::Duration;
 
 /// The path of the key-value API.
@@ -13,7 +17,94 @@ const KEYS: &str = "/v1/kv/";
 /// connections after 50 or 60 s.
 const WAIT: Duration = Duration::from_secs(45);
 
+/// What is watched.
+#[derive(Args)]
+pub struct Subject {
+    /// What to watch: key, keyprefix, services, nodes, service, checks, event or agent_service
+    #[arg(long = "type", value_name = "TYPE", default_value = "", hide_default_value = true)]
+    pub kind: String,
+    /// Key to watch; for type key
+    #[arg(long, value_name = "KEY")]
+    pub key: Option<String>,
+    /// Prefix of the keys to watch; for type keyprefix
+    #[arg(long, value_name = "PREFIX")]
+    pub prefix: Option<String>,
+    /// Name of the service; for types service and checks
+    #[arg(long, value_name = "NAME")]
+    pub service: Option<String>,
+    /// Id of an instance on the local agent; for type agent_service
+    #[arg(long, value_name = "ID")]
+    pub service_id: Option<String>,
+    /// Watch only instances with this tag; may be repeated; for type service
+    #[arg(long, value_name = "TAG")]
+    pub tag: Vec<String>,
+    /// Watch only instances whose checks pass; for type service
+    #[arg(long, value_name = "BOOL")]
+    pub passingonly: Option<String>,
+    /// Watch only checks with this status: any, passing, warning or critical; for type checks
+    #[arg(long, value_name = "STATUS")]
+    pub state: Option<String>,
+    /// Name of the event; for type event
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<String>,
+    /// Filter expression; for types services, nodes, service and checks
+    #[arg(long, value_name = "EXPRESSION")]
+    pub filter: Option<String>,
+}
+
+impl fmt::Display for Subject {
+    /// The type, and what it is limited to.
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Subject { key, prefix, service, service_id, state, name, .. } = self;
+        out.write_str(&self.kind)?;
+        let mut limits = [key, prefix, service, service_id, state, name].into_iter().flatten();
+        limits.try_for_each(|limit| write!(out, " {limit}"))
+    }
+}
+
+/// Decides from the responses of a watch which results are new.
+pub struct Follower {
+    plan: Plan,
+    position: Position,
+    last: Option<Value>,
+}
+
+impl Follower {
+    /// A watch without any result yet.
+    pub fn new(plan: Plan) -> Follower {
+        Follower { plan, position: Position::default(), last: None }
+    }
+
+    /// The parameters of the next request, which waits for a change.
+    pub fn query(&self) -> Query {
+        self.position.next_query(self.plan.query.clone())
+    }
+
+    /// Takes the response to that request. Returns the index and the result, if this is the first or differs from the
+    /// last.
+    pub fn accept(&mut self, response: &Response) -> Result<Option<(String, &Value)>, ClientError> {
+        let (next, result) = match response.status {
+            StatusCode::NOT_FOUND if self.plan.may_be_missing() => {
+                (Position::of(response), Value::Null)
+            }
+            status if status.is_success() => self.plan.read(response, &self.position)?,
+            _ => return Err(response.status_error()),
+        };
+        let is_same = |last: &Value| self.position.is_at(&next) || *last == result;
+        let is_new = !self.last.as_ref().is_some_and(is_same);
+        let index = next.label();
+        self.position.move_to(next, &self.plan);
+        Ok(is_new.then(|| (index, &*self.last.insert(result))))
+    }
+
+    /// The agent may have restarted, so the next request does not wait.
+    pub fn restart(&mut self) {
+        self.position = Position::default();
+    }
+}
+
 /// The request of a watch.
+#[derive(Clone, PartialEq, Eq)]
 pub struct Plan {
     /// The URL path.
     pub path: String,
@@ -35,15 +126,15 @@ enum Shape {
 
 /// The index or hash of the last response; both empty before the first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Position {
+struct Position {
     index: u64,
     hash: String,
 }
 
 impl Plan {
-    /// The plan for the given flags; an error if a required one is missing.
-    pub fn of(watch: &Watch) -> Result<Plan, String> {
-        let query = watch.server.query();
+    /// The plan for a subject; an error if it lacks what its type requires.
+    pub fn of(watch: &Subject, datacenter: Option<&str>, is_stale: bool) -> Result<Plan, String> {
+        let query = Query::new().with_some("dc", datacenter).with_flag("stale", is_stale);
         let filtered = || query.clone().with_some("filter", watch.filter.as_deref());
         let required = |given: &Option<String>, error: &str| {
             given.clone().filter(|given| !given.is_empty()).ok_or_else(|| error.to_owned())
@@ -98,11 +189,7 @@ impl Plan {
     }
 
     /// Returns the position of a response and its result.
-    pub fn read(
-        &self,
-        response: &Response,
-        at: &Position,
-    ) -> Result<(Position, Value), ClientError> {
+    fn read(&self, response: &Response, at: &Position) -> Result<(Position, Value), ClientError> {
         let next = Position::of(response);
         let result = response.json()?;
         let result = match (self.shape, result) {
@@ -114,20 +201,20 @@ impl Plan {
     }
 
     /// Whether 404 is a valid result: a key may be watched before it exists.
-    pub fn may_be_missing(&self) -> bool {
+    fn may_be_missing(&self) -> bool {
         self.path.starts_with(KEYS)
     }
 }
 
 impl Position {
     /// The position of a response.
-    pub fn of(response: &Response) -> Position {
+    fn of(response: &Response) -> Position {
         let hash = response.headers.get("x-consul-contenthash").and_then(|hash| hash.to_str().ok());
         Position { index: response.index(), hash: hash.unwrap_or_default().to_owned() }
     }
 
     /// The blocking query for the next change after this position.
-    pub fn next_query(&self, query: Query) -> Query {
+    fn next_query(&self, query: Query) -> Query {
         if !self.hash.is_empty() {
             return query.blocking("hash", &self.hash, WAIT);
         }
@@ -135,19 +222,19 @@ impl Position {
     }
 
     /// Whether `next` is the same position, so that nothing has changed.
-    pub fn is_at(&self, next: &Position) -> bool {
+    fn is_at(&self, next: &Position) -> bool {
         *self != Position::default() && self == next
     }
 
     /// Advances to `next`, or resets if the index decreased, which means that the agent lost its state. The indexes of
     /// events are hashes and may decrease at any time.
-    pub fn move_to(&mut self, next: Position, plan: &Plan) {
+    fn move_to(&mut self, next: Position, plan: &Plan) {
         let fell = next.index < self.index && plan.shape != Shape::Events;
         *self = if fell && next.hash.is_empty() { Position::default() } else { next };
     }
 
     /// The value of `CONSUL_INDEX`.
-    pub fn label(&self) -> String {
+    fn label(&self) -> String {
         if self.hash.is_empty() { self.index.to_string() } else { self.hash.clone() }
     }
 }

@@ -1,0 +1,172 @@
+//! Runs the watches of the configuration.
+//!
+//! Each is a task that sends blocking queries to this agent's HTTP API, within the process, and passes each new result
+//! to its handler. It waits for the handler, so a slow one delays only its own watch, and gets the newest result next.
+
+mod http;
+mod script;
+
+use crate::cli::client::Response;
+use crate::cli::watch::Follower;
+use crate::config::watches::{Handler, Watch, Watches};
+use net::http::Local;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, error, warn};
+
+/// The time before a failed query is repeated; it doubles up to [`LONGEST_PAUSE`].
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+
+/// How much of a handler's output is logged, in bytes; as in Consul.
+const OUTPUT_MAX: usize = 4096;
+
+/// The watches of this process.
+pub struct Running {
+    api: Local,
+    /// What was wrong with watches at the start, without the positions.
+    tolerated: BTreeSet<String>,
+    /// `None` after the end.
+    tasks: Mutex<Option<Vec<Task>>>,
+}
+
+struct Task {
+    watch: Watch,
+    stop: CancellationToken,
+    ended: JoinHandle<()>,
+}
+
+impl Running {
+    /// Starts the valid watches and logs the others. These do not keep the agent from starting, because earlier versions
+    /// accepted anything under `watches`.
+    pub fn start(api: Local, watches: &Watches) -> Running {
+        for error in watches.complaints() {
+            error!(error, "a watch is not run; correct it and reload");
+        }
+        let tolerated = watches.invalid.iter().map(|(_, what)| what.clone()).collect();
+        let running = Running { api, tolerated, tasks: Mutex::new(Some(Vec::new())) };
+        running.follow(watches);
+        running
+    }
+
+    /// Rejects a new configuration with an invalid watch, unless the agent has started with the same error.
+    pub fn check(&self, watches: &Watches) -> anyhow::Result<()> {
+        if watches.invalid.iter().all(|(_, what)| self.tolerated.contains(what)) {
+            return Ok(());
+        }
+        anyhow::bail!("{}", watches.complaints().collect::<Vec<_>>().join("\n"))
+    }
+
+    /// Starts the new watches and ends those that are gone. Unchanged ones go on, so that a reload repeats no event and
+    /// interrupts no handler, which may itself have requested the reload.
+    pub fn follow(&self, watches: &Watches) {
+        let mut tasks = self.lock();
+        let Some(tasks) = tasks.as_mut() else { return };
+        let mut old = std::mem::take(tasks);
+        for watch in &watches.valid {
+            tasks.push(match old.iter().position(|task| task.watch == *watch) {
+                Some(at) => old.swap_remove(at),
+                None => self.spawn(watch),
+            });
+        }
+        old.iter().for_each(|task| task.stop.cancel());
+    }
+
+    /// Ends all watches and their running handlers.
+    pub async fn stop(&self) {
+        let tasks = self.lock().take().unwrap_or_default();
+        tasks.iter().for_each(|task| task.stop.cancel());
+        for task in tasks {
+            // An error means that it has panicked, which was logged.
+            let _ = task.ended.await;
+        }
+    }
+
+    fn spawn(&self, watch: &Watch) -> Task {
+        let stop = CancellationToken::new();
+        let ended = tokio::spawn(run(self.api.clone(), watch.clone(), stop.clone()));
+        Task { watch: watch.clone(), stop, ended }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Vec<Task>>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn run(api: Local, watch: Watch, stop: CancellationToken) {
+    let (mut follower, mut client) = (Follower::new(watch.plan.clone()), None);
+    while let Some((index, json)) =
+        stop.run_until_cancelled(next(&api, &watch, &mut follower)).await
+    {
+        let mut output = Output::default();
+        let handled = match &watch.handler {
+            Handler::Script { words, shell } => {
+                let program = script::Program { watch: &watch.name, words, shell: *shell };
+                program.run(&index, &json, &mut output, &stop).await
+            }
+            Handler::Http(handler) => {
+                let client = client.get_or_insert_with(|| http::client(handler));
+                let sending = http::send(client, handler, &index, json, &mut output);
+                stop.run_until_cancelled(sending).await.unwrap_or(Ok(()))
+            }
+        };
+        let (watch, output) = (&watch.name, output.text());
+        match handled {
+            Ok(()) => debug!(watch, index, output, "watch handler ended"),
+            Err(error) => error!(watch, index, error, output, "watch handler failed"),
+        }
+    }
+}
+
+/// Waits for a new result, and returns its index and its JSON.
+async fn next(api: &Local, watch: &Watch, follower: &mut Follower) -> (String, String) {
+    let (mut pause, mut logged) = (FIRST_PAUSE, None);
+    loop {
+        let response = query(api, watch, follower).await;
+        let error = match response.and_then(|it| follower.accept(&it).map_err(|e| e.to_string())) {
+            Ok(Some((index, result))) => return (index, format!("{result}\n")),
+            Ok(None) => {
+                (pause, logged) = (FIRST_PAUSE, None);
+                // A response may come without any waiting.
+                tokio::task::yield_now().await;
+                continue;
+            }
+            Err(error) => error,
+        };
+        if logged.as_ref() != Some(&error) {
+            warn!(watch = watch.name, error, "the query of a watch failed, trying again");
+            logged = Some(error);
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(LONGEST_PAUSE);
+    }
+}
+
+async fn query(api: &Local, watch: &Watch, follower: &Follower) -> Result<Response, String> {
+    let mut request =
+        ::http::Request::get(format!("{}{}", watch.plan.path, follower.query().text()));
+    if let Some(token) = &watch.token {
+        request = request.header("x-consul-token", token);
+    }
+    let request = request.body(()).map_err(|error| error.to_string())?;
+    let (head, body) = api.send(request).await.map_err(|error| error.to_string())?.into_parts();
+    Ok(Response { status: head.status, headers: head.headers, body })
+}
+
+/// The last [`OUTPUT_MAX`] bytes that a handler has returned.
+#[derive(Default)]
+struct Output(Vec<u8>);
+
+impl Output {
+    fn add(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+        self.0.drain(..self.0.len().saturating_sub(OUTPUT_MAX));
+    }
+
+    fn text(&self) -> String {
+        String::from_utf8_lossy(self.0.trim_ascii()).into_owned()
+    }
+}

@@ -37,7 +37,7 @@ use crate::options::{Options, Timing};
 use crate::vivaldi::{RoundTrips, Vivaldi};
 use crate::wire::{
     BODY_MAX, Codec, Datagram, Identity, Malformed, PAYLOAD_MAX, Profile, Reader, Record,
-    read_header,
+    read_header, readdress, suspect_instead,
 };
 use clock::Clock;
 use events::Events;
@@ -99,6 +99,8 @@ struct Peer {
     is_up: bool,
     /// When `is_up` changed.
     changed: Time,
+    /// Until then, having returned from a failure, it cannot declare others failed.
+    doubted: Time,
     /// When it is forgotten if it is still down.
     forgotten: Time,
     profile: Option<Profile>,
@@ -121,6 +123,8 @@ pub(crate) struct Protocol {
     timing: Timing,
     datacenter: String,
     own: Profile,
+    /// The generation with which this process began.
+    first_generation: u64,
     peers: BTreeMap<u128, Peer>,
     queue: Queue,
     suspicions: BTreeMap<u128, Suspicion>,
@@ -165,6 +169,7 @@ impl Protocol {
                 name: options.name.clone(),
                 tags: options.tags.clone(),
             },
+            first_generation: started_ms,
             peers: BTreeMap::new(),
             queue: Queue::default(),
             suspicions: BTreeMap::new(),
@@ -244,12 +249,28 @@ impl Protocol {
         let news = if is_full { reader.rest().len() } else { 0 };
         let payload = &payload[..payload.len() - news];
         let own = *self.foca.identity();
+        // After a partition, many members begin a new generation at once. If each ignored messages to its last one, as
+        // foca does, none would learn of the others'.
+        let is_renewed = (header.dst.id, header.dst.address) == (own.id, own.address)
+            && (self.first_generation..own.generation).contains(&header.dst.generation)
+            && header.message != Message::TurnUndead;
+        let payload = if is_renewed { &readdress(payload, own)? } else { payload };
         if header.dst.id == own.id && header.dst.generation != own.generation {
             self.meant_for_another_run(header.dst.generation, sender);
         }
         if let Message::PingReq { .. } = header.message {
             self.send(sender, &[], vec![Record::Relayed.encode()]);
         }
+        // A member that was cut off has declared all others failed, and that is the first news it sends. They get the
+        // time to refute it, as with any suspicion.
+        let has_returned = |peer: &Peer| peer.has_failed() || self.clock.now() < peer.doubted;
+        let is_up = |run: Identity| {
+            self.peers.get(&run.id).is_some_and(|peer| peer.is_up && peer.run == Some(run))
+        };
+        let payload = match self.peers.get(&sender.id).is_some_and(has_returned) {
+            true => &suspect_instead(payload, is_up)?,
+            false => payload,
+        };
         self.foca.handle_data(payload, &mut self.runtime).map_err(|_| Dropped::Malformed)
     }
 

@@ -13,7 +13,7 @@ mod codec;
 mod reader;
 mod record;
 
-pub(crate) use codec::{Codec, Identity, read_header};
+pub(crate) use codec::{Codec, Identity, read_header, readdress, suspect_instead};
 pub(crate) use reader::{Malformed, Reader};
 pub(crate) use record::{Profile, Record};
 

@@ -3,6 +3,7 @@
 use super::{Output, Peer, Protocol, Report, Time};
 use crate::wire::{Identity, Malformed, Profile, Record, State};
 use foca::Member;
+use foca::State::{Alive, Down};
 
 /// The first byte of a response.
 const ACCEPTED: u8 = 0;
@@ -137,12 +138,37 @@ impl Protocol {
         }
     }
 
+    /// A node without any living member was probably cut off itself, so the failures that it has seen do not count against
+    /// what the other one knows. Otherwise the return of one agent would make all members begin a new generation.
     fn merge(&mut self, state: State) {
         self.events.join(self.clock.last_real());
+        let is_other_living = |record: &Record| match record {
+            Record::Member { member, .. } => member.state() != Down && *member.id() != state.sender,
+            _ => false,
+        };
+        let is_sender_alone = !state.records.iter().any(is_other_living);
+        let is_alone = self.foca.num_members() == 0;
         for record in state.records {
+            if let Record::Member { member, .. } = &record {
+                let peer = self.peers.get(&member.id().id);
+                let is_up = member.id() == self.foca.identity() || peer.is_some_and(|it| it.is_up);
+                match member.state() == Down {
+                    true if is_up && is_sender_alone => continue,
+                    false if is_alone && peer.is_some_and(Peer::has_failed) => self.revive(member),
+                    _ => {}
+                }
+            }
             self.learn(record, state.sender, false);
             self.settle();
         }
+    }
+
+    /// Takes back the failure of this run of a member, which is final for foca unless it forgets the member.
+    fn revive(&mut self, member: &Member<Identity>) {
+        // It fails only for probes.
+        let _ = self.foca.handle_timer(foca::Timer::RemoveDown(*member.id()), &mut self.runtime);
+        // As news, it replaces the failure that foca has yet to send.
+        self.apply(Member::new(*member.id(), member.incarnation(), Alive), true);
     }
 
     /// Whether the sender may join. Its name and its ID must not belong to another living node, as in Consul.

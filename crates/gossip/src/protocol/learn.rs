@@ -10,6 +10,9 @@ use std::time::Duration;
 /// How long news about a node is kept that no member has confirmed to exist.
 const UNCONFIRMED_TIME: Duration = Duration::from_secs(60);
 
+/// For how many periods of gossip a member that has returned from a failure may still repeat news from that time.
+const RETURN_PERIODS: u32 = 100;
+
 impl Protocol {
     /// What is known about a node, which may be nothing yet; `None` if too many are known.
     fn peer(&mut self, id: u128) -> Option<&mut Peer> {
@@ -137,8 +140,11 @@ impl Protocol {
     }
 
     pub(super) fn went_up(&mut self, run: Identity) {
-        let now = self.clock.now();
+        let (now, period) = (self.clock.now(), self.timing.gossip_period);
         let Some(peer) = self.peer(run.id) else { return };
+        if peer.run.is_some() && !peer.is_up {
+            peer.doubted = now + period * RETURN_PERIODS;
+        }
         (peer.run, peer.is_up, peer.changed) = (Some(run), true, now);
         let has_left = peer.departed >= Some(run.generation);
         self.has_changed = true;

@@ -126,12 +126,42 @@ pub(crate) fn read_header(reader: &mut Reader<'_>) -> Result<Header<Identity>, M
     })
 }
 
+/// A message of foca in which those failed members that `is_doubted` selects are only suspected.
+pub(crate) fn suspect_instead(
+    payload: &[u8],
+    is_doubted: impl Fn(Identity) -> bool,
+) -> Result<Vec<u8>, Malformed> {
+    let (mut reader, mut changed) = (Reader::new(payload), payload.to_vec());
+    read_header(&mut reader)?;
+    // After the header, foca writes the number of members and then each one; the state is its last byte.
+    for _ in 0..reader.u16().unwrap_or(0) {
+        let member = read_member(&mut reader)?;
+        if member.state() == State::Down && is_doubted(*member.id()) {
+            changed[payload.len() - reader.rest().len() - 1] = SUSPECT;
+        }
+    }
+    Ok(changed)
+}
+
+/// A message of foca with another receiver.
+pub(crate) fn readdress(payload: &[u8], to: Identity) -> Result<Vec<u8>, Malformed> {
+    let (mut reader, mut changed) = (Reader::new(payload), Vec::new());
+    Identity::read(&mut reader)?.put(&mut changed);
+    changed.extend(reader.u16()?.to_be_bytes());
+    Identity::read(&mut reader)?;
+    to.put(&mut changed);
+    changed.extend(reader.rest());
+    Ok(changed)
+}
+
+const SUSPECT: u8 = 1;
+
 pub(super) fn put_member(member: &Member<Identity>, out: &mut Vec<u8>) {
     member.id().put(out);
     out.extend(member.incarnation().to_be_bytes());
     out.push(match member.state() {
         State::Alive => 0,
-        State::Suspect => 1,
+        State::Suspect => SUSPECT,
         State::Down => 2,
     });
 }
@@ -140,7 +170,7 @@ pub(super) fn read_member(reader: &mut Reader<'_>) -> Result<Member<Identity>, M
     let (id, incarnation) = (Identity::read(reader)?, reader.u16()?);
     let state = match reader.u8()? {
         0 => State::Alive,
-        1 => State::Suspect,
+        SUSPECT => State::Suspect,
         2 => State::Down,
         _ => return Err(Malformed),
     };

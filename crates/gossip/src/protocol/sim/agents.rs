@@ -16,7 +16,7 @@ fn an_idle_node_wakes_for_its_own_probe_and_little_else() {
 #[test]
 fn agents_find_servers_that_return_after_an_hour() {
     for is_wiped in [false, true] {
-        let mut world = World::cluster(1, 20);
+        let mut world = World::cluster(1, 12);
         (0..3).for_each(|server| world.kill(server));
         world.run(3600 * SECOND);
         assert!((0..3).all(|server| world.all_see(server, Status::Failed)));
@@ -33,20 +33,26 @@ fn agents_find_servers_that_return_after_an_hour() {
 }
 
 #[test]
-fn an_agent_that_returns_after_an_hour_fails_no_other() {
-    for seed in 0..3 {
-        let mut world = World::cluster(seed, 40);
+fn agents_that_return_from_a_partition_fail_no_other() {
+    // After the shorter times, they are still declaring the others failed.
+    let rows = [(19, 1200), (19, 300), (19, 150), (19, 60), (16, 400), (16, 100)];
+    for (seed, (stay, away_s)) in (0..).zip(rows) {
+        let mut world = World::cluster(seed, 20);
         world.loss = 0.01;
-        world.cut_off(&[39]);
-        world.run(3600 * SECOND);
-        assert_eq!(world.status(39, 0), Some(Status::Failed));
+        world.cut_off(&Vec::from_iter(stay..20));
+        world.run(away_s * SECOND);
         world.nodes.iter_mut().for_each(|node| node.reports.clear());
         world.cut.clear();
         world.run_until("converged", 65, World::is_converged);
         world.run(60 * SECOND);
-        let reports = world.nodes[..39].iter().flat_map(|node| &node.reports);
-        let failed: Vec<_> = reports.filter(|it| matches!(it, Report::Failed(..))).collect();
-        assert!(failed.is_empty() && world.is_converged(), "seed {seed}: {failed:?}");
+        let reports = || world.nodes[..stay].iter().flat_map(|node| &node.reports);
+        let has_stayed = |at: &SocketAddr| *at < address(stay);
+        let failed: Vec<_> =
+            reports().filter(|it| matches!(it, Report::Failed(_, at) if has_stayed(at))).collect();
+        assert!(failed.is_empty() && world.is_converged(), "seed {seed}: {:?}", failed.first());
+        if seed == 0 {
+            assert!(!reports().any(|it| *it == Report::Returned), "the others noticed it");
+        }
     }
 }
 

@@ -72,6 +72,7 @@ fn both_sides_of_a_partition_get_the_events_that_they_missed() {
         world.cut_off(&[3]);
         world.run(away / 3);
         fire(&mut world, 0, "first");
+        world.run(5 * MS);
         fire(&mut world, 0, "second");
         fire(&mut world, 3, "alone");
         world.run(away * 2 / 3);

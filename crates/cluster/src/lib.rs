@@ -9,6 +9,7 @@
 //! | how a cluster is created, and how nodes are joined | `founding`, `joining` |
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
 //! | what a server does with the members: as the leader, and otherwise | `duties/servers`, `duties/roster`; `following` |
+//! | events, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | metrics | `meters`, `member_counts` |
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
@@ -17,6 +18,7 @@
 
 mod addresses;
 mod clock;
+mod coordinates;
 mod duties;
 mod following;
 mod forward;
@@ -43,6 +45,7 @@ mod start;
 mod tags;
 mod writer;
 
+pub use coordinates::publish_coordinate;
 pub use duties::members::ServerRow;
 pub use meters::Meters;
 pub use options::{Expect, Join, Network, Options};

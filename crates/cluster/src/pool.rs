@@ -1,5 +1,6 @@
 //! Gives the HTTP API what it needs of gossip. Nothing here depends on the log.
 
+use crate::coordinates::convert;
 use gossip::Gossip;
 use seams::{BoxFuture, GossipPool, PoolEvent, PoolStats};
 use std::sync::Arc;
@@ -21,6 +22,10 @@ impl GossipPool for Pool {
             let events = self.0.events().await.into_iter();
             events.map(|event| PoolEvent { time: event.time, content: event.content }).collect()
         })
+    }
+
+    fn coordinate(&self) -> model::Coordinate {
+        convert(self.0.coordinate().borrow().unwrap_or_default())
     }
 
     fn stats(&self) -> PoolStats {

@@ -205,6 +205,11 @@ async fn start(
     let faces = Faces { http, mesos_dns, cloud_map, dns, server: bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
+    process.start_watches(&running.http, &loaded.own);
+    if let Some(gossip) = running.cluster.gossip().filter(|_| config.coordinates) {
+        let (access, node) = (running.cluster.access().clone(), config.node.name.clone());
+        tokio::spawn(cluster::publish_coordinate(&gossip, access, node));
+    }
     running.joining = complete(is_complete, &running.cluster, process);
     Ok(running)
 }
@@ -292,7 +297,6 @@ fn serve(
     let mesos_dns = mesos_dns.map(|(_, api)| (faces.mesos_dns, api));
     let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws));
     let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
-    process.start_watches(&http, &loaded.own);
     Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health })
 }
 

@@ -3,13 +3,23 @@
 use crate::aws::SharedSettings;
 use crate::cloud_map::CloudMap;
 use crate::consul::{self, Consul};
+use crate::context::Context;
 use crate::dialect::Dialect;
-use crate::face::Listener;
+use crate::face::{self, Listener, Server};
 use crate::route53::Route53;
 use crate::routes::{Routes, Verb};
 use crate::rutter;
 use std::net::TcpListener;
 use std::sync::Arc;
+
+/// Serves these listeners. Must be called within a tokio runtime.
+pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Server> {
+    let (server, shared) = face::serve(listeners, consul(), context)?;
+    if let Some(pool) = shared.context.pool.clone() {
+        tokio::spawn(consul::event::receive(shared, pool));
+    }
+    Ok(server)
+}
 
 impl Listener {
     /// The HTTP port. To add a dialect, implement [`Dialect`] in a new file and add
@@ -26,7 +36,7 @@ impl Listener {
 }
 
 /// Consul's API with our own endpoints.
-pub(crate) fn consul() -> Arc<dyn Dialect> {
+fn consul() -> Arc<dyn Dialect> {
     Arc::new(Consul(&ROUTES))
 }
 

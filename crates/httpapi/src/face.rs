@@ -4,10 +4,8 @@ use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
 use crate::cache::ResponseCache;
 use crate::call::{Call, Shared};
-use crate::consul::event;
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
-use crate::dialects;
 use crate::events::Events;
 use crate::meters::EndpointMeters;
 use crate::problem::Problem;
@@ -45,8 +43,12 @@ pub struct Listener {
     pub dialects: Vec<Arc<dyn Dialect>>,
 }
 
-/// Serves these listeners. Must be called within a tokio runtime.
-pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Server> {
+/// Serves these listeners, and the dialect `local` to this process itself.
+pub fn serve(
+    listeners: Vec<Listener>,
+    local: Arc<dyn Dialect>,
+    context: Context,
+) -> std::io::Result<(Server, Arc<Shared>)> {
     let ending = CancellationToken::new();
     let (limits, traffic) = (context.limits.clone(), context.meters.traffic());
     let (mut sockets, mut mounted) = (Vec::new(), Vec::new());
@@ -60,7 +62,7 @@ pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Serv
         sockets.push((socket, first..mounted.len()));
     }
     let own = mounted.len();
-    mounted.push(Mounted::new(dialects::consul()));
+    mounted.push(Mounted::new(local));
     let shared = Arc::new(Shared {
         cache: ResponseCache::new(context.settings.cache_bytes, context.meters.cache()),
         events: Events::new(context.pool.clone()),
@@ -71,9 +73,6 @@ pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Serv
         since: Timestamp::now(),
         ending: ending.clone(),
     });
-    if let Some(pool) = shared.context.pool.clone() {
-        tokio::spawn(event::receive(Arc::clone(&shared), pool));
-    }
     let ids = Arc::new(Ids::new());
     let face = Face { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects: own..own + 1 };
     let listeners = sockets.into_iter().map(|(socket, dialects)| {
@@ -82,7 +81,7 @@ pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Serv
     });
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
     let local = server.local(Arc::new(face));
-    Ok(Server { server, local })
+    Ok((Server { server, local }, shared))
 }
 
 impl Server {

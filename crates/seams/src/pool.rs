@@ -1,6 +1,7 @@
-//! What a node has from gossip besides the members: events, and figures about itself.
+//! What a node has from gossip besides the members: events, its coordinate, and figures about itself.
 
 use crate::BoxFuture;
+use model::Coordinate;
 
 /// An event of another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +33,9 @@ pub trait GossipPool: Send + Sync {
     /// Waits for events of other nodes, and returns them in the order of their arrival. Each is returned once, so there
     /// must be only one caller.
     fn events(&self) -> BoxFuture<'_, Vec<PoolEvent>>;
+
+    /// The network coordinate of this node; the origin before it has measured anything.
+    fn coordinate(&self) -> Coordinate;
 
     /// The figures at this moment.
     fn stats(&self) -> PoolStats;

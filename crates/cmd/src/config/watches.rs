@@ -153,8 +153,8 @@ fn read_watch(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Watch>, 
     let plan = plan.map_err(|what| (block.place, what))?;
     let token = block.text("token")?.filter(|token| !token.is_empty());
     let token = token.map(|token| header_value(&token).ok_or_else(|| block.wrong("token", ASCII)));
-    let handler = read_handler(&block, warnings)?;
-    Ok(Some(Watch { name: subject.to_string(), plan, token: token.transpose()?, handler }))
+    let (token, handler) = (token.transpose()?, read_handler(&block, warnings)?);
+    Ok(Some(Watch { name: subject.to_string(), plan, token, handler }))
 }
 
 fn read_handler(block: &Block, warnings: &mut Vec<String>) -> Result<Handler, Wrong> {

@@ -27,12 +27,13 @@ fn enabled(call: &Call) -> Result<(), Problem> {
     }
 }
 
-/// `GET datacenters`: the servers with the coordinate of an unmeasured node.
+/// `GET datacenters`: this node with its coordinate, since there is no pool between datacenters.
 pub async fn datacenters(call: Call) -> Result<Answer, Problem> {
     enabled(&call)?;
     let is = &call.context.identity;
     let seen = call.authorizer().node_read(is.node_name.as_str());
-    let own = json!({ "Node": is.node_name.as_str(), "Segment": "", "Coord": coordinate() });
+    let own =
+        json!({ "Node": is.node_name.as_str(), "Segment": "", "Coord": coordinate(&call.context) });
     Ok(Answer::json(&json!([{
         "Datacenter": is.datacenter,
         "AreaID": "wan",

@@ -49,7 +49,7 @@ pub async fn own(call: Call) -> Result<Answer, Problem> {
             "SessionTTLMin": duration::format(min.0),
             "UIConfig": { "Enabled": false },
         },
-        "Coord": call.context.settings.coordinates.then(coordinate),
+        "Coord": call.context.settings.coordinates.then(|| coordinate(&call.context)),
         "Member": shape(&own),
         "Stats": stats(&call, &members),
         "Meta": Pairs(&is.node_meta),
@@ -66,9 +66,12 @@ fn no_proxies() -> Value {
     json!({ "SupportedProxies": {}, "Port": -1, "Ports": ports })
 }
 
-/// The coordinate of a node that has measured nothing: the origin with the largest error.
-pub fn coordinate() -> Value {
-    json!({ "Vec": [0, 0, 0, 0, 0, 0, 0, 0], "Error": 1.5, "Adjustment": 0, "Height": 1e-5 })
+/// The coordinate of this node, which is newer than its row in the catalog.
+pub fn coordinate(context: &Context) -> Value {
+    let own = context.pool.as_ref().map(|pool| pool.coordinate()).unwrap_or_default();
+    let number = |value: f64| if value == 0.0 { json!(0) } else { json!(value) };
+    let (vec, adjustment) = (own.vec.map(number), number(own.adjustment));
+    json!({ "Vec": vec, "Error": own.error, "Adjustment": adjustment, "Height": own.height })
 }
 
 /// This node, as it is listed without gossip.

@@ -54,6 +54,7 @@ mod edge_changes;
 mod edge_example;
 mod edge_faults;
 mod edge_fixtures;
+mod events;
 mod fakes_themselves;
 mod flipped_bits;
 mod full_disk;

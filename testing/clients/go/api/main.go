@@ -5,7 +5,7 @@
 // Each scenario prints PASS or FAIL and its name; the exit status is 1 if one failed. `api list` prints all names. The
 // agent needs a `session_ttl_min` of 1 s, so that the session of a killed holder expires soon. With `hold-lock` or
 // `hold-slot` as its first argument, this program is the holder that a scenario kills. With `lead HOST:PORT KEY` it holds
-// a lock as applications do, for tests of clusters.
+// a lock as applications do, for tests of clusters. With `neighbours HOST:PORT HOST:PORT` it uses two agents of one cluster.
 package main
 
 import (
@@ -129,6 +129,9 @@ func main() {
 		return
 	case "hold-lock", "hold-slot", "lead":
 		hold(words[0], words[1], words[2])
+		return
+	case "neighbours":
+		neighbours(client(words[1]), client(words[2]))
 		return
 	}
 	failed := false

@@ -4,6 +4,7 @@
 //! first in the table is used, as in Consul.
 
 mod dial;
+mod docker;
 mod grpc;
 mod h2ping;
 mod http;
@@ -33,8 +34,15 @@ pub struct Probe {
 }
 
 /// All supported kinds.
-pub const PROBES: &[Probe] =
-    &[http::PROBE, tcp::PROBE, udp::PROBE, grpc::PROBE, script::PROBE, h2ping::PROBE];
+pub const PROBES: &[Probe] = &[
+    http::PROBE,
+    tcp::PROBE,
+    udp::PROBE,
+    grpc::PROBE,
+    docker::PROBE,
+    script::PROBE,
+    h2ping::PROBE,
+];
 
 /// Limits for a single run.
 #[derive(Debug, Clone, Copy)]
@@ -127,11 +135,7 @@ pub fn unsupported(definition: &CheckDefinition) -> Option<&'static str> {
     if find(definition).is_some() {
         return None;
     }
-    let kinds = [
-        (definition.docker_container_id.as_str(), "Docker"),
-        (definition.os_service.as_str(), "OSService"),
-    ];
-    kinds.iter().find(|(given, _)| !given.is_empty()).map(|(_, kind)| *kind)
+    (!definition.os_service.is_empty()).then_some("OSService")
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! settings in the environment are ignored.
 
 mod body;
-mod connection;
+pub(crate) mod connection;
 mod servers;
 
 pub use body::Body;

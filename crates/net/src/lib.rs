@@ -4,6 +4,7 @@ pub mod client;
 pub mod connections;
 mod counts;
 pub mod dial;
+pub mod docker;
 pub mod host;
 pub mod http;
 mod listen;

@@ -132,13 +132,12 @@ fn a_check_belongs_to_the_instance_of_its_last_registration() {
 #[test]
 fn a_rejected_operation_changes_nothing() {
     let before = local(vec![register("web", vec![ttl("t"), http("h")])]);
-    let docker = CheckDefinition {
-        script_args: vec!["true".into()],
-        docker_container_id: "c".into(),
+    let unsupported = CheckDefinition {
+        os_service: "sshd".into(),
         interval: Nanos::seconds(1),
         ..CheckDefinition::default()
     };
-    let docker = Check { definition: Some(Box::new(docker)), ..ttl("s") };
+    let unsupported = Check { definition: Some(Box::new(unsupported)), ..ttl("s") };
     let unknown = |id: &str| RegisterError::UnknownInstance(id.to_owned());
     let rows = [
         (Operation::Deregister("nope".into()), unknown("nope")),
@@ -150,7 +149,7 @@ fn a_rejected_operation_changes_nothing() {
         (Operation::DeregisterCheck("web".into()), RegisterError::UnknownCheck("web".to_owned())),
         (report("nope", Status::Passing, "", 1), RegisterError::UnknownCheck("nope".to_owned())),
         (report("h", Status::Passing, "", 1), RegisterError::NotTtl("h".to_owned())),
-        (register("web", vec![docker]), RegisterError::UnsupportedCheck("Docker")),
+        (register("web", vec![unsupported]), RegisterError::UnsupportedCheck("OSService")),
     ];
     for (operation, refusal) in rows {
         let mut local = before.clone();

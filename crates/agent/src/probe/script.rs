@@ -54,7 +54,8 @@ async fn observe(mut script: Guarded, definition: &CheckDefinition, limits: Limi
     }
 }
 
-fn timed_out(limit: Duration, output: &str) -> String {
+/// The output of a run that took too long.
+pub fn timed_out(limit: Duration, output: &str) -> String {
     let nanos = i64::try_from(limit.as_nanos()).unwrap_or(i64::MAX);
     let text = format!("Timed out ({}) running check", lang::duration::format(nanos));
     if output.is_empty() { text } else { format!("{text}\n\n{output}") }

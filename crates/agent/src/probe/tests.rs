@@ -477,7 +477,7 @@ fn unsupported_kinds_are_named() {
                 script_args: vec!["x".into()],
                 ..none
             },
-            Some("Docker"),
+            None,
         ),
     ];
     for (definition, expected) in rows {

@@ -15,8 +15,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use url::{Host, Position, Url};
 
-/// A TCP or TLS connection.
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+/// A connection of any kind.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
@@ -26,7 +26,7 @@ pub async fn exchange(
     request: &Request,
     deadline: Option<Instant>,
 ) -> Result<Response, ClientError> {
-    let Request { method, url, headers, body, limits } = request;
+    let Request { url, limits, .. } = request;
     let failed = |why: String| ClientError::failed(url, why);
     let now = Instant::now();
     let connected_by = (now + limits.connect).min(deadline.unwrap_or(now + limits.connect));
@@ -34,6 +34,17 @@ pub async fn exchange(
         Ok(connected) => connected.map_err(failed)?,
         Err(_) => return Err(failed(format!("no connection within {:?}", limits.connect))),
     };
+    exchange_over(stream, request, deadline).await
+}
+
+/// The same over a connection that is open already.
+pub async fn exchange_over(
+    stream: Box<dyn Stream>,
+    request: &Request,
+    deadline: Option<Instant>,
+) -> Result<Response, ClientError> {
+    let Request { method, url, headers, body, limits } = request;
+    let failed = |why: String| ClientError::failed(url, why);
     let opened = http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = opened.map_err(|error| failed(explain(&error)))?;
     // An error of the connection is also returned by the request.

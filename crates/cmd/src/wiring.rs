@@ -445,8 +445,9 @@ fn start_sources(
     let this = sources::ThisNode { name: config.node.name.clone(), addresses };
     let catalog = Arc::clone(&access.reader);
     let consul_name = own.cloud_map.clone().unwrap_or_default().api.consul_name.into();
+    let (definitions, node) = (crate::config::read_definitions, this.name.clone());
     let tools =
-        sources::Tools { definitions: crate::config::read_definitions, catalog, consul_name };
+        sources::Tools { definitions, catalog, consul_name, node, address: config.advertise };
     let prober = Arc::new(agent::start_prober(settings));
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
 }

@@ -4,11 +4,12 @@
 //! of them. To add a source: a file beside `file` and a line in [`SOURCES`]; the configuration, its complaints and
 //! `rutter sources` follow.
 //!
-//! Decisions 0000, 0017, 0018, 0021.
+//! Decisions 0000, 0017, 0018, 0021, 0023.
 
 mod alias;
 mod cloud_map;
 mod counters;
+mod docker;
 mod ecs;
 mod file;
 mod first_reads;
@@ -30,4 +31,4 @@ pub use plug::{Configured, Defined, Definitions, Plug, Scope, Tools};
 pub use running::Running;
 
 /// Every source.
-pub const SOURCES: &[Plug] = &[ecs::PLUG, file::PLUG, marathon::PLUG, mesos::PLUG];
+pub const SOURCES: &[Plug] = &[docker::PLUG, ecs::PLUG, file::PLUG, marathon::PLUG, mesos::PLUG];

@@ -51,6 +51,11 @@ impl<'p> Places<'p> {
         Ok(Places { this, served })
     }
 
+    /// Those that suffice for instances without a host. A client agent need not hold the other nodes for them.
+    pub fn local(this: &'p ThisNode) -> Places<'p> {
+        Places { this, served: BTreeMap::new() }
+    }
+
     /// The place of an instance on this host.
     pub fn of(&self, host: &str) -> Place {
         let known = canonical(host);

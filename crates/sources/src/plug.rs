@@ -1,8 +1,9 @@
 //! The description of a kind of source, and a configured source.
 
 use lang::settings::{Adapter, Key, Settings};
-use model::{Registration, Text};
+use model::{NodeName, Registration, Text};
 use seams::{Reader, Source};
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -40,6 +41,10 @@ pub struct Tools {
     pub catalog: Arc<dyn Reader>,
     /// The setting `cloud_map.consul_name`, for the services of Cloud Map that a source creates.
     pub consul_name: Text,
+    /// The name of this node.
+    pub node: NodeName,
+    /// The address that this node advertises.
+    pub address: IpAddr,
 }
 
 /// A parser for files of definitions.

@@ -56,7 +56,8 @@ fn host_address(listed: &Listed) -> Option<IpAddr> {
 /// Puts each instance of a set on its node; the complaints are about ids that stand for two instances, of which
 /// the first is taken.
 pub fn wanted(this: &ThisNode, view: &View, set: &Set) -> Held<(Wanted, Vec<Complaint>)> {
-    let places = Places::new(this, view)?;
+    let is_local = set.instances.iter().all(|listed| listed.host.is_empty());
+    let places = if is_local { Places::local(this) } else { Places::new(this, view)? };
     let mut nodes = Nodes::default();
     let mut repeated = Vec::new();
     for listed in &set.instances {

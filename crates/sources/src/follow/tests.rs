@@ -231,3 +231,27 @@ async fn a_row_that_another_source_gives_up_is_taken_over_soon() {
     let row = view.instance(&key).expect("all is held").expect("it is there again");
     assert_eq!(row.owner, owner);
 }
+
+#[tokio::test(start_paused = true)]
+async fn instances_of_this_node_need_only_its_rows_and_those_of_their_owner() {
+    let catalog = FakeCatalog::new(catalog::Acl::Off);
+    let owner = Owner::source_on("docker", "local", &Folded::new("n1"));
+    let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
+    let (progress, prober) = (watch::Sender::default(), Arc::new(FakeProber::default()));
+    let mut follower =
+        Follower::new(catalog.access(), prober, this, owner.clone(), publishing().1, progress);
+    let instance = Instance { id: "a".into(), service: "web".into(), ..Instance::default() };
+    let check = Check { id: "a".into(), definition: Some(Box::default()), ..Check::default() };
+    let registration = Registration { instance, checks: vec![check] };
+    let instances = vec![Listed { host: Text::EMPTY, registration }];
+    let node = catalog::Interest::Node(NodeKey::new(Tenant::DEFAULT, &"n1".into()));
+    let held = Arc::new([node, catalog::Interest::Owner(Tenant::DEFAULT, owner)].into());
+    let holdings = catalog::Holdings::Only(held);
+
+    for set in [Set { instances, ..Set::default() }, Set::default()] {
+        let view = catalog.access().reader.view().restricted(holdings.clone());
+        let compared = follower.compare(&view, &set, 1).expect("no other rows are needed");
+        assert_ne!(compared.difference, Difference::default());
+        follower.pass(&Arc::new(set), 1).await.expect("the catalog is written");
+    }
+}

@@ -1,0 +1,143 @@
+//! What the daemon reports of a container, as far as instances depend on it.
+//!
+//! Go writes `null` for empty lists and maps, and versions of Docker differ in their fields, so all are optional.
+//!
+//! Source: Docker Engine API, "Inspect a container".
+
+use serde::{Deserialize, Deserializer};
+use std::collections::BTreeMap;
+
+/// The most bytes of the output of a failed `HEALTHCHECK` that are kept.
+const MAX_OUTPUT: usize = 4096;
+
+/// A container.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Container {
+    pub id: String,
+    pub name: String,
+    /// In RFC 3339 and UTC.
+    pub created: String,
+    #[serde(deserialize_with = "or_default")]
+    pub state: State,
+    #[serde(deserialize_with = "or_default")]
+    pub config: Config,
+    #[serde(deserialize_with = "or_default")]
+    pub host_config: HostConfig,
+    #[serde(deserialize_with = "or_default")]
+    pub network_settings: NetworkSettings,
+}
+
+/// Whether it runs and is healthy.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct State {
+    pub running: bool,
+    pub paused: bool,
+    pub restarting: bool,
+    pub health: Option<Health>,
+}
+
+/// The result of its `HEALTHCHECK`.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Health {
+    /// `starting`, `healthy`, `unhealthy` or `none`.
+    pub status: String,
+    #[serde(deserialize_with = "or_default")]
+    pub log: Vec<HealthRun>,
+}
+
+/// One run of its `HEALTHCHECK`.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct HealthRun {
+    pub output: String,
+}
+
+/// What its image and its creator configured.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Config {
+    pub image: String,
+    #[serde(deserialize_with = "or_default")]
+    pub env: Vec<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub labels: BTreeMap<String, String>,
+    /// By `80/tcp`.
+    #[serde(deserialize_with = "or_default")]
+    pub exposed_ports: BTreeMap<String, serde_json::Value>,
+}
+
+/// How it is attached to its host.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct HostConfig {
+    /// `host`, `container:ID`, or the name of a network.
+    pub network_mode: String,
+}
+
+/// Its ports and addresses.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct NetworkSettings {
+    /// Where each port is published, by `80/tcp`.
+    #[serde(deserialize_with = "or_default")]
+    pub ports: BTreeMap<String, Option<Vec<Binding>>>,
+    #[serde(deserialize_with = "or_default")]
+    pub networks: BTreeMap<String, Attachment>,
+}
+
+/// A port of the host that leads to the container.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Binding {
+    pub host_ip: String,
+    pub host_port: String,
+}
+
+/// Its addresses in a network; empty if it has none.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub struct Attachment {
+    #[serde(rename = "IPAddress")]
+    pub ipv4: String,
+    #[serde(rename = "IPPrefixLen")]
+    pub ipv4_prefix: u8,
+    #[serde(rename = "GlobalIPv6Address")]
+    pub ipv6: String,
+    #[serde(rename = "GlobalIPv6PrefixLen")]
+    pub ipv6_prefix: u8,
+}
+
+impl Container {
+    /// Parses a response, and drops what does not matter: other variables, which may be secrets, and old results of
+    /// the `HEALTHCHECK`, which would look like changes.
+    pub fn parse(json: &[u8]) -> serde_json::Result<Container> {
+        let mut container: Container = serde_json::from_slice(json)?;
+        if container.id.is_empty() {
+            return Err(serde::de::Error::missing_field("Id"));
+        }
+        container.name = container.name.trim_start_matches('/').to_owned();
+        container.config.env.retain(|variable| variable.starts_with(super::attributes::PREFIX));
+        if let Some(health) = &mut container.state.health {
+            let last = health.log.pop().filter(|_| health.status == "unhealthy");
+            health.log = last.into_iter().collect();
+            for HealthRun { output } in &mut health.log {
+                output.truncate(output.floor_char_boundary(MAX_OUTPUT));
+            }
+        }
+        Ok(container)
+    }
+
+    /// Whether its process exists. Docker also reports one that waits for its restart as running.
+    pub fn is_running(&self) -> bool {
+        self.state.running && !self.state.restarting
+    }
+}
+
+fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    from: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or_default())
+}

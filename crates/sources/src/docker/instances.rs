@@ -1,0 +1,193 @@
+//! Converts a container to instances, one for each port that clients can reach: pure.
+//!
+//! Names and ids are Registrator's, so that clients find the same services after a move from it.
+
+use super::attributes::{Attributes, OfPort};
+use super::container::Container;
+use super::endpoints::{Port, endpoint};
+use super::{Rules, checks};
+use model::{Instance, Registration, Text, TextMap};
+use seams::Complaint;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+/// The most instances of a container. A range of published ports would otherwise fill the catalog.
+const MAX_INSTANCES: usize = 256;
+/// The most bytes of a name or an id.
+const MAX_NAME: usize = 255;
+/// Consul's limits for the metadata of a service: pairs, bytes of a key, bytes of a value.
+const MAX_META: (usize, usize, usize) = (64, 128, 512);
+
+/// The instances of a container, and what is wrong with it.
+#[derive(Debug, Default)]
+pub struct Converted {
+    pub registrations: Vec<Registration>,
+    pub complaints: Vec<Complaint>,
+}
+
+/// A port that becomes an instance.
+pub struct Service<'c> {
+    pub container: &'c Container,
+    pub port: Port,
+    pub endpoint: SocketAddr,
+    pub attributes: OfPort<'c>,
+}
+
+/// The cause of all complaints about variables and labels.
+pub const INVALID: &str = "label or variable is invalid";
+
+/// Converts a container. `network` is the one whose network namespace it has: usually itself.
+pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Converted {
+    let attributes = Attributes::of(&container.config);
+    let is_wanted = |attributes: &OfPort<'_>| {
+        let is_ignored = attributes.get("ignore").is_some_and(|ignore| ignore.is_on());
+        !is_ignored && (attributes.contains_key("name") || !rules.is_explicit)
+    };
+    let ports = ports(container, &attributes);
+    let mut converted = Converted::default();
+    let mut complain = |cause, what: String| {
+        let detail = format!("container {}: {what}", container.name);
+        converted.complaints.push(Complaint { cause, detail });
+    };
+    if ports.is_empty() && is_wanted(&attributes.of_port(None)) {
+        complain(
+            "container has no port",
+            "expose or publish one, or set SERVICE_IGNORE=true".into(),
+        );
+    }
+    // As in Registrator, a port that is ignored counts too.
+    let reachable = ports.iter().filter(|port| endpoint(network, **port, rules).is_some()).count();
+    let (mut services, mut unreachable) = (Vec::new(), Vec::new());
+    for port in ports {
+        let attributes = attributes.of_port(Some(port.number));
+        let is_named = attributes.get("name").is_some_and(|name| name.is_of_port);
+        match endpoint(network, port, rules) {
+            _ if !is_wanted(&attributes) => {}
+            Some(endpoint) => services.push(Service { container, port, endpoint, attributes }),
+            // Images expose ports that most users do not need.
+            None if reachable > 0 && !is_named => {}
+            None => unreachable.push(port.number.to_string()),
+        }
+    }
+    if !unreachable.is_empty() {
+        let fix = "publish it, add its network to `networks`, or set SERVICE_IGNORE=true";
+        complain("port cannot be reached", format!("port {}: {fix}", unreachable.join(", ")));
+    }
+    if services.len() > MAX_INSTANCES {
+        let what = format!("only the lowest {MAX_INSTANCES} of {} are registered", services.len());
+        complain("container has too many ports", what);
+        services.truncate(MAX_INSTANCES);
+    }
+    let mut errors = BTreeSet::new();
+    let registrations = services.iter().filter_map(|service| {
+        let instance = service.instance(reachable > 1, rules, &mut errors)?;
+        let checks = checks::of(service, &instance.id, rules, &mut errors);
+        Some(Registration { instance, checks })
+    });
+    let registrations = registrations.collect();
+    errors.into_iter().for_each(|error| complain(INVALID, error));
+    Converted { registrations, ..converted }
+}
+
+/// The ports that a container exposes or publishes, and those that only have a name.
+fn ports(container: &Container, attributes: &Attributes<'_>) -> BTreeSet<Port> {
+    let known =
+        container.config.exposed_ports.keys().chain(container.network_settings.ports.keys());
+    let mut ports: BTreeSet<Port> = known.filter_map(|port| Port::parse(port)).collect();
+    for number in attributes.named_ports().filter(|number| *number > 0) {
+        if !ports.contains(&Port { number, is_udp: true }) {
+            ports.insert(Port { number, is_udp: false });
+        }
+    }
+    ports
+}
+
+impl Service<'_> {
+    /// The instance; `None` if its name or id is invalid. `has_siblings` is whether the container has more ports.
+    fn instance(
+        &self,
+        has_siblings: bool,
+        rules: &Rules,
+        errors: &mut BTreeSet<String>,
+    ) -> Option<Instance> {
+        let (name, id) = (self.attributes.get("name"), self.attributes.get("id"));
+        let wrong = [(name, "-_."), (id, "-_.:@")].into_iter().find_map(|(attribute, signs)| {
+            let attribute = attribute.filter(|attribute| !is_name(attribute.value, signs))?;
+            Some(attribute.error(&format!("use at most {MAX_NAME} letters, digits and `{signs}`")))
+        });
+        if let Some(error) = wrong {
+            errors.insert(error);
+            return None;
+        }
+        let Port { number, is_udp } = self.port;
+        let mut service = name.map_or(default_name(self.container), |name| name.value).to_owned();
+        if has_siblings && !name.is_some_and(|name| name.is_of_port) {
+            service = format!("{service}-{number}");
+        }
+        let udp = if is_udp && (has_siblings || id.is_none()) { ":udp" } else { "" };
+        let id = match id {
+            Some(id) if id.is_of_port || !has_siblings => format!("{}{udp}", id.value),
+            Some(id) => format!("{}:{number}{udp}", id.value),
+            None => format!("{}:{}:{number}{udp}", rules.node, self.container.name),
+        };
+        let own_tags = self.attributes.get("tags").map(|tags| tags.list()).unwrap_or_default();
+        let tags =
+            own_tags.iter().chain(&rules.tags).map(String::as_str).chain(is_udp.then_some("udp"));
+        let ip = Some(self.endpoint.ip()).filter(|ip| *ip != rules.address);
+        Some(Instance {
+            id: id.as_str().into(),
+            service: service.as_str().into(),
+            tags: tags.map(Text::new).collect(),
+            address: ip.map_or(Text::EMPTY, |ip| ip.to_string().into()),
+            port: self.endpoint.port().into(),
+            meta: Some(self.meta(errors)).filter(|meta| !meta.is_empty()),
+            ..Instance::default()
+        })
+    }
+
+    /// The other attributes, and the labels for HAProxy.
+    fn meta(&self, errors: &mut BTreeSet<String>) -> TextMap {
+        // A container that was not written for this convention may have a secret in `SERVICE_ACCOUNT_KEY`.
+        let takes_variables = self.attributes.contains_key("name");
+        let others = self.attributes.iter().filter(|(name, attribute)| {
+            let is_known = matches!(name.as_str(), "name" | "id" | "tags" | "ignore");
+            !is_known && !name.starts_with("check_") && (attribute.is_label || takes_variables)
+        });
+        let others = others.map(|(name, attribute)| (name.as_str(), attribute.value));
+        let labels =
+            self.container.config.labels.iter().filter(|(name, _)| name.starts_with("HAPROXY_"));
+        let (pairs, key_bytes, value_bytes) = MAX_META;
+        let mut meta = TextMap::new();
+        for (key, value) in
+            others.chain(labels.map(|(name, value)| (name.as_str(), value.as_str())))
+        {
+            if meta.len() < pairs
+                && key.len() <= key_bytes
+                && value.len() <= value_bytes
+                && is_name(key, "-_")
+            {
+                meta.insert(key.into(), value.into());
+            } else {
+                errors.insert(format!(
+                    "{key:?} is omitted: metadata has at most {pairs} keys of {key_bytes} letters, digits and `-_`, \
+                     with values of {value_bytes} bytes"
+                ));
+            }
+        }
+        meta
+    }
+}
+
+fn is_name(text: &str, signs: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || signs.contains(letter);
+    (1..=MAX_NAME).contains(&text.len()) && text.chars().all(is_allowed)
+}
+
+/// The image's name without its registry, path and tag; the container's name if it was started by the id of its image.
+fn default_name(container: &Container) -> &str {
+    let image = container.config.image.as_str();
+    let is_id = image.starts_with("sha256:")
+        || image.len() >= 12 && image.chars().all(|c| c.is_ascii_hexdigit());
+    let name = image.rsplit('/').next().and_then(|last| last.split([':', '@']).next());
+    name.filter(|name| !is_id && !name.is_empty()).unwrap_or(&container.name)
+}

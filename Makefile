@@ -7,11 +7,13 @@ TOOLS = dig=bind9-dnsutils curl=curl python3=python3 pip3=python3-pip node=nodej
 TOOLS += haproxy=haproxy dnsmasq=dnsmasq-base named=bind9 unbound=unbound uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3
 TOOLS += nginx=nginx redis-server=redis-server wrk=wrk setcap=libcap2-bin sysctl=procps
 TOOLS += javac=default-jdk-headless mvn=maven pg_ctlcluster=postgresql prometheus=prometheus dh=debhelper
+# For container images. Docker itself is only unpacked, into target/clients.
+TOOLS += strip=binutils /usr/bin/python3=python3
 
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev test check fix fuzz fuzzer budgets bench soak package ci cargo packages tools
+.PHONY: dev test check fix fuzz fuzzer budgets bench soak package image ci cargo packages tools
 
 dev: cargo
 	@exec cargo run --bin rutter -- dev
@@ -41,6 +43,12 @@ budgets: cargo
 package: cargo
 	@.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev
 	@cargo xtask package $(if $(BINARY),--binary "$(BINARY)")
+
+# `make image IMAGE=NAME` names the container image; `BINARY=FILE` takes a program that is built already.
+image: $(if $(BINARY),,cargo)
+	@$(if $(BINARY),,cargo build --locked --profile=dist --features=ecs --bin rutter)
+	@packaging/image/root "$(or $(BINARY),$(or $(CARGO_TARGET_DIR),target)/dist/rutter)"
+	docker build --tag "$(or $(IMAGE),rutter)" .
 
 ci:
 	@.ci/run

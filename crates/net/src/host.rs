@@ -19,6 +19,12 @@ pub fn addresses() -> io::Result<Vec<IpAddr>> {
     Ok(all.collect())
 }
 
+/// The first IPv4 address of the interface with this name.
+pub fn interface_address(name: &str) -> io::Result<Option<Ipv4Addr>> {
+    let mut named = nix::ifaddrs::getifaddrs()?.filter(|is| is.interface_name == name);
+    Ok(named.find_map(|interface| interface.address?.as_sockaddr_in().map(|four| four.ip())))
+}
+
 /// The address to advertise if none is configured: the only private IPv4 address.
 ///
 /// Several private addresses are an error, because the choice between them would be a guess. Without any, it is

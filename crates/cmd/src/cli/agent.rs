@@ -1,5 +1,6 @@
 //! `rutter agent`: Consul's flags, which override the configuration files.
 
+use super::entrypoint;
 use super::key_flags::KeyFlags;
 use crate::config::{self, Format, Inputs, Raw};
 use crate::wiring;
@@ -131,13 +132,23 @@ pub struct AgentFlags {
     /// Port for connections from other servers; 0 for any free port
     #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
     server_port: Option<i64>,
+    /// Whether the entry point of the container image has started it.
+    #[arg(skip)]
+    pub(super) is_in_image: bool,
 }
 
 /// Runs an agent until it is stopped.
 pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
     let syslog = flags.syslog == Some(true);
-    let inputs = flags.into_inputs();
+    let is_in_image = flags.is_in_image;
+    let mut inputs = flags.into_inputs();
+    if is_in_image {
+        entrypoint::prepare(&mut inputs)?;
+    }
     let mut loaded = inputs.load()?;
+    if is_in_image {
+        loaded.warnings.extend(entrypoint::without_volume(&loaded.config));
+    }
     if syslog {
         loaded.warnings.push("-syslog is accepted but has no effect in this version".to_owned());
     }
@@ -160,6 +171,7 @@ impl AgentFlags {
             dev: self.dev(),
             only_checked: false,
             flags: self.into_raw(),
+            ..Inputs::default()
         }
     }
 

@@ -12,6 +12,7 @@ mod completion;
 mod converge;
 mod dev;
 mod drain;
+mod entrypoint;
 mod event;
 mod failure;
 mod flags;
@@ -180,6 +181,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     if arguments.get(1).is_some_and(|argument| argument == lock::guard::SUBCOMMAND) {
         return end_internal(lock::guard::run());
     }
+    let is_in_image = arguments.get(1).is_some_and(|argument| argument == entrypoint::WORD);
+    let arguments = if is_in_image { entrypoint::command_line(arguments) } else { arguments };
     if let Some(change) = completion::requested_change(&arguments) {
         return end(completion::change_startup_files(change, &invoked_as));
     }
@@ -191,7 +194,12 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
         .try_get_matches_from(arguments)
         .and_then(|matches| Arguments::from_arg_matches(&matches));
     match parsed {
-        Ok(parsed) => end(parsed.command.run(&invoked_as)),
+        Ok(Arguments { mut command }) => {
+            if let Command::Agent(flags) = &mut command {
+                flags.is_in_image = is_in_image;
+            }
+            end(command.run(&invoked_as))
+        }
         Err(error) => end_unparsed(&error, is_known_command),
     }
 }

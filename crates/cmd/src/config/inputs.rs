@@ -59,6 +59,10 @@ pub struct Inputs {
     pub paths: Vec<PathBuf>,
     /// The language of all files; `None` selects it by the file's extension.
     pub format: Option<Format>,
+    /// Settings that apply unless a file or a flag has them: those of the container image.
+    pub defaults: Raw,
+    /// The JSON of `CONSUL_LOCAL_CONFIG`, which overrides the files.
+    pub local_config: Option<String>,
     /// The flags that have an effect; they override all files.
     pub flags: Raw,
     /// The other flags, as the keys of a file.
@@ -224,7 +228,9 @@ impl Inputs {
     }
 
     fn gather(&self) -> Gathered {
-        let raw = if self.dev { Raw::dev() } else { Raw::default() };
+        let mut raw = if self.dev { Raw::dev() } else { Raw::default() };
+        // Lists are joined, but default recursors are replaced.
+        raw.merge(Raw { recursors: None, ..self.defaults.clone() });
         let mut all = Gathered { raw, ..Gathered::default() };
         for path in &self.paths {
             match self.files(path) {
@@ -237,6 +243,10 @@ impl Inputs {
                 Err(error) => all.complaints.push(format!("{error:#}")),
             }
         }
+        if let Some(json) = &self.local_config {
+            let shown = "CONSUL_LOCAL_CONFIG";
+            all.take(shown, parse(json, Format::Json.reader(), shown));
+        }
         if let Some(flags) = &self.other_flags {
             all.take("flags", sort(flags.clone(), "flags"));
         }
@@ -245,6 +255,7 @@ impl Inputs {
             let shown = format!("flags-{n}.hcl");
             all.take(&shown, parse(fragment, Format::Hcl.reader(), &shown));
         }
+        all.raw.recursors = all.raw.recursors.or_else(|| self.defaults.recursors.clone());
         all
     }
 

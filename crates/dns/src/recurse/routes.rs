@@ -152,6 +152,8 @@ fn is_own(address: SocketAddr, own: &[SocketAddr], host: &[IpAddr]) -> bool {
     let ip = address.ip().to_canonical();
     // A connection to the unspecified address goes to this host.
     let is_local = ip.is_loopback() || ip.is_unspecified() || host.contains(&ip);
+    // In a container, Docker redirects this address to its own resolver before a wildcard socket gets the query.
+    let is_local = is_local && address != SocketAddr::from(([127, 0, 0, 11], 53));
     own.iter().filter(|own| own.port() == address.port()).any(|own| {
         let own = own.ip().to_canonical();
         own == ip || own.is_unspecified() && is_local || own.is_loopback() && ip.is_unspecified()

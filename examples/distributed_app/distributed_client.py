@@ -12,7 +12,9 @@ import secrets
 import socket
 import struct
 import sys
+import time
 import urllib.request
+from collections.abc import Iterator
 
 PATIENCE_SECONDS = 5
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -67,27 +69,48 @@ def joined(words: list[str]) -> str:
     return " and ".join([", ".join(words[:-1]), words[-1]] if len(words) > 1 else words)
 
 
+def elements(service: str, agent: str, dns: str | None) -> Iterator[tuple[str, list[str]]]:
+    """The URL of each element, and two sentences about it."""
+    for row in json.loads(get(f"http://{agent}/v1/catalog/service/{service}")):
+        name = f"{service}.service.consul"
+        found = by_a_server(name, dns) if dns else by_the_system(name)
+        address, port = row["ServiceAddress"] or row["Address"], row["ServicePort"]
+        element = f"element {row['ServiceID']} on port {port}"
+        sentences = [
+            f"Application {service} with {element} found on node {row['Node']} ({address}).",
+            f"We can also resolve DNS - {service} resolves to {joined(list(dict.fromkeys(found)))}.",
+        ]
+        yield f"http://{address}:{port}/", sentences
+
+
+def follow(service: str, agent: str, dns: str | None) -> None:
+    """Prints the sentences every second, also after errors."""
+    while True:
+        try:
+            lines = [line for _, sentences in elements(service, agent, dns) for line in sentences]
+        except OSError as error:
+            lines = [f"distributed_client: {error}"]
+        print("\n".join(lines) or f"no element of {service} is registered", flush=True)
+        time.sleep(1)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("service", nargs="?", default="distributed_app")
     agent = os.environ.get("CONSUL_HTTP_ADDR", "127.0.0.1:8500")
     parser.add_argument("--agent", default=agent, metavar="HOST:PORT", help="default: %(default)s")
     parser.add_argument("--dns", metavar="HOST:PORT", help="ask this server, not the system's")
+    parser.add_argument("--follow", action="store_true", help="repeat every second, and call no element")
     words = parser.parse_args()
 
-    service = words.service
-    rows = json.loads(get(f"http://{words.agent}/v1/catalog/service/{service}"))
-    if not rows:
-        sys.exit(f"no element of {service} is registered")
-    for row in rows:
-        name = f"{service}.service.consul"
-        found = by_a_server(name, words.dns) if words.dns else by_the_system(name)
-        address, port = row["ServiceAddress"] or row["Address"], row["ServicePort"]
-        print(
-            f"Application {service} with element {row['ServiceID']} on port {port} found on node {row['Node']} "
-            f"({address}). We can also resolve DNS - {service} resolves to {joined(list(dict.fromkeys(found)))}."
-        )
-        print(get(f"http://{address}:{port}/"), end="")
+    if words.follow:
+        follow(words.service, words.agent, words.dns)
+    found = list(elements(words.service, words.agent, words.dns))
+    if not found:
+        sys.exit(f"no element of {words.service} is registered")
+    for url, sentences in found:
+        print(" ".join(sentences))
+        print(get(url), end="")
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ pub mod clock;
 pub mod cluster;
 pub mod commands;
 pub mod disk;
+pub mod docker;
 pub mod edge;
 pub mod example;
 pub mod files;

@@ -45,6 +45,7 @@ mod debian_package;
 mod dev_command;
 mod distributed_app;
 mod dns_names;
+mod docker;
 mod draining;
 mod ecs;
 mod ecs_sidecar;

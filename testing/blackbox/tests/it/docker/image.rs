@@ -1,0 +1,102 @@
+//! The image that `make image` builds from the `Dockerfile`, and `examples/compose`.
+
+use anyhow::{Result, ensure};
+use blackbox::docker::{Docker, NAME_SERVER, TOOLS, eventually, is_available};
+use blackbox::own_machine::on_own_machine;
+
+const CURL: &str = "curl --noproxy '*' --silent --show-error --max-time 10";
+const NO_VOLUME: &str = "/consul/data is on no volume";
+
+/// Starts the name server of containers, which knows one name.
+fn name_server(docker: &Docker) -> Result<String> {
+    docker.sh(&format!(
+        "dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --bind-interfaces --pid-file= --user=root \
+         --listen-address={NAME_SERVER} --host-record=www.example.com,192.0.2.7 --address=/#/",
+    ))
+}
+
+/// The first command of the tutorial.
+fn k1(docker: &Docker) -> Result<()> {
+    docker.sh(
+        "docker run -d --name one -p 8500:8500 -p 53:53/udp -h node1 rutter -server -bootstrap",
+    )?;
+    let log = docker.prints("docker logs one", "==> Consul agent running!")?;
+    ensure!(log.contains("Node name: 'node1'") && log.contains(NO_VOLUME), "{log}");
+    let dug = docker.prints("dig @127.0.0.1 +tries=1 node1.node.consul", "172.17.0.2")?;
+    ensure!(dug.contains("flags: qr aa rd ra;"), "{dug}");
+    docker.prints(&format!("{CURL} -X PUT -d kept 127.0.0.1:8500/v1/kv/a"), "true")?;
+    docker.sh("docker stop --time 60 one")?;
+    ensure!(docker.sh("docker wait one")? == "0");
+    // The container gets another address when it starts again.
+    docker.sh("docker run -d --name other busybox sleep 1000; docker start one")?;
+    docker.prints("docker exec one consul kv get a", "kept")?;
+    docker.prints("dig @127.0.0.1 +tries=1 node1.node.consul", "172.17.0.3")?;
+    docker.sh("docker rm -f one other").map(drop)
+}
+
+/// The variables of Consul's image, a volume, and a container with the fewest rights.
+fn settings(docker: &Docker) -> Result<()> {
+    let run = r#"docker run -d --name two -h node2 -v data:/consul/data --user 1000 --read-only --cap-drop ALL \
+        -v "$HOME/config:/consul/config" -e CONSUL_BIND_INTERFACE=eth0 -e CONSUL_CLIENT_INTERFACE=eth0 \
+        -e 'CONSUL_LOCAL_CONFIG={"datacenter": "east", "server": true, "recursors": []}' rutter agent -bootstrap"#;
+    docker.sh("mkdir config; echo 'ports { dns = 8600 } datacenter = \"west\"' > config/a.hcl")?;
+    docker.sh(run)?;
+    docker.prints(&format!("{CURL} -X PUT -d kept 172.17.0.2:8500/v1/kv/a"), "true")?;
+    let dug =
+        docker.prints("dig @172.17.0.2 -p 8600 +tries=1 node2.node.east.consul", "ANSWER: 1")?;
+    ensure!(dug.contains("flags: qr aa rd;"), "{dug}");
+    docker.prints("docker exec two consul members", "connection refused")?;
+    let log = docker.sh("docker logs two 2>&1; docker rm -f two")?;
+    ensure!(!log.contains(NO_VOLUME), "{log}");
+    docker.sh(run)?;
+    docker.prints(&format!("{CURL} 172.17.0.2:8500/v1/kv/a?raw"), "kept")?;
+    docker.sh("docker rm -f two")?;
+
+    let wrong =
+        docker.sh("docker run --rm -e CONSUL_BIND_INTERFACE=eth9 rutter 2>&1 || echo status $?")?;
+    ensure!(
+        wrong.contains("CONSUL_BIND_INTERFACE: no interface \"eth9\"")
+            && wrong.ends_with("status 1"),
+        "{wrong}"
+    );
+    let wrong =
+        docker.sh("docker run --rm -e 'CONSUL_LOCAL_CONFIG={' rutter 2>&1 || echo status $?")?;
+    ensure!(wrong.contains("CONSUL_LOCAL_CONFIG:1:") && wrong.ends_with("status 1"), "{wrong}");
+    Ok(())
+}
+
+/// The agent finds a container through the socket, a client finds it by name, and other names are still resolved.
+fn compose(docker: &Docker) -> Result<()> {
+    let compose = r#"PYTHONPATH="$0/root/usr/lib/python3/dist-packages" /usr/bin/python3 "$(command -v docker-compose)" \
+        --file "$1/examples/compose/compose.yaml" --project-name example"#;
+    docker.sh(&format!("{compose} up --detach --scale web=2"))?;
+    for web in ["example_web_1", "example_web_2"] {
+        let name =
+            docker.sh(&format!("docker inspect --format '{{{{.Config.Hostname}}}}' {web}"))?;
+        docker.prints("docker logs example_client_1", &name)?;
+    }
+    docker.prints("dig @127.0.0.1 -p 8600 +tries=1 +short www.example.com", "192.0.2.7")?;
+    docker.sh("docker kill example_web_2")?;
+    eventually("one address", || {
+        let found = docker.sh("dig @127.0.0.1 -p 8600 +tries=1 +short web.service.consul")?;
+        ensure!(found.lines().count() == 1 && found.starts_with("172.30.53."), "{found}");
+        Ok(())
+    })?;
+    docker.sh("docker exec example_rutter_1 rutter sources").map(drop)
+}
+
+#[test]
+fn k1_the_image_runs_as_printed_with_settings_and_by_compose() -> Result<()> {
+    if !is_available("k1_the_image_runs_as_printed_with_settings_and_by_compose") {
+        return Ok(());
+    }
+    on_own_machine(&[TOOLS, &["dnsmasq"]].concat(), || {
+        let docker = Docker::start("")?;
+        docker.build_image()?;
+        k1(&docker)?;
+        settings(&docker)?;
+        // Only now, because the first command publishes port 53 at all addresses.
+        name_server(&docker)?;
+        compose(&docker)
+    })
+}

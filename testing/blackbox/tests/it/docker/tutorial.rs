@@ -1,0 +1,146 @@
+//! `examples/cluster/play` prints what the tutorial prints. It runs once, and each claim is a function.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::docker::{TOOLS, is_available};
+use blackbox::example::{left, play_with};
+use blackbox::tools::clients;
+use serde_json::Value;
+
+/// How long the script may take on a busy machine.
+const PLAY: Duration = Duration::from_secs(600);
+
+/// The hosts of the application, with their addresses.
+const HOSTS: [(&str, &str); 2] = [("host1", "10.0.77.22"), ("host2", "10.0.77.16")];
+
+/// What the script printed.
+struct Played(String);
+
+impl Played {
+    /// The output of the command whose line begins with this text, with single spaces.
+    fn after(&self, command: &str) -> Result<String> {
+        let (_, rest) = self.0.split_once(&format!("\n{command}")).context(command.to_owned())?;
+        let is_output = |line: &&str| !(line.starts_with("host") && line.get(5..7) == Some("$ "));
+        let lines = rest.lines().skip(1).take_while(is_output);
+        let lines = lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
+        Ok(lines.collect::<Vec<_>>().join("\n").trim().to_owned())
+    }
+
+    /// The published ports carry a cluster.
+    fn k2(&self) -> Result<()> {
+        let peers = self.after("host1$ docker exec host1_agent consul operator raft list-peers")?;
+        for address in ["10.0.77.22", "10.0.77.16", "10.0.77.17"] {
+            ensure!(peers.contains(&format!("{address}:8300")), "{peers}");
+        }
+        ensure!(peers.matches(" leader ").count() == 1, "{peers}");
+        Ok(())
+    }
+
+    /// A container finds a service by its bare name, and other names too.
+    fn k8(&self) -> Result<()> {
+        let getent = "host3$ docker exec host3_distributed getent hosts";
+        let found = self.after(&format!("{getent} distributed_app"))?;
+        for (_, address) in HOSTS {
+            ensure!(
+                found.contains(&format!("{address} distributed_app.service.consul")),
+                "{found}"
+            );
+        }
+        ensure!(self.after(&format!("{getent} www.example.com"))? == "192.0.2.7 www.example.com");
+        ensure!(
+            self.after("host3$ dig @172.17.0.1 +short www.example.com")?.starts_with("192.0.2.7")
+        );
+        Ok(())
+    }
+
+    /// Each host resolves the three servers. The only additional record is that of EDNS, which today's dig uses.
+    fn k9(&self) -> Result<()> {
+        for host in ["host1", "host2", "host3"] {
+            let dug = self.after(&format!("{host}$ dig @172.17.0.1 consul.service.consul"))?;
+            ensure!(dug.contains("flags: qr aa rd ra; QUERY: 1, ANSWER: 3, AUTHORITY: 0"), "{dug}");
+            ensure!(!dug.contains("ADDITIONAL SECTION"), "{dug}");
+            for last in [22, 16, 17] {
+                ensure!(
+                    dug.contains(&format!("consul.service.consul. 0 IN A 10.0.77.{last}")),
+                    "{dug}"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Two elements on each of two hosts register.
+    fn k10(&self) -> Result<()> {
+        let rows = self.after("host3$ curl 127.0.0.1:8500/v1/catalog/service/distributed_app")?;
+        let rows: Vec<Value> = serde_json::from_str(&rows)?;
+        let rows = rows
+            .iter()
+            .map(|row| format!("{} {} {}", row["Node"], row["ServiceID"], row["ServicePort"]));
+        let mut expected = Vec::new();
+        for (host, _) in HOSTS {
+            let log = self.after(&format!("{host}$ docker logs {host}_distributed"))?;
+            ensure!(
+                log.matches("[consul] service distributed_app registered successfully").count()
+                    == 2,
+                "{log}"
+            );
+            expected.extend([1, 2].map(|n| format!("\"{host}\" \"server{n}\" 200{n}")));
+        }
+        ensure!(rows.eq(expected));
+        Ok(())
+    }
+
+    /// The client prints two sentences for each element.
+    fn k11(&self) -> Result<()> {
+        let log = self.after("host3$ docker logs --tail 8")?;
+        let log = log.replace("10.0.77.16 and 10.0.77.22", "10.0.77.22 and 10.0.77.16");
+        let lines = HOSTS.into_iter().flat_map(|(host, address)| {
+            [1, 2].map(|n| {
+                format!(
+                    "Application distributed_app with element server{n} on port 200{n} found on node {host} ({address}).\n\
+                     We can also resolve DNS - distributed_app resolves to 10.0.77.22 and 10.0.77.16."
+                )
+            })
+        });
+        // The lines may be the end of one round and the beginning of the next.
+        let twice = format!("{log}\n{log}");
+        ensure!(twice.contains(&lines.collect::<Vec<_>>().join("\n")), "{log}");
+        Ok(())
+    }
+
+    /// Two hosts go on without the third, and the client notices.
+    fn k12(&self) -> Result<()> {
+        let is_left = |(host, _): &(&str, &str)| !self.0.contains(&format!("\n{host} is killed\n"));
+        let [(_, address)] = HOSTS.into_iter().filter(is_left).collect::<Vec<_>>()[..] else {
+            anyhow::bail!("not exactly one host was killed");
+        };
+        let get = "host3$ docker exec host3_agent consul kv get";
+        ensure!(self.after(&format!("{get} motd"))? == "acknowledged");
+        ensure!(self.after(&format!("{get} after"))? == "again");
+        let log = self.after("host3$ docker logs --tail 4")?;
+        ensure!(log.contains(&format!("distributed_app resolves to {address}.")), "{log}");
+        Ok(())
+    }
+}
+
+#[test]
+fn k2_k8_k9_k10_k11_k12_the_tutorial_runs_on_three_docker_hosts() -> Result<()> {
+    let test = "k2_k8_k9_k10_k11_k12_the_tutorial_runs_on_three_docker_hosts";
+    if !is_available(test) {
+        return Ok(());
+    }
+    let tools = [TOOLS, &["dnsmasq", "ip", "setpriv", "unshare", "uwsgi_python3"]].concat();
+    let played = play_with(test, "examples/cluster/play", &tools, |launch| {
+        launch.env("RUTTER_CLIENTS", clients(""))
+    })?;
+    let Some((launch, mut process)) = played else { return Ok(()) };
+    let status = process.wait_end(PLAY)?;
+    let played = Played(process.output());
+    ensure!(status.success(), "{status}:\n{}", played.0);
+    for claim in [Played::k2, Played::k8, Played::k9, Played::k10, Played::k11, Played::k12] {
+        claim(&played).with_context(|| played.0.clone())?;
+    }
+    ensure!(left(&launch)? == 0, "files are left");
+    Ok(())
+}

@@ -21,7 +21,7 @@
 use crate::entry::Command;
 use crate::keys::{InstanceKey, NodeKey};
 use crate::reconcile::Difference;
-use crate::view::{Held, View};
+use crate::{Held, View};
 use model::{Folded, InstanceId, Owner, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

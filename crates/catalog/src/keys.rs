@@ -126,4 +126,9 @@ impl KvRowKey {
     pub fn new(tenant: Tenant, key: &[u8]) -> KvRowKey {
         KvRowKey { tenant, key: KvKey::new(key) }
     }
+
+    /// Whether the key begins with a prefix.
+    pub(crate) fn is_below(&self, prefix: &KvRowKey) -> bool {
+        self.tenant == prefix.tenant && self.key.starts_with(prefix.key.as_bytes())
+    }
 }

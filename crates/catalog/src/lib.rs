@@ -16,10 +16,12 @@ pub mod drain;
 mod entry;
 pub mod format;
 pub mod guard;
+mod interest;
 mod keys;
 mod past;
 mod reconcile;
 mod refusal;
+mod replica;
 mod same_task;
 mod state;
 mod tables;
@@ -33,6 +35,7 @@ pub use apply::{Applied, apply, replay};
 pub use entry::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Reply, TakeLease,
 };
+pub use interest::{Held, Holdings, Interest, Interests, NotHeld};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};
 pub use reconcile::{
@@ -40,6 +43,7 @@ pub use reconcile::{
     reconcile,
 };
 pub use refusal::{REFUSAL_TEXT, Refusal};
+pub use replica::{Changes, Position, Replica};
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::history::HistoryEntry;
 pub use tables::holds::{Hold, LONGEST_HOLD};
@@ -51,7 +55,5 @@ pub use transaction::{
     AnyRow, Cause, Condition, Expectation, Failure, MOST_SHOWN, Operation, RowName, Selection,
     Shown,
 };
-pub use view::{
-    Health, Held, Holdings, Indexed, Interest, KvRows, NotHeld, Offer, OwnedRows, View,
-};
+pub use view::{Health, Indexed, KvRows, Offer, OwnedRows, View};
 pub use watch::{Touched, Watch};

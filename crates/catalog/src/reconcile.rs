@@ -8,7 +8,7 @@ mod marked;
 
 use crate::entry::Command;
 use crate::keys::{CheckKey, InstanceKey, NodeKey};
-use crate::view::{Held, View};
+use crate::{Held, View};
 use marked::Marked;
 use model::{Check, Folded, Instance, Node, NodeName, Owner, Row, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};

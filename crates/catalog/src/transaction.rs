@@ -167,7 +167,7 @@ impl RowName {
                 Interest::Node(NodeKey::new(tenant, node))
             }
             RowName::NodeId(_) => Interest::Nodes(tenant),
-            RowName::Kv(key) => Interest::Kv(KvRowKey { tenant, key: key.clone() }),
+            RowName::Kv(key) => Interest::Key(KvRowKey { tenant, key: key.clone() }),
         }
     }
 }

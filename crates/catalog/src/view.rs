@@ -1,10 +1,11 @@
 //! Immutable views of the state, from which DNS and the HTTP APIs are served.
 //!
-//! A lookup has three possible results: found, absent, and *not held here*. A server holds all rows. An
-//! agent will hold only the rows that were requested from it (law 5), so every lookup can return
+//! A lookup has three possible results: found, absent, and *not held here*. A server holds all rows. A
+//! client agent holds only the rows that were requested from it (law 5), so every lookup can return
 //! [`NotHeld`]; the caller then fetches the rows with `Reader::hold`.
 
 use crate::acl::{Acl, Authorizer, Token};
+use crate::interest::{Held, Holdings, Interest, NotHeld};
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::state::{ServiceMark, State, TableIndexes};
 use crate::tables::owners::Owned;
@@ -13,7 +14,7 @@ use model::{
     Check, Folded, Index, Instance, KvEntry, KvKey, Node, NodeId, NodeName, Owner, Row, Session,
     SessionId, Status, Tenant, Timestamp,
 };
-use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -24,53 +25,6 @@ pub struct View {
     acl: Acl,
     holdings: Holdings,
 }
-
-/// The rows that a view holds.
-#[derive(Debug, Clone, Default)]
-pub enum Holdings {
-    /// All rows, as on a server.
-    #[default]
-    Everything,
-    /// The rows that were requested, as on an agent.
-    Only(Arc<BTreeSet<Interest>>),
-}
-
-/// A set of rows that can be requested and held together.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Interest {
-    /// All nodes.
-    Nodes(Tenant),
-    /// A node with its instances and checks.
-    Node(NodeKey),
-    /// The names of all services.
-    Services(Tenant),
-    /// The instances of a service, with their nodes and checks.
-    Service(ServiceKey),
-    /// All checks.
-    Checks(Tenant),
-    /// All keys with this prefix.
-    Kv(KvRowKey),
-    /// All sessions.
-    Sessions(Tenant),
-    /// All nodes, instances and checks of one owner.
-    Owner(Tenant, Owner),
-    /// All resources of Cloud Map, with their instances.
-    CloudMap(Tenant),
-    /// All prepared queries.
-    Queries(Tenant),
-    /// All config entries.
-    ConfigEntries(Tenant),
-    /// The coordinates of all nodes.
-    Coordinates(Tenant),
-}
-
-/// The view does not hold the requested rows; they may exist.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("not held here: {0:?}")]
-pub struct NotHeld(pub Interest);
-
-/// The result of a lookup.
-pub type Held<T> = Result<T, NotHeld>;
 
 /// Keys with their values, in byte order.
 pub type KvRows<'v> = Vec<(&'v KvKey, &'v Arc<Row<KvEntry>>)>;
@@ -131,10 +85,6 @@ impl Health {
     }
 }
 
-fn is_below(key: &KvRowKey, prefix: &KvRowKey) -> bool {
-    key.tenant == prefix.tenant && key.key.starts_with(prefix.key.as_bytes())
-}
-
 fn at<T>(value: T, index: Index) -> Indexed<T> {
     Indexed { value, index: index.max(Index(1)) }
 }
@@ -188,15 +138,17 @@ impl View {
     pub(crate) fn holds(&self, interest: impl FnOnce() -> Interest) -> Held<()> {
         let Holdings::Only(held) = &self.holdings else { return Ok(()) };
         let interest = interest();
-        let covered = held.contains(&interest)
-            || match &interest {
-                Interest::Kv(asked) => held.iter().any(|have| {
-                    matches!(have, Interest::Kv(prefix) if prefix.tenant == asked.tenant
-                        && asked.key.starts_with(prefix.key.as_bytes()))
-                }),
-                _ => false,
-            };
-        if covered { Ok(()) } else { Err(NotHeld(interest)) }
+        if held.cover(&interest) { Ok(()) } else { Err(NotHeld(interest)) }
+    }
+
+    /// Checks that the view holds these rows, for a reader that will read many of them.
+    pub fn require(&self, interest: Interest) -> Held<()> {
+        self.holds(|| interest)
+    }
+
+    /// The rows that the view holds.
+    pub fn holdings(&self) -> &Holdings {
+        &self.holdings
     }
 
     /// All nodes, by folded name.
@@ -219,6 +171,26 @@ impl View {
         let row = self.state.nodes.get(key);
         let mark = self.state.node_marks.get(key).copied();
         Ok(at(row, mark.unwrap_or(self.state.tables.node_removed)))
+    }
+
+    /// A node without an index, which the list of all nodes has too.
+    pub fn node_row(&self, key: &NodeKey) -> Held<Option<&Arc<Row<Node>>>> {
+        let listed = self.holds(|| Interest::Nodes(key.tenant));
+        listed.or_else(|_| self.holds(|| Interest::Node(key.clone())))?;
+        Ok(self.state.nodes.get(key))
+    }
+
+    /// The nodes with this address, and the instances with it with their nodes. Reads all rows of the view.
+    pub fn at_address(
+        &self,
+        tenant: Tenant,
+        ip: IpAddr,
+    ) -> Held<(Vec<&Arc<Row<Node>>>, Vec<Offer<'_>>)> {
+        self.holds(|| Interest::Address(tenant, ip))?;
+        let nodes = self.state.nodes.iter().filter(|(key, _)| key.tenant == tenant);
+        let nodes = nodes.map(|(_, row)| row).filter(|row| row.address.parse() == Ok(ip));
+        let instances = self.state.instances.of(tenant).filter(|row| row.address.parse() == Ok(ip));
+        Ok((nodes.collect(), instances.filter_map(|row| self.offer(tenant, row)).collect()))
     }
 
     /// The key of the node with this id.
@@ -358,10 +330,9 @@ impl View {
         Health::worst(self.checks_for(tenant, instance))
     }
 
-    /// The sources that own rows, in order of their text.
-    pub fn sources(&self, tenant: Tenant) -> Held<impl Iterator<Item = &Owner>> {
-        self.holds(|| Interest::Nodes(tenant))?;
-        Ok(self.state.by_source.owners(tenant))
+    /// The sources that own any of the rows that the view has, in order of their text.
+    pub fn sources(&self, tenant: Tenant) -> impl Iterator<Item = &Owner> {
+        self.state.by_source.owners(tenant)
     }
 
     /// The number of rows that a source owns.
@@ -416,7 +387,7 @@ impl View {
 
     /// A key of the KV store. If it does not exist, the index is that of the table.
     pub fn kv(&self, key: &KvRowKey) -> Held<Indexed<Option<&Arc<Row<KvEntry>>>>> {
-        self.holds(|| Interest::Kv(key.clone()))?;
+        self.holds(|| Interest::Key(key.clone()))?;
         let row = self.state.kv.get(key);
         Ok(at(row, row.map_or(self.state.tables.kv, |row| row.modified)))
     }
@@ -438,7 +409,7 @@ impl View {
         }
         let changed = self.kv_below(prefix, None).map(|(_, row)| row.modified).max();
         let stones = self.state.tombstones.range(prefix.clone()..);
-        let stones = stones.take_while(|(key, _)| is_below(key, prefix));
+        let stones = stones.take_while(|(key, _)| key.is_below(prefix));
         let deleted = stones.map(|(_, stone)| stone.index).max();
         let last = changed.max(deleted);
         Ok(last.map_or(table, |last| last.max(self.state.tables.kv_reaped)))
@@ -457,7 +428,7 @@ impl View {
             None => Bound::Included(prefix.clone()),
         };
         let rows = self.state.kv.range((from, Bound::Unbounded));
-        rows.take_while(move |(key, _)| is_below(key, &prefix)).map(|(key, row)| (&key.key, row))
+        rows.take_while(move |(key, _)| key.is_below(&prefix)).map(|(key, row)| (&key.key, row))
     }
 
     /// The prefix to watch for a blocking query on an empty list of keys.
@@ -468,9 +439,12 @@ impl View {
     /// without keys, and would otherwise block on each until the timeout. Source: the watches of
     /// Consul's radix tree.
     pub fn kv_nearest(&self, prefix: &KvRowKey) -> Held<KvRowKey> {
-        let nearest = self.state.common_prefix(prefix);
-        self.holds(|| Interest::Kv(nearest.clone()))?;
-        Ok(nearest)
+        self.holds(|| Interest::Kv(prefix.clone()))?;
+        Ok(match &self.holdings {
+            // The agent does not have the other keys; its server tells it when one that is near changes.
+            Holdings::Only(held) if held.contains(&Interest::Kv(prefix.clone())) => prefix.clone(),
+            _ => self.state.common_prefix(prefix),
+        })
     }
 
     /// The index and time of each tombstone, for the leader, which reaps them.
@@ -510,7 +484,7 @@ impl View {
         tenant: Tenant,
         id: SessionId,
     ) -> Held<Indexed<Option<&Arc<Row<Session>>>>> {
-        self.holds(|| Interest::Sessions(tenant))?;
+        self.holds(|| Interest::Session(tenant, id))?;
         Ok(at(self.state.sessions.get(&(tenant, id)), self.state.tables.sessions))
     }
 }
@@ -526,7 +500,7 @@ mod tests {
         let mut rig = Rig::new();
         rig.does(put_node("n1", 0, "10.0.0.1"));
         rig.does(put_instance("n1", "a", "web"));
-        rig.view.restricted(Holdings::Only(Arc::new(held.iter().cloned().collect())))
+        rig.view.restricted(Holdings::Only(held.iter().cloned().collect()))
     }
 
     /// Checks which lookups succeed: node, instance, service, services, key, keys, sessions.

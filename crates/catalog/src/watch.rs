@@ -56,6 +56,11 @@ impl Touched {
         Touched { everything: true, ..Touched::default() }
     }
 
+    /// Adds keys whose rows are unchanged, but were not held before.
+    pub fn extend(&mut self, keys: impl IntoIterator<Item = Watch>) {
+        self.keys.extend(keys.into_iter().filter(|key| !matches!(key, Watch::KvPrefix(_))));
+    }
+
     /// Whether the whole state was replaced.
     pub fn is_everything(&self) -> bool {
         self.everything

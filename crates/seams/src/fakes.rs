@@ -10,8 +10,8 @@ use crate::{
     RegisterError, Registrar, ReloadError, Sessions, Subscription, Waiters, WriteError, Writer,
 };
 use catalog::{
-    Acl, Command, Entry, Holdings, Interest, KvCondition, KvWrite, Outcome, Touched, View, Watch,
-    apply,
+    Acl, Command, Entry, Holdings, Interest, Interests, KvCondition, KvWrite, Outcome, Touched,
+    View, Watch, apply,
 };
 use model::{
     Author, Check, CheckId, Folded, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner,
@@ -62,7 +62,7 @@ pub struct FakeCatalog {
 
 struct Inner {
     view: Arc<View>,
-    held: Option<BTreeSet<Interest>>,
+    held: Option<Interests>,
     leadership: Leadership,
     failing: Option<WriteError>,
     held_on_demand: usize,
@@ -103,7 +103,7 @@ impl FakeCatalog {
 
     /// From now on, holds only rows that were requested with [`Reader::hold`], as an agent does.
     pub fn hold_nothing(&self) {
-        lock(&self.inner).held = Some(BTreeSet::new());
+        lock(&self.inner).held = Some(Interests::default());
     }
 
     /// How many times [`Reader::hold`] was called.
@@ -193,7 +193,7 @@ impl Inner {
     fn visible_view(&self) -> Arc<View> {
         match &self.held {
             None => Arc::clone(&self.view),
-            Some(held) => Arc::new(self.view.restricted(Holdings::Only(Arc::new(held.clone())))),
+            Some(held) => Arc::new(self.view.restricted(Holdings::Only(held.clone()))),
         }
     }
 }

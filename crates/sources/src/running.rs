@@ -84,9 +84,8 @@ impl Running {
             let node = owner.as_source().and_then(|source| source.node);
             node.or(holder.map(NodeName::fold)) == own
         };
-        let Ok(sources) = view.sources(Tenant::DEFAULT) else { return };
         let mut followed = self.lock();
-        for owner in sources.filter(is_own) {
+        for owner in view.sources(Tenant::DEFAULT).filter(is_own) {
             if !followed.iter().any(|one| one.owner == *owner) {
                 followed.push(self.start(owner.clone(), None));
             }

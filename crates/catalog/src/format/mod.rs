@@ -17,6 +17,7 @@ mod lowest;
 mod mesos;
 mod queries;
 mod record;
+mod replica;
 mod snapshot;
 mod transaction;
 mod wire;
@@ -24,6 +25,7 @@ mod wire;
 pub use claims::{decode_check, decode_instance, encode_check, encode_instance};
 pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 pub use error::{FormatError, SnapshotError};
+pub use replica::{decode_changes, decode_interest, encode_changes, encode_interest};
 pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it

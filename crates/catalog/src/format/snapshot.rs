@@ -37,10 +37,10 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
         format: if format < 3 { 0 } else { format },
     };
     frames.record(Table::HEAD, &head)?;
-    state.each_row(|row| {
+    for row in state.rows() {
         let (table, record) = record_of(&row);
-        frames.record(table, &record)
-    })?;
+        frames.record(table, &record)?;
+    }
     for (key, time, outcome) in state.requests.iter() {
         let request =
             wire::Request { key: Some(key.into()), time: time.0, outcome: Some(outcome.into()) };
@@ -54,20 +54,35 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
 
 fn write_history(state: &State, frames: &mut FrameWriter<'_>) -> io::Result<()> {
     for (index, entry) in &state.history.entries {
-        let head = wire::HistoryEntry {
-            index: index.0,
-            time: entry.time.0,
-            author: Some((&entry.author).into()),
-            tables: Some((&entry.tables).into()),
-            bytes: entry.bytes,
-            rows: entry.rows.len() as u64,
-        };
-        frames.record(Table::HISTORY, &head)?;
+        frames.record(Table::HISTORY, &head_of(*index, entry))?;
         for row in &entry.rows {
             frames.record(Table::PAST_ROWS, &past_record_of(row))?;
         }
     }
     Ok(())
+}
+
+/// An entry of the history without its rows.
+pub(super) fn head_of(index: Index, entry: &HistoryEntry) -> wire::HistoryEntry {
+    wire::HistoryEntry {
+        index: index.0,
+        time: entry.time.0,
+        author: Some((&entry.author).into()),
+        tables: Some((&entry.tables).into()),
+        bytes: entry.bytes,
+        rows: entry.rows.len() as u64,
+    }
+}
+
+/// The entry of the history with this head, still without rows.
+pub(super) fn entry_of(head: wire::HistoryEntry) -> Result<HistoryEntry, Fault> {
+    Ok(HistoryEntry {
+        time: Timestamp(head.time),
+        author: head.author.unwrap_or_default().try_into()?,
+        tables: head.tables.unwrap_or_default().into(),
+        rows: Vec::new(),
+        bytes: head.bytes,
+    })
 }
 
 /// Reads a snapshot. Fails if it is damaged, truncated or of a newer format.
@@ -178,14 +193,8 @@ impl Loader {
 
     fn history(&mut self, entry: wire::HistoryEntry) -> Result<(), Fault> {
         self.close_past()?;
-        let past = HistoryEntry {
-            time: Timestamp(entry.time),
-            author: entry.author.unwrap_or_default().try_into()?,
-            tables: entry.tables.unwrap_or_default().into(),
-            rows: Vec::new(),
-            bytes: entry.bytes,
-        };
-        self.past = Some((Index(entry.index), past, entry.rows));
+        let (index, rows) = (Index(entry.index), entry.rows);
+        self.past = Some((index, entry_of(entry)?, rows));
         Ok(())
     }
 

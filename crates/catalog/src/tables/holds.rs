@@ -7,7 +7,7 @@
 use super::rows::{Rows, pairs, replace};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::view::{Held, View};
+use crate::{Held, View};
 use model::{InstanceId, NodeName, Owner, Timestamp};
 
 /// The maximum duration of a hold, in milliseconds of log time.

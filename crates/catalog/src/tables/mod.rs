@@ -34,23 +34,23 @@ macro_rules! each_table {
 }
 pub(crate) use each_table;
 
-mod checks;
+pub(crate) mod checks;
 pub(crate) mod cloud_map;
-mod config_entries;
-mod coordinates;
+pub(crate) mod config_entries;
+pub(crate) mod coordinates;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;
 pub(crate) mod leases;
-mod nodes;
+pub(crate) mod nodes;
 pub(crate) mod owners;
-mod queries;
+pub(crate) mod queries;
 pub(crate) mod requests;
 #[cfg(test)]
 pub(crate) mod rig;
 mod rows;
-mod services;
+pub(crate) mod services;
 pub(crate) mod sessions;
 pub(crate) mod sorted;
 
-pub(crate) use rows::{Before, Rows};
+pub(crate) use rows::{Before, Listed, RowKey, Rows};

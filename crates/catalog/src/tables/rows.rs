@@ -46,7 +46,34 @@ macro_rules! define {
             $($name(<$table as Rows>::Key, Option<<$table as Rows>::Row>),)*
         }
 
+        /// The key of a row in any table.
+        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum RowKey {
+            $($name(<$table as Rows>::Key),)*
+        }
+
         impl Before {
+            /// The table and the key.
+            pub fn key(&self) -> RowKey {
+                match self {
+                    $(Before::$name(key, _) => RowKey::$name(key.clone()),)*
+                }
+            }
+
+            /// Whether there is a row.
+            pub fn exists(&self) -> bool {
+                match self {
+                    $(Before::$name(_, row) => row.is_some(),)*
+                }
+            }
+
+            /// The same key without a row.
+            pub fn without_row(&self) -> Before {
+                match self {
+                    $(Before::$name(key, _) => Before::$name(key.clone(), None),)*
+                }
+            }
+
             /// The estimated size of the row in history, without the constant part.
             pub fn weight(&self) -> u64 {
                 match self {
@@ -70,15 +97,20 @@ macro_rules! define {
                 }
             }
 
-            /// Calls `see` with every row of every table, in the order of the list; stops at an error.
-            pub(crate) fn each_row<E>(
-                &self,
-                mut see: impl FnMut(Before) -> Result<(), E>,
-            ) -> Result<(), E> {
-                $(for (key, row) in <$table>::all(self) {
-                    see(Before::$name(key, Some(row)))?;
-                })*
-                Ok(())
+            /// The row that has the same key now.
+            pub(crate) fn row_now(&self, like: &Before) -> Before {
+                match like {
+                    $(Before::$name(key, _) => Before::$name(key.clone(), <$table>::get(self, key)),)*
+                }
+            }
+
+            /// Every row of every table, in the order of the list.
+            pub(crate) fn rows(&self) -> impl Iterator<Item = Before> {
+                // Boxed, because the type of a chain of all tables takes long to compile.
+                let tables: Vec<Box<dyn Iterator<Item = Before>>> = vec![$(Box::new(
+                    <$table>::all(self).map(|(key, row)| Before::$name(key, Some(row)))
+                ),)*];
+                tables.into_iter().flatten()
             }
 
             /// The number of rows of each table, for all tenants.

@@ -8,7 +8,6 @@ use crate::tables::rig::{
 };
 use crate::{Holdings, Interest, NotHeld, Watch, apply};
 use model::{Nanos, Session, Timestamp};
-use std::collections::BTreeSet;
 
 fn kv(key: &str) -> RowName {
     RowName::Kv(KvKey::new(key.as_bytes()))
@@ -307,15 +306,15 @@ fn the_size_of_the_returned_rows_is_limited() {
 #[test]
 fn evaluating_operations_on_rows_that_are_not_held_returns_an_error() {
     let rig = rig();
-    let held = BTreeSet::from([Interest::Kv(kv_key("t/"))]);
-    let view = rig.view.restricted(Holdings::Only(Arc::new(held)));
+    let held = [Interest::Kv(kv_key("t/"))].into_iter().collect();
+    let view = rig.view.restricted(Holdings::Only(held));
     let evaluate = |operation| view.evaluate(Tenant::DEFAULT, &[operation]);
     assert!(evaluate(expects(kv("t/1"), Condition::Absent)).is_ok());
     let tree = Selection::KvTree(KvKey::new(b"t/"));
     assert!(evaluate(Operation::default().showing(tree)).is_ok());
     let n1 = crate::tables::rig::node_key("n1");
     let missing = |name| evaluate(Operation::default().showing(Selection::Row(name)));
-    assert_eq!(missing(kv("u")), Err(NotHeld(Interest::Kv(kv_key("u")))));
+    assert_eq!(missing(kv("u")), Err(NotHeld(Interest::Key(kv_key("u")))));
     let check = RowName::Check("n1".into(), "c".into());
     assert_eq!(missing(check), Err(NotHeld(Interest::Node(n1))));
     let by_id = RowName::NodeId(NodeId::nil());

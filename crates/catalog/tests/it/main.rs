@@ -14,6 +14,7 @@ mod memory;
 mod ownership;
 mod queries;
 mod registrations;
+mod replicas;
 mod samples;
 mod shared_apps;
 mod sources;

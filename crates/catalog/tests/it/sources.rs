@@ -89,7 +89,7 @@ fn instances_that_a_source_no_longer_lists_are_removed_with_the_nodes_it_created
     assert_eq!(world.compare(&main, &after), Difference::default());
     world.reads(&main, &Wanted::default());
     assert_eq!(world.nodes(), [""; 0]);
-    assert_eq!(world.0.sources(Tenant::DEFAULT).unwrap().count(), 0);
+    assert_eq!(world.0.sources(Tenant::DEFAULT).count(), 0);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn the_index_by_owner_agrees_with_the_rows() {
             writer.step();
             for tenant in [Tenant(0), Tenant(1)] {
                 let expected = by_scan(&writer.view, tenant);
-                let sources = writer.view.sources(tenant).unwrap();
+                let sources = writer.view.sources(tenant);
                 assert!(sources.eq(expected.keys()), "seed {seed}");
                 for (owner, owned) in expected {
                     assert_eq!(writer.view.owned(tenant, &owner).unwrap(), owned, "seed {seed}");

@@ -51,7 +51,7 @@ impl FormerName {
     ///
     /// These are the agent, and the sources that the server read on its own under this name.
     pub fn registrations(&self, view: &View) -> Held<Vec<(Owner, Vec<Command>)>> {
-        let sources = view.sources(Tenant::DEFAULT)?.filter(|owner| self.is_reader(owner)).cloned();
+        let sources = view.sources(Tenant::DEFAULT).filter(|owner| self.is_reader(owner)).cloned();
         let removed = |owner: Owner| {
             let found = reconcile(view, Tenant::DEFAULT, &owner, &Wanted::default())?;
             Ok((owner, found.removals))

@@ -167,7 +167,7 @@ async fn rows_of_sources_that_the_server_read_on_its_own_are_removed_from_all_no
     world.registers(read("first"), "first", "web").await;
     world.runs_as("second", "10.0.0.1").await;
     assert_eq!(world.nodes(), ["10.0.0.9 10.0.0.9 another 1", "second 10.0.0.1 consul 1"]);
-    let sources: Vec<Owner> = world.0.view().sources(Tenant::DEFAULT).unwrap().cloned().collect();
+    let sources: Vec<Owner> = world.0.view().sources(Tenant::DEFAULT).cloned().collect();
     assert_eq!(sources, [read("another")]);
 }
 

@@ -1,0 +1,290 @@
+//! The sets of rows that a client agent requests and holds (law 5).
+
+use crate::keys::{KvRowKey, NodeKey, ServiceKey};
+use crate::tables::kv::common_length;
+use crate::watch::Watch;
+use imbl::OrdSet;
+use model::{KvKey, Owner, SessionId, Tenant};
+use std::fmt;
+use std::net::IpAddr;
+
+/// A set of rows that can be requested and held together.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Interest {
+    /// All nodes.
+    Nodes(Tenant),
+    /// A node with its instances and checks.
+    Node(NodeKey),
+    /// The instances of all services, and all nodes.
+    Services(Tenant),
+    /// The instances of a service, with their nodes and checks.
+    Service(ServiceKey),
+    /// All checks.
+    Checks(Tenant),
+    /// All nodes, instances and checks.
+    Registry(Tenant),
+    /// The nodes and instances with this address.
+    Address(Tenant, IpAddr),
+    /// All nodes, instances and checks of one owner.
+    Owner(Tenant, Owner),
+    /// One key.
+    Key(KvRowKey),
+    /// All keys with this prefix.
+    Kv(KvRowKey),
+    /// One session.
+    Session(Tenant, SessionId),
+    /// All sessions.
+    Sessions(Tenant),
+    /// All resources of Cloud Map, and the registry, which has their instances.
+    CloudMap(Tenant),
+    /// All prepared queries.
+    Queries(Tenant),
+    /// All config entries.
+    ConfigEntries(Tenant),
+    /// The coordinates of all nodes.
+    Coordinates(Tenant),
+    /// The recent changes with their authors.
+    History,
+    /// The whole catalog.
+    Everything,
+}
+
+/// The rows that a view holds.
+#[derive(Debug, Clone, Default)]
+pub enum Holdings {
+    /// All rows, as on a server.
+    #[default]
+    Everything,
+    /// The rows that were requested, as on a client agent.
+    Only(Interests),
+}
+
+/// The view does not hold the requested rows; they may exist.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("not held here: {0}")]
+pub struct NotHeld(pub Interest);
+
+/// The result of a lookup.
+pub type Held<T> = Result<T, NotHeld>;
+
+/// A set of interests. Cloning is free.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Interests(OrdSet<Interest>);
+
+impl Interest {
+    /// The interest that has this one and all others of its kind, for a reader that needs many of them.
+    pub fn widened(self) -> Interest {
+        match self {
+            Interest::Node(NodeKey { tenant, .. })
+            | Interest::Service(ServiceKey { tenant, .. }) => Interest::Registry(tenant),
+            other => other,
+        }
+    }
+
+    /// Whether its rows are found by one key. For the others, a table is read or searched.
+    pub fn has_one_key(&self) -> bool {
+        matches!(
+            self,
+            Interest::Node(_) | Interest::Service(_) | Interest::Key(_) | Interest::Session(..)
+        )
+    }
+
+    /// The keys that are touched when its rows change; none if that needs no immediate reaction.
+    pub fn watches(&self) -> Vec<Watch> {
+        let registry = |tenant| [Watch::Nodes, Watch::Services, Watch::Checks].map(|of| of(tenant));
+        match self {
+            Interest::Nodes(tenant) => vec![Watch::Nodes(*tenant)],
+            Interest::Node(key) => vec![Watch::Node(key.clone())],
+            Interest::Services(tenant) => vec![Watch::Nodes(*tenant), Watch::Services(*tenant)],
+            Interest::Service(key) => vec![Watch::Service(key.clone())],
+            Interest::Checks(tenant) => vec![Watch::Checks(*tenant)],
+            Interest::Registry(tenant) => registry(*tenant).into(),
+            Interest::Key(key) => vec![Watch::Kv(key.clone())],
+            Interest::Kv(prefix) => vec![Watch::KvPrefix(prefix.clone())],
+            Interest::Session(tenant, _) | Interest::Sessions(tenant) => {
+                vec![Watch::Sessions(*tenant)]
+            }
+            Interest::CloudMap(tenant) => {
+                let own = [Watch::Namespaces(*tenant), Watch::CloudMapServices(*tenant)];
+                own.into_iter().chain(registry(*tenant)).collect()
+            }
+            Interest::Queries(tenant) => vec![Watch::Queries(*tenant)],
+            Interest::ConfigEntries(tenant) => vec![Watch::ConfigEntries(*tenant)],
+            Interest::Coordinates(tenant) => vec![Watch::Coordinates(*tenant)],
+            Interest::Everything => {
+                Interest::tables(Tenant::DEFAULT).iter().flat_map(Interest::watches).collect()
+            }
+            Interest::Address(..) | Interest::Owner(..) | Interest::History => Vec::new(),
+        }
+    }
+
+    /// The interests that have all rows of a tenant together.
+    fn tables(tenant: Tenant) -> Vec<Interest> {
+        vec![
+            Interest::CloudMap(tenant),
+            Interest::Kv(KvRowKey::new(tenant, b"")),
+            Interest::Sessions(tenant),
+            Interest::Queries(tenant),
+            Interest::ConfigEntries(tenant),
+            Interest::Coordinates(tenant),
+        ]
+    }
+}
+
+impl fmt::Display for Interest {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |key: &KvRowKey| String::from_utf8_lossy(key.key.as_bytes()).into_owned();
+        match self {
+            Interest::Nodes(_) => write!(out, "the nodes"),
+            Interest::Node(key) => write!(out, "node {:?}", key.node.as_str()),
+            Interest::Services(_) => write!(out, "the services"),
+            Interest::Service(key) => write!(out, "service {:?}", key.service.as_str()),
+            Interest::Checks(_) => write!(out, "the checks"),
+            Interest::Registry(_) => write!(out, "the nodes, services and checks"),
+            Interest::Address(_, address) => write!(out, "the names of {address}"),
+            Interest::Owner(_, owner) => write!(out, "the rows of {owner}"),
+            Interest::Key(key) => write!(out, "key {:?}", text(key)),
+            Interest::Kv(prefix) => write!(out, "the keys below {:?}", text(prefix)),
+            Interest::Session(_, id) => write!(out, "session {id}"),
+            Interest::Sessions(_) => write!(out, "the sessions"),
+            Interest::CloudMap(_) => write!(out, "the resources of Cloud Map"),
+            Interest::Queries(_) => write!(out, "the prepared queries"),
+            Interest::ConfigEntries(_) => write!(out, "the config entries"),
+            Interest::Coordinates(_) => write!(out, "the coordinates"),
+            Interest::History => write!(out, "the history"),
+            Interest::Everything => write!(out, "the catalog"),
+        }
+    }
+}
+
+impl Interests {
+    /// Adds an interest; returns whether it is new.
+    pub fn insert(&mut self, interest: Interest) -> bool {
+        self.0.insert(interest).is_none()
+    }
+
+    /// Removes an interest.
+    pub fn remove(&mut self, interest: &Interest) {
+        self.0.remove(interest);
+    }
+
+    /// Whether the set has exactly this interest; see also [`Interests::cover`].
+    pub fn contains(&self, interest: &Interest) -> bool {
+        self.0.contains(interest)
+    }
+
+    /// All interests, in order.
+    pub fn iter(&self) -> impl Iterator<Item = &Interest> {
+        self.0.iter()
+    }
+
+    /// The number of interests.
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether the rows of these interests include all rows of another one.
+    pub fn cover(&self, interest: &Interest) -> bool {
+        if self.contains(interest) || self.contains(&Interest::Everything) {
+            return true;
+        }
+        let registry = |tenant| self.have_instances(tenant) && self.have_checks(tenant);
+        match interest {
+            Interest::Nodes(tenant) | Interest::Services(tenant) | Interest::Address(tenant, _) => {
+                self.have_instances(*tenant)
+            }
+            Interest::Checks(tenant) => self.have_checks(*tenant),
+            Interest::Node(NodeKey { tenant, .. })
+            | Interest::Service(ServiceKey { tenant, .. })
+            | Interest::Owner(tenant, _)
+            | Interest::Registry(tenant) => registry(*tenant),
+            Interest::Key(key) | Interest::Kv(key) => self.have_prefix_of(key),
+            Interest::Session(tenant, _) => self.contains(&Interest::Sessions(*tenant)),
+            _ => false,
+        }
+    }
+
+    /// The prefixes of keys among them.
+    pub(crate) fn prefixes(&self) -> impl Iterator<Item = &KvRowKey> {
+        let first = Interest::Kv(KvRowKey::new(Tenant(0), b""));
+        self.0.range(first..).map_while(|interest| match interest {
+            Interest::Kv(prefix) => Some(prefix),
+            _ => None,
+        })
+    }
+
+    fn have_instances(&self, tenant: Tenant) -> bool {
+        self.contains(&Interest::Services(tenant)) || self.have_registry(tenant)
+    }
+
+    fn have_checks(&self, tenant: Tenant) -> bool {
+        self.contains(&Interest::Checks(tenant)) || self.have_registry(tenant)
+    }
+
+    fn have_registry(&self, tenant: Tenant) -> bool {
+        self.contains(&Interest::Registry(tenant)) || self.contains(&Interest::CloudMap(tenant))
+    }
+
+    /// If the prefix before a key in byte order is not one of the key, only a prefix of their common part can be.
+    fn have_prefix_of(&self, key: &KvRowKey) -> bool {
+        let mut asked = key.clone();
+        loop {
+            let before = self.0.get_prev(&Interest::Kv(asked.clone()));
+            let Some(Interest::Kv(prefix)) = before else { return false };
+            if prefix.tenant != asked.tenant {
+                return false;
+            }
+            let common = common_length(prefix.key.as_bytes(), asked.key.as_bytes());
+            if common == prefix.key.as_bytes().len() {
+                return true;
+            }
+            asked.key = KvKey::new(&asked.key.as_bytes()[..common]);
+        }
+    }
+}
+
+impl FromIterator<Interest> for Interests {
+    fn from_iter<T: IntoIterator<Item = Interest>>(interests: T) -> Interests {
+        Interests(interests.into_iter().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tables::rig::{kv_key, node_key, service_key};
+
+    const TENANT: Tenant = Tenant::DEFAULT;
+
+    #[track_caller]
+    fn check(held: &[Interest], asked: Interest, expected: bool) {
+        assert_eq!(Interests::from_iter(held.iter().cloned()).cover(&asked), expected);
+    }
+
+    #[test]
+    fn a_key_is_covered_by_each_of_its_prefixes() {
+        let held = ["a/", "a/b/c", "a/b/d", "b"].map(|prefix| Interest::Kv(kv_key(prefix)));
+        check(&held, Interest::Key(kv_key("a/b/e")), true);
+        check(&held, Interest::Kv(kv_key("b")), true);
+        check(&held, Interest::Kv(kv_key("a")), false);
+        check(&held[1..], Interest::Key(kv_key("a/b/e")), false);
+        check(&[Interest::Key(kv_key("a"))], Interest::Key(kv_key("ab")), false);
+    }
+
+    #[test]
+    fn a_service_needs_the_instances_and_the_checks() {
+        let (web, n1) = (Interest::Service(service_key("web")), Interest::Node(node_key("n1")));
+        check(&[Interest::Services(TENANT)], web.clone(), false);
+        check(&[Interest::Services(TENANT)], Interest::Nodes(TENANT), true);
+        check(&[Interest::Services(TENANT), Interest::Checks(TENANT)], web.clone(), true);
+        check(&[Interest::CloudMap(TENANT)], n1.clone(), true);
+        check(&[n1], web, false);
+        check(&[Interest::Registry(TENANT)], Interest::History, false);
+        check(&[Interest::Everything], Interest::History, true);
+    }
+}

@@ -1,0 +1,99 @@
+//! The part of the catalog that a client agent holds, and the changes that keep it up to date (law 5).
+//!
+//! A server needs no memory of an agent to compute its changes: the history has the keys of the rows that changed
+//! since the agent's [`Position`], and the view has the rows. So an agent continues at any server, also after a
+//! restart of either. If the history does not reach back far enough, the server sends all rows of the interests.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | which rows belong to interests | `needs` |
+//! | what a server sends | `collect` |
+//! | what the agent does with it | `follow` |
+//!
+//! Decision 0022.
+
+mod collect;
+mod follow;
+mod needs;
+
+use crate::keys::KvRowKey;
+use crate::state::{State, TableIndexes};
+use crate::tables::Before;
+use crate::tables::history::HistoryEntry;
+use model::{Index, Timestamp};
+use std::sync::Arc;
+
+pub use follow::Replica;
+
+/// The state of the catalog that an agent's rows show.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The index of the last entry; 0 before the first changes.
+    pub index: Index,
+    /// The last entry that changed rows. With its time, it tells this log from one that was restored from an older
+    /// state and has continued differently.
+    pub changed: Index,
+    /// The time of that entry; 0 if the history no longer had it.
+    pub changed_at: Timestamp,
+}
+
+/// What brings an agent's rows from one position to another.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Changes {
+    pub(crate) position: Position,
+    pub(crate) time: Timestamp,
+    pub(crate) tables: TableIndexes,
+    /// Whether these are all rows of the interests, so that the agent removes all others.
+    pub(crate) is_whole: bool,
+    /// The same for the coordinates alone, whose changes are not in the history.
+    pub(crate) has_all_coordinates: bool,
+    /// New and changed rows, and the keys of removed ones.
+    pub(crate) rows: Vec<Before>,
+    /// Prefixes without keys near which a key has changed; see [`View::kv_nearest`](crate::View::kv_nearest).
+    pub(crate) near: Vec<KvRowKey>,
+    /// The entries of the history that the agent lacks, if it holds the history.
+    pub(crate) history: Vec<(Index, Arc<HistoryEntry>)>,
+    /// The last entry that was dropped from the history.
+    pub(crate) dropped: Index,
+}
+
+impl Changes {
+    /// The position after the changes.
+    pub fn position(&self) -> Position {
+        self.position
+    }
+
+    /// The number of rows.
+    pub fn rows(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Whether the agent learns nothing but the position.
+    pub fn is_empty(&self) -> bool {
+        !(self.is_whole || self.has_all_coordinates)
+            && self.rows.is_empty()
+            && self.near.is_empty()
+            && self.history.is_empty()
+    }
+}
+
+impl State {
+    /// The position of an agent that has everything up to this index, which the history must reach.
+    fn position_at(&self, index: Index) -> Position {
+        let (changed, changed_at) = match self.history.entries.get_prev(&index) {
+            Some((changed, entry)) => (*changed, entry.time),
+            None => (self.history.dropped, Timestamp(0)),
+        };
+        Position { index, changed, changed_at }
+    }
+
+    /// Whether the history has all changes since a position.
+    fn continues(&self, from: Position) -> bool {
+        if from.index == Index(0) || from.index < self.history.dropped || from.index > self.index {
+            return false;
+        }
+        let own = self.position_at(from.index);
+        let times = [own.changed_at, from.changed_at];
+        own.changed == from.changed && (times[0] == times[1] || times.contains(&Timestamp(0)))
+    }
+}

@@ -1,0 +1,323 @@
+//! On a server: collects the rows that an agent lacks.
+
+use super::needs::Needs;
+use super::{Changes, Position};
+use crate::interest::{Interest, Interests};
+use crate::keys::{KvRowKey, NodeKey};
+use crate::same_task::is_task;
+use crate::state::State;
+use crate::tables::history::{HistoryEntry, PastRow};
+use crate::tables::{Before, Listed, RowKey};
+use crate::tables::{
+    checks, cloud_map, config_entries, coordinates, holds, leases, nodes, queries, services,
+    sessions,
+};
+use crate::{View, Watch};
+use imbl::ordmap::DiffItem;
+use model::{Index, Instance, Row, Tenant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+impl View {
+    /// The changes for an agent that has the rows of `held` at `from`, and also wants those of `wanted`.
+    ///
+    /// `sent` is the view of the agent's last changes, if the caller has kept it. It only saves sending all coordinates.
+    pub fn changes(
+        &self,
+        from: Position,
+        sent: Option<&View>,
+        held: &Interests,
+        wanted: &[Interest],
+    ) -> Changes {
+        let state = self.state();
+        let is_whole = !state.continues(from);
+        let mut all = held.clone();
+        wanted.iter().for_each(|interest| _ = all.insert(interest.clone()));
+        let mut rows = Collector { needs: Needs { interests: held, state }, rows: BTreeMap::new() };
+        let has_all_coordinates = !is_whole && rows.coordinates_since(from.index, sent);
+        // A row that the agent has for an old interest may now be kept for a new one, so it must learn of its removal.
+        rows.needs.interests = &all;
+        let near = if is_whole { Vec::new() } else { rows.changed_since(from.index) };
+        if is_whole {
+            rows.table::<leases::Leases>();
+            held.iter().for_each(|interest| rows.interest(interest));
+        }
+        wanted.iter().for_each(|interest| rows.interest(interest));
+        let had_history = !is_whole && held.cover(&Interest::History);
+        let history = entries_after(state, if had_history { from.index } else { Index(0) });
+        let history = all.cover(&Interest::History).then_some(history).into_iter().flatten();
+        Changes {
+            position: state.position_at(state.index),
+            time: state.time,
+            tables: state.tables,
+            is_whole,
+            has_all_coordinates,
+            rows: rows.rows.into_values().collect(),
+            near,
+            history: history.map(|(index, entry)| (*index, Arc::clone(entry))).collect(),
+            dropped: state.history.dropped,
+        }
+    }
+
+    /// Whether the changes since a position are known, so that [`View::changes`] need not send all rows.
+    pub fn continues(&self, from: Position) -> bool {
+        self.state().continues(from)
+    }
+
+    /// The keys to watch for an agent besides those of its interests: those near its prefixes without keys.
+    pub fn near_watches(&self, held: &Interests) -> Vec<Watch> {
+        empty_prefixes(self.state(), held).map(|(_, near)| Watch::KvPrefix(near)).collect()
+    }
+}
+
+fn entries_after(
+    state: &State,
+    index: Index,
+) -> impl Iterator<Item = (&Index, &Arc<HistoryEntry>)> {
+    state.history.entries.range(Index(index.0 + 1)..)
+}
+
+/// The held prefixes without keys, each with the longest prefix that it has in common with a key.
+fn empty_prefixes<'p>(
+    state: &'p State,
+    held: &'p Interests,
+) -> impl Iterator<Item = (&'p KvRowKey, KvRowKey)> {
+    let all = held.prefixes().map(|prefix| (prefix, state.common_prefix(prefix)));
+    all.filter(|(prefix, near)| *prefix != near)
+}
+
+/// The rows to send, each once.
+struct Collector<'c> {
+    needs: Needs<'c>,
+    rows: BTreeMap<RowKey, Before>,
+}
+
+impl Collector<'_> {
+    /// Adds the rows that changed after an index. Returns the empty prefixes near which a key changed.
+    fn changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
+        let Needs { state, interests } = self.needs;
+        let is_wide = |interest: &Interest| {
+            use Interest::{ConfigEntries, Coordinates, Kv, Queries, Sessions};
+            let has_own_table = matches!(
+                interest,
+                Kv(_) | Sessions(_) | Queries(_) | ConfigEntries(_) | Coordinates(_)
+            );
+            !interest.has_one_key() && !has_own_table
+        };
+        let reads_all = index < state.index && interests.iter().any(is_wide);
+        let mut keys = Vec::new();
+        // The agent may have rows on these nodes that no interest needed for a while, and that it needs again now.
+        let mut nodes = BTreeSet::new();
+        for (_, entry) in entries_after(state, index) {
+            keys.extend(entry.rows.iter().filter_map(|row| match row {
+                PastRow::Kv(key, _) => Some(key),
+                PastRow::Row(_) => None,
+            }));
+            let is_on_known_node =
+                |row| !nodes.is_empty() && node_of(row).is_some_and(|key| nodes.contains(&key));
+            if reads_all
+                || entry.rows.iter().any(|row| self.may_concern(row) || is_on_known_node(row))
+            {
+                nodes.extend(entry.rows.iter().filter(|_| !reads_all).filter_map(node_of));
+                entry.rows.iter().for_each(|row| self.changed(row));
+            }
+        }
+        if keys.is_empty() {
+            return Vec::new();
+        }
+        let is_near = |near: &KvRowKey| keys.iter().any(|key| key.is_below(near));
+        let near = empty_prefixes(state, interests).filter(|(_, near)| is_near(near));
+        near.map(|(prefix, _)| prefix.clone()).collect()
+    }
+
+    /// Adds the coordinates that changed after an index. Returns whether it had to add all of them.
+    fn coordinates_since(&mut self, index: Index, sent: Option<&View>) -> bool {
+        let Needs { state, interests } = self.needs;
+        if state.tables.coordinates <= index
+            || !interests.cover(&Interest::Coordinates(Tenant::DEFAULT))
+        {
+            return false;
+        }
+        let Some(sent) = sent.filter(|view| view.index() == index) else {
+            self.table::<coordinates::Coordinates>();
+            return true;
+        };
+        for difference in sent.state().coordinates.diff(&state.coordinates) {
+            let (DiffItem::Add(key, _)
+            | DiffItem::Update { new: (key, _), .. }
+            | DiffItem::Remove(key, _)) = difference;
+            let row = state.row_now(&Before::Coordinate(key.clone(), None));
+            if interests.cover(&Interest::Coordinates(key.0.tenant)) {
+                self.rows.insert(row.key(), row);
+            }
+        }
+        false
+    }
+
+    /// Whether a row makes its entry one that may concern the agent, by its key alone: most entries concern few
+    /// agents, and looking rows up would cost each of them.
+    ///
+    /// An entry that changes what is served for a service also writes the service's indexes. So for the rows that
+    /// are held for a service, only a new owner is missed, which its readers do not see.
+    fn may_concern(&self, row: &PastRow) -> bool {
+        let needs = self.needs;
+        match row {
+            PastRow::Kv(key, _) | PastRow::Row(Before::Tombstone(key, _)) => {
+                needs.has(Interest::Key(key.clone()))
+            }
+            // It may be held because of the other row of its task, whose service is not written.
+            PastRow::Row(Before::Instance(_, Some(row))) if is_task(row) => true,
+            PastRow::Row(Before::Service(key, _)) => {
+                needs.interests.contains(&Interest::Service(key.clone()))
+            }
+            PastRow::Row(Before::LockDelay(..)) => false,
+            _ => node_of(row).is_none_or(|key| needs.interests.contains(&Interest::Node(key))),
+        }
+    }
+
+    /// Adds a row as it is now, or its removal if the agent may have it and no longer needs it.
+    fn changed(&mut self, past: &PastRow) {
+        let state = self.needs.state;
+        let (before, was_needed) = match past {
+            PastRow::Row(before) => (before, self.needs.row(before)),
+            PastRow::Kv(key, row) => {
+                let was_needed = row.is_some() && self.needs.has(Interest::Key(key.clone()));
+                (&Before::Kv(key.clone(), None), was_needed)
+            }
+        };
+        let now = state.row_now(before);
+        if !self.needs.row(&now) {
+            if was_needed {
+                self.rows.insert(now.key(), now.without_row());
+            }
+            return;
+        }
+        if let (Before::Instance(key, old), Before::Instance(_, Some(new))) = (before, &now)
+            && !old.as_ref().is_some_and(|old| is_needed_alike(old, new))
+            && !self.needs.whole_node(&key.node_key())
+        {
+            self.instance(key.tenant, new);
+        }
+        self.rows.insert(now.key(), now);
+    }
+
+    /// Adds all rows of an interest.
+    fn interest(&mut self, interest: &Interest) {
+        let state = self.needs.state;
+        match interest {
+            Interest::Nodes(_) => self.table::<nodes::Nodes>(),
+            Interest::Node(key) => self.node(key),
+            Interest::Services(_) => self.instances(),
+            Interest::Service(key) => {
+                self.add(Before::Service(key.clone(), state.services.get(key).copied()));
+                state.instances_of_service(key).for_each(|row| self.instance(key.tenant, row));
+            }
+            Interest::Checks(_) => self.table::<checks::Checks>(),
+            Interest::Registry(_) | Interest::Owner(..) => {
+                self.instances();
+                self.table::<checks::Checks>();
+            }
+            Interest::Address(tenant, ip) => {
+                self.table::<nodes::Nodes>();
+                let rows = state.instances.of(*tenant).filter(|row| row.address.parse() == Ok(*ip));
+                rows.for_each(|row| self.instance(*tenant, row));
+            }
+            Interest::Key(key) => self.keys(key, |found| found == key),
+            Interest::Kv(prefix) => self.keys(prefix, |found| found.is_below(prefix)),
+            Interest::Session(tenant, id) => {
+                self.add(state.row_now(&Before::Session((*tenant, *id), None)));
+            }
+            Interest::Sessions(_) => self.table::<sessions::Sessions>(),
+            Interest::CloudMap(tenant) => {
+                self.interest(&Interest::Registry(*tenant));
+                self.table::<cloud_map::Namespaces>();
+                self.table::<cloud_map::Services>();
+                self.table::<cloud_map::Revisions>();
+                self.table::<cloud_map::Operations>();
+                self.table::<cloud_map::PendingHealth>();
+            }
+            Interest::Queries(_) => self.table::<queries::Queries>(),
+            Interest::ConfigEntries(_) => self.table::<config_entries::ConfigEntries>(),
+            Interest::Coordinates(_) => self.table::<coordinates::Coordinates>(),
+            Interest::History => {}
+            Interest::Everything => state.rows().for_each(|row| self.add(row)),
+        }
+    }
+
+    fn instances(&mut self) {
+        self.table::<nodes::Nodes>();
+        self.table::<nodes::NodeMarks>();
+        self.table::<services::Instances>();
+        self.table::<services::Services>();
+        self.table::<holds::Holds>();
+    }
+
+    fn node(&mut self, key: &NodeKey) {
+        let state = self.needs.state;
+        self.add(state.row_now(&Before::Node(key.clone(), None)));
+        self.add(state.row_now(&Before::NodeMark(key.clone(), None)));
+        for row in state.instances_of(key) {
+            self.add(state.row_now(&Before::Hold(key.instance(&row.id), None)));
+            self.add(Before::Instance(key.instance(&row.id), Some(Arc::clone(row))));
+        }
+        for row in state.checks_of(key) {
+            self.add(Before::Check(key.check(&row.id), Some(Arc::clone(row))));
+        }
+    }
+
+    /// Adds an instance with the rows that may be needed because of it.
+    fn instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
+        let (state, node) = (self.needs.state, NodeKey::new(tenant, &row.node));
+        self.add(state.row_now(&Before::Node(node.clone(), None)));
+        let other = state.withheld_for(tenant, row).or_else(|| state.served_instead(tenant, row));
+        let mut ids = vec![""];
+        for row in std::iter::once(row).chain(other) {
+            self.add(Before::Instance(node.instance(&row.id), Some(Arc::clone(row))));
+            ids.push(row.id.as_str());
+        }
+        for row in ids.iter().flat_map(|id| state.checks_of_instance(tenant, row.node.as_str(), id))
+        {
+            self.add(Before::Check(node.check(&row.id), Some(Arc::clone(row))));
+        }
+    }
+
+    /// Adds the values and tombstones from a key on, as long as `is_wanted`.
+    fn keys(&mut self, first: &KvRowKey, is_wanted: impl Fn(&KvRowKey) -> bool) {
+        let state = self.needs.state;
+        for (key, row) in state.kv.range(first.clone()..).take_while(|(key, _)| is_wanted(key)) {
+            self.add(Before::Kv(key.clone(), Some(Arc::clone(row))));
+        }
+        let stones = state.tombstones.range(first.clone()..);
+        for (key, stone) in stones.take_while(|(key, _)| is_wanted(key)) {
+            self.add(Before::Tombstone(key.clone(), Some(*stone)));
+        }
+    }
+
+    fn table<T: Listed>(&mut self) {
+        T::all(self.needs.state).for_each(|(key, row)| self.add(T::before(key, Some(row))));
+    }
+
+    /// Adds a row if it is needed.
+    fn add(&mut self, row: Before) {
+        let key = row.key();
+        if !self.rows.get(&key).is_some_and(Before::exists) && self.needs.row(&row) {
+            self.rows.insert(key, row);
+        }
+    }
+}
+
+/// The node of a row that is on one.
+fn node_of(row: &PastRow) -> Option<NodeKey> {
+    match row {
+        PastRow::Row(Before::Node(key, _) | Before::NodeMark(key, _)) => Some(key.clone()),
+        PastRow::Row(Before::Instance(key, _) | Before::Hold(key, _)) => Some(key.node_key()),
+        PastRow::Row(Before::Check(key, _)) => Some(key.node_key()),
+        _ => None,
+    }
+}
+
+/// Whether two versions of an instance belong to the same interests.
+fn is_needed_alike(old: &Row<Instance>, new: &Row<Instance>) -> bool {
+    (&old.service, &old.owner, &old.address, is_task(old))
+        == (&new.service, &new.owner, &new.address, is_task(new))
+}

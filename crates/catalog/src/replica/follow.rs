@@ -1,0 +1,237 @@
+//! On an agent: applies the changes of a server to the rows that it holds.
+
+use super::needs::Needs;
+use super::{Changes, Position};
+use crate::acl::Acl;
+use crate::cloud_map::Directory;
+use crate::interest::{Holdings, Interest, Interests};
+use crate::keys::{NodeKey, ServiceKey};
+use crate::state::State;
+use crate::tables::history::History;
+use crate::tables::{Before, RowKey};
+use crate::watch::{EntryChanges, Touched};
+use crate::{View, Watch};
+use model::{Instance, Row, Tenant};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The rows of some interests at a position. Cloning is free.
+#[derive(Debug, Clone, Default)]
+pub struct Replica {
+    state: State,
+    interests: Interests,
+    position: Position,
+}
+
+impl Replica {
+    /// The interests whose rows it has.
+    pub fn interests(&self) -> &Interests {
+        &self.interests
+    }
+
+    /// The state of the catalog that the rows show.
+    pub fn position(&self) -> Position {
+        self.position
+    }
+
+    /// A view in which lookups succeed for `shown`, which its interests must cover.
+    pub fn view(&self, acl: Acl, shown: Interests) -> View {
+        View::new(acl).restricted(Holdings::Only(shown)).replaced_by(self.state.clone())
+    }
+
+    /// Adds an interest if the others cover it, so that it needs no rows. Returns whether they do.
+    pub fn add_covered(&mut self, interest: &Interest) -> bool {
+        let is_covered = self.interests.cover(interest);
+        if is_covered {
+            self.interests.insert(interest.clone());
+        }
+        is_covered
+    }
+
+    /// Applies the changes that a server computed for this position, these interests and `wanted`.
+    pub fn apply(&mut self, changes: Changes, wanted: &[Interest]) -> Touched {
+        let Changes { position, time, tables, is_whole, rows, near, history, dropped, .. } =
+            changes;
+        wanted.iter().for_each(|interest| _ = self.interests.insert(interest.clone()));
+        let mut writing = Writing::new(&mut self.state);
+        let sent = || rows.iter().map(Before::key).collect::<BTreeSet<RowKey>>();
+        if is_whole {
+            let sent = sent();
+            writing.remove_where(|_, row| !sent.contains(&row.key()));
+            writing.state.history = History::default();
+        } else if changes.has_all_coordinates {
+            let (sent, held) = (sent(), writing.state.coordinates.clone());
+            let held = held.keys().map(|key| Before::Coordinate(key.clone(), None));
+            held.filter(|row| !sent.contains(&row.key())).for_each(|row| writing.write(row));
+        }
+        rows.into_iter().for_each(|row| writing.write(row));
+        writing.remove_unneeded_on_nodes(&self.interests);
+        near.into_iter().for_each(|prefix| writing.changes.touch(Watch::Kv(prefix)));
+        let touched = writing.touched();
+        (self.state.index, self.state.time, self.state.tables) = (position.index, time, tables);
+        self.position = position;
+        let own = &mut self.state.history;
+        history.into_iter().for_each(|(index, entry)| _ = own.entries.insert(index, entry));
+        while let Some(&(oldest, _)) = own.entries.get_min().filter(|(at, _)| *at <= dropped) {
+            own.entries.remove(&oldest);
+        }
+        // Without the history, no past state can be restored.
+        own.dropped =
+            if self.interests.cover(&Interest::History) { dropped } else { position.index };
+        touched
+    }
+
+    /// Removes interests, and the rows that only they needed.
+    pub fn release(&mut self, released: &[Interest]) {
+        released.iter().for_each(|interest| self.interests.remove(interest));
+        let interests = &self.interests;
+        let is_unneeded = |state: &State, row: &Before| !Needs { interests, state }.row(row);
+        Writing::new(&mut self.state).remove_where(is_unneeded);
+        if !interests.cover(&Interest::History) {
+            self.state.history = History { dropped: self.state.index, ..History::default() };
+        }
+    }
+
+    /// All rows, as the changes that turn an empty replica into this one.
+    pub fn as_changes(&self) -> Changes {
+        let state = &self.state;
+        Changes {
+            position: self.position,
+            time: state.time,
+            tables: state.tables,
+            is_whole: true,
+            has_all_coordinates: false,
+            rows: state.rows().collect(),
+            near: Vec::new(),
+            history: state.history.entries.iter().map(|(at, it)| (*at, Arc::clone(it))).collect(),
+            dropped: state.history.dropped,
+        }
+    }
+}
+
+/// Writes rows, and records what `apply` would have touched for them.
+struct Writing<'w> {
+    state: &'w mut State,
+    changes: EntryChanges,
+    /// The nodes on which an instance was replaced or removed, so that other rows may no longer be needed.
+    nodes: BTreeSet<NodeKey>,
+}
+
+impl<'w> Writing<'w> {
+    fn new(state: &'w mut State) -> Writing<'w> {
+        Writing { state, changes: EntryChanges::default(), nodes: BTreeSet::new() }
+    }
+
+    fn touched(self) -> Touched {
+        let mut touched = Touched::default();
+        touched.add(self.changes);
+        touched
+    }
+
+    fn remove_where(&mut self, is_removed: impl Fn(&State, &Before) -> bool) {
+        let removed: Vec<Before> =
+            self.state.rows().filter(|row| is_removed(self.state, row)).collect();
+        removed.iter().for_each(|row| self.write(row.without_row()));
+    }
+
+    fn remove_unneeded_on_nodes(&mut self, interests: &Interests) {
+        for key in std::mem::take(&mut self.nodes) {
+            let (state, needs) = (&*self.state, Needs { interests, state: self.state });
+            if needs.whole_node(&key) {
+                continue;
+            }
+            let instances = state
+                .instances_of(&key)
+                .map(|row| Before::Instance(key.instance(&row.id), Some(Arc::clone(row))));
+            let checks = state.checks_of(&key);
+            let checks = checks.map(|row| Before::Check(key.check(&row.id), Some(Arc::clone(row))));
+            let rows =
+                instances.chain(checks).chain([state.row_now(&Before::Node(key.clone(), None))]);
+            let unneeded: Vec<Before> = rows.filter(|row| !needs.row(row)).collect();
+            unneeded.iter().for_each(|row| self.write(row.without_row()));
+        }
+    }
+
+    fn write(&mut self, mut row: Before) {
+        let old = self.state.row_now(&row);
+        if old == row {
+            return;
+        }
+        self.share(&mut row);
+        self.touch(&old, &row);
+        self.state.restore(row);
+    }
+
+    /// Lets an instance share texts and tags with another of its service, as on a server.
+    fn share(&self, row: &mut Before) {
+        let Before::Instance(key, Some(row)) = row else { return };
+        let Some(row) = Arc::get_mut(row) else { return };
+        let service = ServiceKey::new(key.tenant, &row.service);
+        if let Some(sibling) = self.state.instances_of_service(&service).next() {
+            row.claim.share(sibling);
+            let _ = sibling.app().is_some_and(|known| row.claim.share_app(known));
+        }
+    }
+
+    fn touch(&mut self, old: &Before, new: &Before) {
+        let watches = match (old, new) {
+            (Before::Node(key, _), _) => {
+                self.changes.touch_whole_node(key.clone());
+                vec![Watch::Node(key.clone()), Watch::Nodes(key.tenant)]
+            }
+            (Before::Instance(key, old), Before::Instance(_, new)) => {
+                self.changes.touch_instance(key, old.clone());
+                old.iter().chain(new).for_each(|row| self.touch_service_of(key.tenant, row));
+                self.nodes.extend(old.as_ref().map(|_| key.node_key()));
+                vec![Watch::Node(key.node_key()), Watch::Services(key.tenant)]
+            }
+            (Before::Check(key, old), Before::Check(_, new)) => {
+                let node = key.node_key();
+                for row in old.iter().chain(new) {
+                    match self.state.instance(&node.instance(&row.instance)).cloned() {
+                        Some(instance) => self.touch_instance(key.tenant, &instance),
+                        None if row.instance.is_empty() => {
+                            self.changes.touch_whole_node(node.clone())
+                        }
+                        None => {}
+                    }
+                }
+                vec![Watch::Node(node), Watch::Checks(key.tenant)]
+            }
+            (Before::NodeMark(key, _), _) => vec![Watch::Node(key.clone())],
+            (Before::Service(key, _), _) => vec![Watch::Service(key.clone())],
+            (Before::Kv(key, _), _) => vec![Watch::Kv(key.clone())],
+            (Before::Session((tenant, _), _), _) => vec![Watch::Sessions(*tenant)],
+            (Before::Namespace((tenant, _), _), _) => vec![Watch::Namespaces(*tenant)],
+            (Before::CloudMapService((tenant, id), _), _) => {
+                // The records of its instances depend on it.
+                let node = Directory::new(self.state, *tenant).node(id);
+                self.changes.touch_whole_node(node.clone());
+                vec![Watch::CloudMapServices(*tenant), Watch::Node(node)]
+            }
+            (Before::PendingHealth(key, _), _) => vec![Watch::CloudMapServices(key.tenant)],
+            (Before::Query((tenant, _), _), _) => vec![Watch::Queries(*tenant)],
+            (Before::ConfigEntry(key, _), _) => vec![Watch::ConfigEntries(key.tenant)],
+            (Before::Coordinate((node, _), _), _) => vec![Watch::Coordinates(node.tenant)],
+            _ => Vec::new(),
+        };
+        watches.into_iter().for_each(|watch| self.changes.touch(watch));
+    }
+
+    /// Touches an instance whose checks change.
+    fn touch_instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
+        let key = NodeKey::new(tenant, &row.node).instance(&row.id);
+        self.changes.touch_instance(&key, Some(Arc::clone(row)));
+        self.touch_service_of(tenant, row);
+    }
+
+    /// Touches the service of an instance, and the other row of its task.
+    fn touch_service_of(&mut self, tenant: Tenant, row: &Instance) {
+        self.changes.touch(Watch::Service(ServiceKey::new(tenant, &row.service)));
+        let state = &*self.state;
+        if let Some(other) = state.withheld_for(tenant, row).or(state.served_instead(tenant, row)) {
+            let key = NodeKey::new(tenant, &other.node).instance(&other.id);
+            self.changes.touch_instance(&key, Some(Arc::clone(other)));
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Which rows belong to a set of interests. Servers decide by it what to send, and agents what to keep.
+//!
+//! Some rows are needed only because of others: the node and the checks of an instance whose service is held, and the
+//! other row of the same task (`same_task`).
+
+use crate::interest::{Interest, Interests};
+use crate::keys::{NodeKey, ServiceKey};
+use crate::state::State;
+use crate::tables::Before;
+use model::{Check, Instance, Node, Owner, Row, Tenant, Text};
+
+/// Interests in a state.
+#[derive(Clone, Copy)]
+pub(super) struct Needs<'n> {
+    pub interests: &'n Interests,
+    pub state: &'n State,
+}
+
+impl Needs<'_> {
+    /// Whether a row is needed; false for a key without a row.
+    pub fn row(self, row: &Before) -> bool {
+        match row {
+            _ if !row.exists() => false,
+            Before::Node(key, row) => row.as_ref().is_some_and(|row| self.node(key, row)),
+            Before::NodeMark(key, _) => self.has_instances_of(key),
+            Before::Instance(key, row) => {
+                row.as_ref().is_some_and(|row| self.instance(&key.node_key(), row))
+            }
+            Before::Service(key, _) => {
+                self.has(Interest::Services(key.tenant)) || self.has(Interest::Service(key.clone()))
+            }
+            Before::Check(key, row) => {
+                row.as_ref().is_some_and(|row| self.check(&key.node_key(), row))
+            }
+            Before::Hold(key, _) => self.has_instances_of(&key.node_key()),
+            Before::Kv(key, _) | Before::Tombstone(key, _) => self.has(Interest::Key(key.clone())),
+            // Only `apply` reads them.
+            Before::LockDelay(..) => false,
+            Before::Session((tenant, id), _) => self.has(Interest::Session(*tenant, *id)),
+            // They are few, and decide whether a source may write.
+            Before::Lease(..) => true,
+            Before::Namespace((tenant, _), _)
+            | Before::CloudMapService((tenant, _), _)
+            | Before::Revision((tenant, _), _)
+            | Before::Operation((tenant, _), _) => self.has(Interest::CloudMap(*tenant)),
+            Before::PendingHealth(key, _) => self.has(Interest::CloudMap(key.tenant)),
+            Before::Query((tenant, _), _) => self.has(Interest::Queries(*tenant)),
+            Before::ConfigEntry(key, _) => self.has(Interest::ConfigEntries(key.tenant)),
+            Before::Coordinate((node, _), _) => self.has(Interest::Coordinates(node.tenant)),
+        }
+    }
+
+    /// Whether all rows on a node are needed.
+    pub fn whole_node(self, key: &NodeKey) -> bool {
+        self.has(Interest::Node(key.clone()))
+    }
+
+    pub fn has(self, interest: Interest) -> bool {
+        self.interests.cover(&interest)
+    }
+
+    fn has_instances_of(self, key: &NodeKey) -> bool {
+        self.has(Interest::Services(key.tenant)) || self.whole_node(key)
+    }
+
+    fn node(self, key: &NodeKey, row: &Row<Node>) -> bool {
+        self.has(Interest::Nodes(key.tenant))
+            || self.whole_node(key)
+            || self.has_owner(key.tenant, &row.owner)
+            || self.has_address(key.tenant, &row.address)
+            || self.state.instances_of(key).any(|row| self.instance(key, row))
+    }
+
+    fn instance(self, node: &NodeKey, row: &Row<Instance>) -> bool {
+        let tenant = node.tenant;
+        self.has_service(tenant, row)
+            || self.has_instances_of(node)
+            || self.has_owner(tenant, &row.owner)
+            || self.has_address(tenant, &row.address)
+            || self.state.served_instead(tenant, row).is_some_and(|it| self.has_service(tenant, it))
+            || self.state.withheld_for(tenant, row).is_some_and(|it| self.has_service(tenant, it))
+    }
+
+    fn check(self, node: &NodeKey, row: &Row<Check>) -> bool {
+        let tenant = node.tenant;
+        if self.has(Interest::Checks(tenant))
+            || self.whole_node(node)
+            || self.has_owner(tenant, &row.owner)
+        {
+            return true;
+        }
+        if row.instance.is_empty() {
+            return self.state.instances_of(node).any(|row| self.has_service(tenant, row));
+        }
+        let Some(instance) = self.state.instance(&node.instance(&row.instance)) else {
+            return false;
+        };
+        let served = self.state.served_instead(tenant, instance);
+        self.has_service(tenant, instance) || served.is_some_and(|it| self.has_service(tenant, it))
+    }
+
+    fn has_service(self, tenant: Tenant, row: &Instance) -> bool {
+        self.interests.contains(&Interest::Service(ServiceKey::new(tenant, &row.service)))
+    }
+
+    fn has_owner(self, tenant: Tenant, owner: &Owner) -> bool {
+        self.interests.contains(&Interest::Owner(tenant, owner.clone()))
+    }
+
+    fn has_address(self, tenant: Tenant, address: &Text) -> bool {
+        address.parse().is_ok_and(|ip| self.interests.contains(&Interest::Address(tenant, ip)))
+    }
+}

@@ -21,7 +21,7 @@ use crate::time::{Jitter, Moment};
 use aliases::{Round, TargetRows};
 use catalog::Conflict;
 use model::{Author, CheckId, Folded, Status};
-use seams::{CatalogAccess, RegisterError};
+use seams::{CatalogAccess, RegisterError, Surroundings};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -88,6 +88,7 @@ enum Event {
     StoreEnded,
     Ended(Result<(Id, Task), JoinError>),
     TargetsChanged,
+    Surrounded(Surroundings),
     Due,
     Stop,
 }
@@ -211,6 +212,7 @@ impl EventLoop {
         mut done: UnboundedReceiver<Done>,
         stop: CancellationToken,
     ) {
+        let mut surroundings = self.config.surroundings.take();
         loop {
             self.start_due_work();
             let due = self.started + self.next_due().0;
@@ -222,6 +224,7 @@ impl EventLoop {
                 }
                 Some(ended) = self.tasks.join_next_with_id() => Event::Ended(ended),
                 () = self.target_rows.changed() => Event::TargetsChanged,
+                Some(now) = next(&mut surroundings) => Event::Surrounded(now),
                 () = tokio::time::sleep_until(due) => Event::Due,
                 Some(report) = reports.recv() => Event::Requested(report),
                 request = requests.recv(), if self.accepts_changes() => {
@@ -234,6 +237,7 @@ impl EventLoop {
                 Event::StoreEnded => self.store_ended(),
                 Event::Ended(ended) => self.task_ended(ended),
                 Event::TargetsChanged => self.targets_changed(),
+                Event::Surrounded(now) => self.syncer.surrounded(now, self.now()),
                 Event::Due => {
                     self.read_reports(&mut reports);
                     self.timers_due();
@@ -431,6 +435,13 @@ impl EventLoop {
         }
         info!("agent stopped");
     }
+}
+
+/// The next change of a client agent's surroundings; `None` at once on a server.
+async fn next(surroundings: &mut Option<watch::Receiver<Surroundings>>) -> Option<Surroundings> {
+    let surroundings = surroundings.as_mut()?;
+    surroundings.changed().await.ok()?;
+    Some(*surroundings.borrow_and_update())
 }
 
 /// Sends a result to a caller, which may have disconnected.

@@ -8,7 +8,7 @@ use crate::store::{Done, StartError, Store};
 use crate::time::WallTime;
 use model::{Author, Check, CheckId, Instance, InstanceId, NodeName, Registration, Status};
 use prometheus_client::registry::Registry;
-use seams::{BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar};
+use seams::{BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar, Surroundings};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -38,6 +38,9 @@ pub struct Config {
     /// length; default 1 minute. A longer time delays the correction of rows that others changed; a
     /// shorter one reads all rows of this node more often.
     pub full_sync_interval: Duration,
+    /// On a client agent: the interval grows with the number of members, and all registrations are compared when the
+    /// node is registered again.
+    pub surroundings: Option<watch::Receiver<Surroundings>>,
     /// The most bytes of one registration, as it is stored; default 1 MiB. With a higher limit,
     /// registrations may exceed the size of a log entry (4 MiB by default) and then never appear in
     /// the catalog. A lower limit rejects long metadata and check bodies.
@@ -88,6 +91,7 @@ impl Config {
             check_update_interval: Duration::from_secs(300),
             output_max_size: 4096,
             full_sync_interval: Duration::from_secs(60),
+            surroundings: None,
             registration_max_size: 1 << 20,
             scripts: Scripts::Off,
             discard_output: false,

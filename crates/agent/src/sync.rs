@@ -14,6 +14,7 @@ pub use plan::{CatalogTags, Scope, is_wanted};
 use crate::local::Touched;
 use crate::time::{Jitter, Moment};
 use model::{Author, Folded, Origin};
+use seams::Surroundings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ pub const LONGEST_RETRY: Duration = Duration::from_secs(15);
 
 /// The longest delay of a new change after failed passes, and of any pass while there is no leader.
 const FRESH_RETRY: Duration = Duration::from_secs(1);
+
+/// Up to this many members, all registrations are compared at the configured interval.
+const SMALL_CLUSTER: usize = 128;
 
 /// Schedules passes. Only one runs at a time; changes during a pass are in the next one.
 #[derive(Debug)]
@@ -40,6 +44,9 @@ pub struct Syncer {
     running: Option<Running>,
     delayed: DelayedOutputs,
     interval: Duration,
+    surroundings: Surroundings,
+    /// Whether the running pass may be older than the node's registration.
+    is_outdated: bool,
 }
 
 #[derive(Debug)]
@@ -80,7 +87,26 @@ impl Syncer {
             running: None,
             delayed: DelayedOutputs::default(),
             interval,
+            surroundings: Surroundings::default(),
+            is_outdated: false,
         }
+    }
+
+    /// Takes note of the cluster. If the node was registered anew, everything is compared immediately.
+    pub fn surrounded(&mut self, surroundings: Surroundings, now: Moment) {
+        let before = std::mem::replace(&mut self.surroundings, surroundings);
+        if surroundings.registered.is_some() && surroundings.registered != before.registered {
+            (self.full_due, self.retry_at) = (now, None);
+            self.is_outdated = self.running.is_some();
+        }
+    }
+
+    /// The interval grows by its configured length each time the cluster doubles.
+    ///
+    /// Source: Consul, "Anti-entropy", periodic synchronisation.
+    fn scaled_interval(&self) -> Duration {
+        let parts = self.surroundings.members.div_ceil(SMALL_CLUSTER).max(1);
+        self.interval * (parts.next_power_of_two().ilog2() + 1)
     }
 
     /// Schedules changed registrations and returns the number of the change.
@@ -135,8 +161,8 @@ impl Syncer {
         self.failures = 0;
         self.retry_at = None;
         let Some(running) = self.running.take() else { return 0 };
-        if running.scope.everything {
-            self.full_due = now + self.interval + jitter.below(self.interval);
+        if !std::mem::take(&mut self.is_outdated) && running.scope.everything {
+            self.full_due = now + self.scaled_interval() + jitter.below(self.scaled_interval());
         }
         running.up_to
     }

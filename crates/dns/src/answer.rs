@@ -55,6 +55,8 @@ pub(crate) struct Context<'a> {
     pub viewer: &'a Viewer,
     /// Seconds since 1970, for the SOA's serial.
     pub now: u32,
+    /// For how many seconds the rows have been without a leader; 0 while they are current.
+    pub age_s: u32,
     /// Whether names that we have no records for are left to the recursors.
     pub forwards: bool,
     /// The host names outside our zones that were resolved; `None` on the hot path.
@@ -125,7 +127,9 @@ pub(crate) fn packet(
     }
     match question_into(context, question, out, scratch) {
         Ok(reply) => Outcome::Reply(reply),
-        Err(Detour::Service(..) | Detour::Node(_)) => Outcome::Detour(DetourReason::NotHeld),
+        Err(Detour::Service(..) | Detour::Node(_) | Detour::Address(_)) => {
+            Outcome::Detour(DetourReason::NotHeld)
+        }
         Err(Detour::Datacenter(_)) => Outcome::Detour(DetourReason::Datacenter),
         Err(Detour::Foreign) => Outcome::Detour(DetourReason::Foreign),
         Err(Detour::Hosts) => Outcome::Detour(DetourReason::HostName),
@@ -141,6 +145,11 @@ pub(crate) fn question_into<'q>(
 ) -> Result<Reply, Detour<'q>> {
     scratch.unresolved.clear();
     let reply = respond(context, question, out, scratch)?;
+    if !context.encoded.is_complete
+        && let Some(detour) = scratch.not_held.take()
+    {
+        return Err(detour);
+    }
     match scratch.unresolved.is_empty() {
         true => Ok(reply),
         false => Err(Detour::Hosts),

@@ -194,8 +194,16 @@ fn compose(
     let channel = if tcp { Channel::Tcp } else { Channel::Udp };
     let forwards = options.routes.find(&question.name).is_some();
     let hosts = Hosts::unresolved();
-    let context =
-        Context { options, encoded, channel, viewer, now: 0, forwards, hosts: Some(&hosts) };
+    let context = Context {
+        options,
+        encoded,
+        channel,
+        viewer,
+        now: 0,
+        age_s: 0,
+        forwards,
+        hosts: Some(&hosts),
+    };
     let mut out = vec![0; 1 << 16];
     let mut scratch = Scratch::new();
     let reply = match answer::question_into(context, question, &mut out, &mut scratch) {

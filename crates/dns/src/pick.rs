@@ -7,6 +7,7 @@
 //! before and after each response: the swaps are undone, so the cost depends on the number of records and not
 //! on the service.
 
+use crate::answer::Detour;
 use crate::encoded::{CONSUL, Chunk, Row, ServiceRow};
 use dnswire::rtype;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -33,6 +34,8 @@ pub(crate) struct Scratch {
     pub accepted: Vec<Accepted>,
     /// Host names in the response that recursors have to resolve, in wire form.
     pub unresolved: Vec<Box<[u8]>>,
+    /// The rows of a host name in the response that this agent does not hold.
+    pub not_held: Option<Detour<'static>>,
 }
 
 /// An SRV record in the response, whose glue is written later.
@@ -130,6 +133,7 @@ impl Scratch {
             seen: Seen::new(),
             accepted: Vec::with_capacity(1024),
             unresolved: Vec::new(),
+            not_held: None,
         }
     }
 

@@ -46,6 +46,7 @@ impl Live {
                     channel,
                     viewer,
                     now: now(),
+                    age_s: 0,
                     forwards: false,
                     hosts,
                 };

@@ -30,6 +30,7 @@ pub struct Round<'r> {
     encoded: Guard<Arc<EncodedView>>,
     scratch: &'r mut Scratch,
     now: u32,
+    age_s: u32,
     needs_leader: bool,
 }
 
@@ -57,6 +58,7 @@ impl Responder {
             encoded,
             scratch: &mut self.scratch,
             now: now(),
+            age_s: self.settings.staleness.age_s(),
             needs_leader,
         }
     }
@@ -78,10 +80,18 @@ impl Round<'_> {
         out: &mut [u8],
     ) -> Outcome {
         let viewer = &Viewer::Client(client);
-        let Round { options, encoded, now, .. } = self;
+        let Round { options, encoded, now, age_s, .. } = self;
         let forwards = options.recurses;
-        let context =
-            Context { options, encoded, channel, viewer, now: *now, forwards, hosts: None };
+        let context = Context {
+            options,
+            encoded,
+            channel,
+            viewer,
+            now: *now,
+            age_s: *age_s,
+            forwards,
+            hosts: None,
+        };
         match answer::packet(context, packet, out, self.scratch) {
             Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotHeld),
             outcome => outcome,

@@ -14,7 +14,7 @@ use crate::recurse::{self, Forwarded, Hosts, Recursion};
 use crate::responder::now;
 use crate::table::Table;
 use crate::zone::Viewer;
-use catalog::{Held, NotHeld, View};
+use catalog::View;
 use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
@@ -87,6 +87,8 @@ enum Missing {
     /// The rows under a key of a scheme.
     Service(usize, String),
     Node(String),
+    /// The names of an address.
+    Address(IpAddr),
     /// The rows of another datacenter.
     Datacenter(usize),
     /// The response of a recursor.
@@ -106,6 +108,9 @@ struct Obtained {
 
 /// How often a response is made again because it contains further host names.
 pub(crate) const HOST_ROUNDS: usize = 3;
+
+/// How often rows are added for one response: those of the name, and those of the host names in it.
+const ROW_ROUNDS: usize = 16;
 
 impl Slow {
     /// Handles jobs, `most` at a time, until all senders are dropped.
@@ -143,7 +148,7 @@ impl Slow {
         let needs_leader = self.settings.staleness.needs_leader();
         let encoded = self.table.load();
         let options = self.settings.load();
-        let context = context(&options, channel, &encoded);
+        let context = self.context(&options, channel, &encoded);
         let viewer = &Viewer::Client(Some(client));
         let context = Context { forwards: options.recurses, viewer, ..context };
         self.pool.with(|buffers| {
@@ -179,7 +184,7 @@ impl Slow {
         Client { ip, mut permit }: Client,
     ) -> Answered {
         let mut obtained = Obtained::default();
-        let (mut rows, mut datacenter, mut host_rounds) = (None, None, 0);
+        let (mut rows, mut datacenter, mut host_rounds, mut row_rounds) = (None, None, 0, 0);
         let mut needs_leader = self.settings.staleness.needs_leader();
         loop {
             // The encoded view is released before anything is awaited.
@@ -192,7 +197,7 @@ impl Slow {
                 Ok((reply, _)) if needs_leader && reply.rcode != rcode::REFUSED => {
                     let confirmed = self.own.current(Consistency::Default);
                     tokio::time::timeout(self.hold, confirmed).await.ok()?.ok()?;
-                    (rows, needs_leader) = (None, false);
+                    (rows, datacenter, needs_leader) = (None, None, false);
                 }
                 Ok(answered) => return Some(answered),
                 Err(Missing::Response) => {
@@ -212,16 +217,13 @@ impl Slow {
                     host_rounds += 1;
                     obtained.hosts.is_final = host_rounds == HOST_ROUNDS;
                 }
-                Err(Missing::Datacenter(other)) if rows.is_none() => {
+                Err(Missing::Datacenter(other)) if datacenter.is_none() => {
                     datacenter = Some(&self.others[other]);
                     rows = Some(self.others[other].0.empty());
                 }
-                // Rows that were obtained are complete.
-                Err(missing) if rows.as_ref().is_none_or(|_| datacenter.is_some()) => {
-                    rows = Some(match datacenter.take() {
-                        Some((encoder, reader)) => self.obtain(encoder, &**reader, missing).await?,
-                        None => self.obtain(&self.table.encoder(), &*self.own, missing).await?,
-                    });
+                Err(missing) if row_rounds < ROW_ROUNDS => {
+                    row_rounds += 1;
+                    rows = Some(self.obtain(datacenter, rows, missing).await?);
                 }
                 Err(_) => return None,
             }
@@ -266,7 +268,7 @@ impl Slow {
             let forwards = options.recurses && !obtained.is_local;
             let (hosts, viewer) = (Some(&obtained.hosts), &Viewer::Client(Some(client)));
             let context =
-                Context { forwards, hosts, viewer, ..context(&options, channel, encoded) };
+                Context { forwards, hosts, viewer, ..self.context(&options, channel, encoded) };
             let Buffers { scratch, out } = buffers;
             let random = obtained.random.unwrap_or(*scratch.random());
             *scratch.random() = random;
@@ -274,6 +276,7 @@ impl Slow {
                 Ok(reply) => Ok((reply, out[..reply.length].to_vec())),
                 Err(Detour::Service(scheme, key)) => Err(Missing::Service(scheme, name(key))),
                 Err(Detour::Node(node)) => Err(Missing::Node(name(node))),
+                Err(Detour::Address(ip)) => Err(Missing::Address(ip)),
                 Err(Detour::Datacenter(other)) => Err(Missing::Datacenter(other)),
                 Err(Detour::Foreign) => Err(Missing::Response),
                 Err(Detour::Hosts) => {
@@ -287,41 +290,68 @@ impl Slow {
         let encoded = self.table.load();
         self.pool.with(|buffers| {
             let options = self.settings.load();
-            let context = context(&options, channel, &encoded);
+            let context = self.context(&options, channel, &encoded);
             let reply = answer::failure(context, question, &mut buffers.out, &mut buffers.scratch);
             (reply, buffers.out[..reply.length].to_vec())
         })
     }
 
-    /// Obtains and encodes what is missing; `None` if it takes too long.
+    /// Adds what is missing to the rows so far, or to a copy of the table; `None` if it cannot be obtained in time.
     async fn obtain(
         &self,
-        encoder: &Encoder,
-        reader: &dyn Reader,
+        datacenter: Option<&(Encoder, Arc<dyn Reader>)>,
+        rows: Option<EncodedView>,
         missing: Missing,
     ) -> Option<EncodedView> {
-        let look = |view: &View| -> Held<EncodedView> {
+        let own = self.table.encoder();
+        let (encoder, reader) =
+            datacenter.map_or((&*own, &self.own), |(encoder, reader)| (encoder, reader));
+        let copy = || rows.clone().unwrap_or_else(|| EncodedView::clone(&self.table.load()));
+        let add = |view: &View| {
+            let mut encoded = copy();
             match &missing {
-                Missing::Service(scheme, key) => encoder.one_service(view, *scheme, key),
-                Missing::Node(name) => encoder.one_node(view, name),
-                Missing::Datacenter(_) | Missing::Response | Missing::Hosts(..) => {
-                    Ok(encoder.empty())
+                // The table follows the view.
+                _ if encoded.is_complete => {}
+                Missing::Service(scheme, key) => {
+                    encoder.add_service(&mut encoded, view, *scheme, key)?
                 }
+                Missing::Node(name) => encoder.add_node(&mut encoded, view, name)?,
+                Missing::Address(ip) => encoder.add_address(&mut encoded, view, *ip)?,
+                Missing::Datacenter(_) | Missing::Response | Missing::Hosts(..) => {}
             }
+            Ok(encoded)
         };
-        let NotHeld(interest) = match look(&reader.view()) {
-            Ok(encoded) => return Some(encoded),
-            Err(not_held) => not_held,
-        };
-        let held = tokio::time::timeout(self.hold, reader.hold(interest, self.hold)).await;
-        let view = held.ok()?.ok()?;
-        look(&view).ok()
+        let added = seams::evaluate(&**reader, reader.view(), self.hold, add);
+        match (tokio::time::timeout(self.hold, added).await, &missing) {
+            (Ok(Ok(encoded)), _) => Some(encoded),
+            // Most addresses are not ours, and recursors answer for them without a server.
+            (_, Missing::Address(ip)) if self.settings.load().recurses => {
+                let mut encoded = copy();
+                encoded.held_address = Some(*ip);
+                Some(encoded)
+            }
+            _ => None,
+        }
     }
-}
 
-fn context<'a>(options: &'a Options, channel: Channel, encoded: &'a EncodedView) -> Context<'a> {
-    let viewer = &Viewer::Client(None);
-    Context { options, encoded, channel, viewer, now: now(), forwards: false, hosts: None }
+    fn context<'a>(
+        &self,
+        options: &'a Options,
+        channel: Channel,
+        encoded: &'a EncodedView,
+    ) -> Context<'a> {
+        let (viewer, age_s) = (&Viewer::Client(None), self.settings.staleness.age_s());
+        Context {
+            options,
+            encoded,
+            channel,
+            viewer,
+            now: now(),
+            age_s,
+            forwards: false,
+            hosts: None,
+        }
+    }
 }
 
 fn refused(packet: &[u8], code: u8) -> Answered {

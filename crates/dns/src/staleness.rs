@@ -2,22 +2,27 @@
 //!
 //! They do on a server that has only a part of the catalog, whose "no such name" resolvers would keep, and beyond
 //! `max_stale`. Such queries take the slow path, and get SERVFAIL without a leader, so that clients try another
-//! server. The age of a view is behind a lock, so a task follows it, and DNS threads read only a flag.
+//! server. Responses from rows without a leader state their age. That is behind a lock, so a task follows it, and DNS
+//! threads read only a flag and a number.
 
 use crate::live::Settings;
 use seams::Reader;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The shortest time between two decisions, and so how much older than `max_stale` a response can be.
 const PERIOD: Duration = Duration::from_millis(100);
 
+/// The longest time between two decisions, and so until responses state their age.
+const LONGEST_PERIOD: Duration = Duration::from_millis(500);
+
 /// The latest decision.
 #[derive(Debug, Default)]
 pub(crate) struct Staleness {
     needs_leader: AtomicBool,
+    age_s: AtomicU32,
     changed: Notify,
 }
 
@@ -25,6 +30,11 @@ impl Staleness {
     /// Whether responses from the table need the leader's confirmation.
     pub fn needs_leader(&self) -> bool {
         self.needs_leader.load(Relaxed)
+    }
+
+    /// For how many seconds the rows have been without a leader; 0 while there is one.
+    pub fn age_s(&self) -> u32 {
+        self.age_s.load(Relaxed)
     }
 
     /// Makes the task decide again.
@@ -55,5 +65,8 @@ fn decide(settings: &Settings, reader: &dyn Reader) -> Duration {
         Some(limit) => limit.saturating_sub(reader.contact().1),
     };
     settings.staleness.needs_leader.store(fresh_for.is_zero(), Relaxed);
-    fresh_for.max(PERIOD)
+    let (has_leader, age) = reader.contact();
+    let age_s = if has_leader { 0 } else { u32::try_from(age.as_secs()).unwrap_or(u32::MAX) };
+    settings.staleness.age_s.store(age_s, Relaxed);
+    if age_s > 0 { PERIOD } else { fresh_for.clamp(PERIOD, LONGEST_PERIOD) }
 }

@@ -14,6 +14,10 @@ pub struct ExtendedError<'t> {
 impl ExtendedError<'_> {
     /// Other Error: only the text explains it.
     pub const OTHER: u16 = 0;
+    /// The answer is from data that could not be refreshed.
+    pub const STALE_ANSWER: u16 = 3;
+    /// The same for NXDOMAIN.
+    pub const STALE_NXDOMAIN: u16 = 19;
     /// Not Ready: the server cannot answer yet.
     pub const NOT_READY: u16 = 14;
     /// Not Authoritative: the server does not serve the zone.

@@ -103,13 +103,20 @@ impl Identity {
             ("id", self.node_id.to_string()),
             ("segment", String::new()),
             ("build", format!("{}:{revision}", self.version)),
-            ("port", self.server_address.port().to_string()),
-            ("wan_join_port", self.serf_wan_port.to_string()),
         ]);
-        for (name, value) in [("vsn", 2), ("vsn_min", 2), ("vsn_max", 3), ("raft_vsn", 3)] {
-            tags.insert(name, value.to_string());
-        }
-        for (name, value) in [("acls", 0), ("ft_fs", 1), ("ft_si", 1)] {
+        let (port, wan) = (self.server_address.port(), self.serf_wan_port);
+        let of_server = [
+            ("port", port),
+            ("wan_join_port", wan),
+            ("raft_vsn", 3),
+            ("acls", 0),
+            ("ft_fs", 1),
+            ("ft_si", 1),
+        ];
+        let of_server = of_server.into_iter().filter(|_| self.server);
+        for (name, value) in
+            [("vsn", 2), ("vsn_min", 2), ("vsn_max", 3)].into_iter().chain(of_server)
+        {
             tags.insert(name, value.to_string());
         }
         if self.bootstrap {

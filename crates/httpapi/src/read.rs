@@ -214,9 +214,6 @@ pub trait ReadFormat: Send + Sync {
     }
 }
 
-/// The most attempts to obtain data that this node does not have.
-pub const MOST_HOLDS: usize = 8;
-
 /// Responds to a read, and waits for a change if the request has an index.
 pub async fn answer(call: Box<Call>, read: &Read) -> Answer {
     let options = match read.format.options(&call) {
@@ -448,23 +445,20 @@ impl ReadRequest<'_> {
         }
         let limit = self.call.context.settings.hold_limit;
         let scheduler = &self.call.scheduler;
-        let mut attempts = 0;
+        let mut fetches = 0;
         loop {
             let find_made = || self.cached(&view, reader, ResponseCache::peek);
             let make = |execution| self.make(execution, &view, since, reader);
             let auth = view.authorizer(&self.call.token);
             let evaluation =
                 scheduler.evaluate(self.work(&auth), self.on_overload, find_made, make);
-            let interest = match evaluation.await {
+            let missing = match evaluation.await {
                 Ok(found) => return Ok((found, view.index())),
                 Err(Stop::Problem(problem)) => return Err(problem),
-                Err(Stop::NotHeld(not_held)) => not_held.0,
+                Err(Stop::NotHeld(missing)) => missing,
             };
-            attempts += 1;
-            if attempts > MOST_HOLDS {
-                return Err(ReadError::NotHeld(interest).into());
-            }
-            view = reader.hold(interest, limit).await?;
+            view = reader.hold(seams::next_fetch(missing, fetches)?, limit).await?;
+            fetches += 1;
         }
     }
 

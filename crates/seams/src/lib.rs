@@ -36,7 +36,7 @@ pub use logged::LoggedComplaints;
 pub use marks::Marks;
 pub use membership::{
     LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError, ServerHealth,
-    ServerRef,
+    ServerRef, Surroundings,
 };
 pub use monitor::{LogLevel, LogLines, LogMonitor, TooManyMonitors};
 pub use names::{
@@ -46,7 +46,9 @@ pub use names::{
 pub use pool::{GossipPool, PoolEvent, PoolStats};
 pub use prober::Prober;
 pub use projection::Projection;
-pub use reader::{Consistency, Leadership, LogPosition, ReadError, Reader, evaluate};
+pub use reader::{
+    Consistency, Leadership, LogPosition, MOST_FETCHES, ReadError, Reader, evaluate, next_fetch,
+};
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, RegisterError, Registrar};
 pub use sessions::Sessions;

@@ -1,6 +1,7 @@
 //! The members of the datacenter, and its servers.
 
 use crate::BoxFuture;
+use model::Index;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, SystemTime};
@@ -31,6 +32,16 @@ pub enum MemberStatus {
     Left,
     /// It does not answer any more.
     Failed,
+}
+
+/// What a client agent's anti-entropy depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Surroundings {
+    /// The number of members.
+    pub members: usize,
+    /// The index at which the leader registered this node; `None` while it has not. After a new registration, the catalog
+    /// has none of the node's services.
+    pub registered: Option<Index>,
 }
 
 /// A server of the replicated log.

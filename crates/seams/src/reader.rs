@@ -22,8 +22,8 @@ pub enum ReadError {
     /// There is no leader at the moment. Retry, or request a stale read.
     #[error("no cluster leader")]
     NoLeader,
-    /// This node does not hold the requested rows, and they did not arrive in time. Retry.
-    #[error("{0:?} did not arrive in time")]
+    /// This agent does not hold the requested rows, and no server sent them in time. Retry.
+    #[error("this agent does not hold {0}, and no server responded in time")]
     NotHeld(Interest),
     /// This process is shutting down. Send the request to another node.
     #[error("shutting down")]
@@ -120,8 +120,19 @@ pub trait Reader: Send + Sync {
     fn log_position(&self) -> LogPosition;
 }
 
-/// How many times [`evaluate`] fetches rows.
-const MAX_FETCHES: usize = 4;
+/// How many times a reader fetches rows for one result, and how often of these only the rows that it lacks.
+pub const MOST_FETCHES: usize = 12;
+const NARROW_FETCHES: usize = 4;
+
+/// What to fetch after this many fetches for the same result; an error if it is too many. A reader that needs one node
+/// or service after the other gets all of them.
+pub fn next_fetch(NotHeld(interest): NotHeld, fetches: usize) -> Result<Interest, ReadError> {
+    match fetches {
+        ..NARROW_FETCHES => Ok(interest),
+        NARROW_FETCHES..MOST_FETCHES => Ok(interest.widened()),
+        _ => Err(ReadError::NotHeld(interest)),
+    }
+}
 
 /// Evaluates a function of a view, and again with each view that has the rows it lacked.
 pub async fn evaluate<T>(
@@ -130,11 +141,12 @@ pub async fn evaluate<T>(
     limit: Duration,
     mut function: impl FnMut(&View) -> Held<T>,
 ) -> Result<T, ReadError> {
-    for _ in 0..MAX_FETCHES {
+    let mut fetches = 0;
+    loop {
         match function(&view) {
             Ok(value) => return Ok(value),
-            Err(NotHeld(interest)) => view = reader.hold(interest, limit).await?,
+            Err(missing) => view = reader.hold(next_fetch(missing, fetches)?, limit).await?,
         }
+        fetches += 1;
     }
-    function(&view).map_err(|NotHeld(interest)| ReadError::NotHeld(interest))
 }

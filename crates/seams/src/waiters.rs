@@ -45,16 +45,10 @@ impl Waiters {
     /// Subscribes to changes of these keys.
     pub fn subscribe(&self, watches: &[Watch]) -> Subscription {
         let id = self.inner.next.fetch_add(1, Ordering::Relaxed);
-        let signal = Arc::new(Notify::new());
-        for watch in watches {
-            if let Watch::KvPrefix(prefix) = watch {
-                let mut lengths = lock(&self.inner.prefix_lengths);
-                *lengths.entry(prefix.key.as_bytes().len()).or_default() += 1;
-            }
-            let mut shard = lock(self.shard(watch));
-            shard.entry(watch.clone()).or_default().insert(id, Arc::clone(&signal));
-        }
-        Subscription { waiters: self.clone(), id, watches: watches.to_vec(), signal }
+        let (waiters, signal) = (self.clone(), Arc::default());
+        let mut subscription = Subscription { waiters, id, watches: Vec::new(), signal };
+        subscription.extend(watches);
+        subscription
     }
 
     /// Wakes the subscriptions to changed keys and returns how many were notified.
@@ -120,6 +114,23 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 impl Subscription {
+    /// Subscribes to changes of these keys too.
+    pub fn extend(&mut self, watches: &[Watch]) {
+        for watch in watches {
+            if let Watch::KvPrefix(prefix) = watch {
+                let mut lengths = lock(&self.waiters.inner.prefix_lengths);
+                *lengths.entry(prefix.key.as_bytes().len()).or_default() += 1;
+            }
+            let mut shard = lock(self.waiters.shard(watch));
+            shard.entry(watch.clone()).or_default().insert(self.id, Arc::clone(&self.signal));
+        }
+        if self.watches.is_empty() {
+            // A blocking query keeps no spare capacity.
+            self.watches.reserve_exact(watches.len());
+        }
+        self.watches.extend_from_slice(watches);
+    }
+
     /// Waits until one of the keys changes, or returns immediately if one changed since the last
     /// call or since subscribing.
     ///

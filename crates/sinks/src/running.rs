@@ -7,8 +7,8 @@
 use crate::Meters;
 use crate::gauges::Gauges;
 use crate::plug::{Configured, Tools};
-use catalog::{View, Watch};
-use model::Index;
+use catalog::{Interest, View, Watch};
+use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use seams::{
     Applied, BoxFuture, Complaint, LoggedComplaints, Position, Reader, Sink, SinkAccess,
@@ -23,6 +23,9 @@ use tracing::{info, warn};
 
 /// A sink that has been applying a view for longer than this is reported: what takes long must go on in the background.
 const LONGEST_APPLY: Duration = Duration::from_secs(30);
+
+/// The time between two attempts of a client agent to fetch all services.
+const FETCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// All sinks that run. Dropped, they end, and the outside stays as it is.
 pub struct Running {
@@ -214,7 +217,7 @@ impl Follower {
         let subscription = self.reader.subscribe(&self.watches);
         loop {
             let began = Instant::now();
-            let view = self.reader.view();
+            let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
             let Applied { is_complete, complaints } = self.apply(&view).await;
             self.position.applied(view.index(), began, is_complete);
@@ -229,6 +232,19 @@ impl Follower {
             tokio::select! {
                 () = subscription.changed() => {}
                 () = self.sink.changed() => {}
+            }
+        }
+    }
+
+    /// The newest view. A client agent first fetches all services: from a part, a sink would remove the others.
+    fn whole_view(&self) -> impl Future<Output = Arc<View>> + use<> {
+        let reader = Arc::clone(&self.reader);
+        async move {
+            loop {
+                match reader.hold(Interest::Registry(Tenant::DEFAULT), LONGEST_APPLY).await {
+                    Ok(view) => return view,
+                    Err(_) => tokio::time::sleep(FETCH_PAUSE).await,
+                }
             }
         }
     }

@@ -49,9 +49,8 @@ impl Failure {
     /// registrations are in the catalog shortly after an election.
     pub fn longest_retry(&self) -> Duration {
         match self {
-            Failure::Read(ReadError::NoLeader) | Failure::Write(WriteError::NoLeader) => {
-                FRESH_RETRY
-            }
+            Failure::Read(ReadError::NoLeader | ReadError::NotHeld(_))
+            | Failure::Write(WriteError::NoLeader) => FRESH_RETRY,
             _ => LONGEST_RETRY,
         }
     }

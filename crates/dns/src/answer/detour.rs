@@ -2,6 +2,7 @@
 
 use dnswire::Unusual;
 use std::borrow::Cow;
+use std::net::IpAddr;
 
 /// Why a query cannot be answered from this encoded view.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,6 +11,8 @@ pub(crate) enum Detour<'n> {
     Service(usize, Cow<'n, [u8]>),
     /// The node is not held here.
     Node(Cow<'n, [u8]>),
+    /// The names of the address are not held here.
+    Address(IpAddr),
     /// The name is in another datacenter: the index in `Options::others`.
     Datacenter(usize),
     /// The name is for the recursors.
@@ -23,6 +26,7 @@ impl Detour<'_> {
         match self {
             Detour::Service(scheme, key) => Detour::Service(scheme, key.into_owned().into()),
             Detour::Node(node) => Detour::Node(node.into_owned().into()),
+            Detour::Address(ip) => Detour::Address(ip),
             Detour::Datacenter(other) => Detour::Datacenter(other),
             Detour::Foreign => Detour::Foreign,
             Detour::Hosts => Detour::Hosts,

@@ -10,7 +10,7 @@
 //! deep in a chain.
 
 use super::reason::Cut;
-use super::{Answer, Context};
+use super::{Answer, Context, Detour};
 use crate::encoded::{NodeFacts, ServiceRow, Target};
 use crate::naming::Lookup;
 use crate::pick::Want;
@@ -144,8 +144,8 @@ impl<'a> Answer<'a, '_, '_> {
         })
     }
 
-    /// What a host name refers to, if it is in our zones.
-    pub(super) fn known(&self, host: &[u8]) -> Option<Known<'a>> {
+    /// What a host name refers to, if it is in our zones. Rows that are not held are noted for the slow path.
+    pub(super) fn known(&mut self, host: &[u8]) -> Option<Known<'a>> {
         let Context { encoded, viewer, .. } = self.context;
         let name = Name::parse(host).ok()?;
         let ZoneMatch::Inside(zone, before) = encoded.zones.find_for(&name, viewer) else {
@@ -155,11 +155,18 @@ impl<'a> Answer<'a, '_, '_> {
         let is_here = |named| self.is_here(named) == Ok(true);
         match zone.look_up(&name, before, rtype::ANY) {
             Lookup::Node { node, datacenter } if is_here(datacenter) => {
-                encoded.node(node).map(Known::Node)
+                let found = encoded.node(node);
+                if found.is_none() && !encoded.has_all_nodes {
+                    self.scratch.not_held = Some(Detour::Node(node.to_vec().into()));
+                }
+                found.map(Known::Node)
             }
             Lookup::Rows { key, tag, datacenter } if is_here(datacenter) => {
-                let service = encoded.rows(zone.number).service(key)?;
-                let (service, tag) = encoded.selected(service, tag);
+                let found = encoded.rows(zone.number).service(key);
+                if found.is_none() && !encoded.is_complete {
+                    self.scratch.not_held = Some(Detour::Service(zone.number, key.to_vec().into()));
+                }
+                let (service, tag) = encoded.selected(found?, tag);
                 Some(Known::Service(service, tag))
             }
             Lookup::Address(ip) => Some(Known::Address(ip)),
@@ -168,7 +175,7 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// Whether there are records for the chain's last host name that the response does not have yet.
-    fn has_more(&self, chain: AliasChain<'_>, limits: &TargetLimits) -> bool {
+    fn has_more(&mut self, chain: AliasChain<'_>, limits: &TargetLimits) -> bool {
         match self.known(chain.host) {
             Some(Known::Node(node)) => {
                 let next = node.addresses.host.as_ref().is_some_and(|next| !chain.has(next));

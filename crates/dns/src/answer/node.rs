@@ -13,7 +13,7 @@ impl<'a> Answer<'a, '_, '_> {
         let encoded = self.context.encoded;
         let node = match encoded.node(name) {
             Some(node) => node,
-            None if encoded.is_complete => {
+            None if encoded.has_all_nodes => {
                 // A node `a.b` makes `b.node` an existing name.
                 return Ok(match encoded.has_node_below(name) {
                     true => self.no_data(Absence::OnlyBelow),

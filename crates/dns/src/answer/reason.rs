@@ -222,7 +222,10 @@ impl<'a> Answer<'a, '_, '_> {
         }
         let mut text = Text { bytes: [0; LONGEST_TEXT], length: 0 };
         let room = self.writer.room().saturating_sub(edns.answer_length() + ExtendedError::FIXED);
-        let error = self.extended_error(&mut text, room);
+        let error = match self.context.age_s {
+            0 => self.extended_error(&mut text, room),
+            _ => self.stale_error(&mut text, room, code),
+        };
         // Its space was reserved; it fails only if the question alone fills the response.
         let _ = self.writer.opt(edns, code, error);
     }
@@ -251,6 +254,35 @@ impl<'a> Answer<'a, '_, '_> {
             }
             why => why,
         }
+    }
+
+    /// The extended error of a response from rows without a leader: their age, then the reason if there is one.
+    #[cold]
+    fn stale_error<'t>(
+        &self,
+        text: &'t mut Text,
+        room: usize,
+        code: u8,
+    ) -> Option<ExtendedError<'t>>
+    where
+        'a: 't,
+    {
+        if code == rcode::SERVFAIL {
+            return self.extended_error(text, room);
+        }
+        text.put(b"last known state, ");
+        text.put_number(self.context.age_s);
+        text.put(b" s old");
+        let mut other = Text { bytes: [0; LONGEST_TEXT], length: 0 };
+        if let Some(reason) = self.extended_error(&mut other, room) {
+            text.put(b"; ");
+            text.put(reason.text);
+        }
+        let code = match code {
+            rcode::NXDOMAIN => ExtendedError::STALE_NXDOMAIN,
+            _ => ExtendedError::STALE_ANSWER,
+        };
+        Some(ExtendedError { code, text: text.written() })
     }
 
     /// The extended error, with the longest of its texts that fits.

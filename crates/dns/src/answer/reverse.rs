@@ -16,9 +16,13 @@ impl<'a> Answer<'a, '_, '_> {
         let before_apex = reverse::before_apex(name, before, six);
         self.zone_match = ZoneMatch::Reverse { before: before_apex, six };
         let ip = reverse::parse(name, before, six);
-        let is_ours = ip.is_some_and(|ip| {
-            self.context.encoded.pointers(ip).any(|pointer| self.has_dns_name(pointer))
-        });
+        let encoded = self.context.encoded;
+        if let Some(ip) = ip.filter(|ip| !encoded.is_complete && encoded.held_address != Some(*ip))
+        {
+            return Err(Detour::Address(ip));
+        }
+        let is_ours =
+            ip.is_some_and(|ip| encoded.pointers(ip).any(|pointer| self.has_dns_name(pointer)));
         if self.context.forwards && !is_ours {
             return Err(Detour::Foreign);
         }

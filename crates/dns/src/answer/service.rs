@@ -45,6 +45,12 @@ impl<'a> Answer<'a, '_, '_> {
         let (service, selected) = self.select(service, tag, want);
         self.candidates = selected.wanted;
         if selected.served == 0 {
+            // A client agent has an empty row for a service that it knows not to exist.
+            if !encoded.is_complete
+                && encoded.rows(scheme).service(key).is_some_and(|row| row.chunks.is_empty())
+            {
+                return self.no_such_service(scheme, key);
+            }
             self.explain_empty(service, tag, want);
             if names_port && self.why == Why::Empty(Absence::NoSuchTag) {
                 self.why = Why::Empty(Absence::NoSuchPort);

@@ -1,6 +1,7 @@
 //! Encodes catalog views: completely, or incrementally from the previous encoded view.
 
 mod follow;
+mod held;
 mod listing;
 
 use super::service::ServiceDraft;
@@ -11,7 +12,7 @@ use crate::naming::consul::{self, Consul};
 use crate::naming::{RowInput, Rows, Scheme, Selection, Subject, Ttl};
 use crate::zone::{Zone, Zones};
 use catalog::why::{Judge, Terms};
-use catalog::{Authorizer, Held, InstanceKey, NodeKey, Offer, ServiceKey, Token, View};
+use catalog::{Authorizer, Held, InstanceKey, Interest, NodeKey, Offer, Token, View};
 use foldhash::quality::RandomState;
 use model::{Folded, Instance, Node, Row, Tenant};
 use std::collections::{BTreeMap, HashMap};
@@ -85,14 +86,17 @@ impl<'v> From<Offer<'v>> for Entity<'v> {
 
 pub(super) const TENANT: Tenant = Tenant::DEFAULT;
 
-/// Whether the view has the whole catalog. Only such a view can say that a service does not exist, so this
-/// looks up an invalid name.
-fn holds_everything(view: &View) -> bool {
-    view.service(&ServiceKey { tenant: TENANT, service: Folded::new("\0") }).is_ok()
+/// Whether the view has all nodes, instances and checks, and whether it has all nodes.
+fn holds(view: &View) -> (bool, bool) {
+    (
+        view.require(Interest::Registry(TENANT)).is_ok(),
+        view.require(Interest::Nodes(TENANT)).is_ok(),
+    )
 }
 
 /// All entities: nodes by name, each followed by its instances by id.
 fn all_entities(view: &View) -> Held<Vec<Entity<'_>>> {
+    view.require(Interest::Registry(TENANT))?;
     let mut entities = vec![Entity::default()];
     for node in view.nodes(TENANT)?.value {
         entities.push(Entity { node: Some(node), instance: None });
@@ -165,52 +169,32 @@ impl Encoder {
         EncodedView::new(&self.datacenter, Arc::clone(&self.zones), rows, &self.hasher)
     }
 
-    /// Encodes a complete view.
+    /// Encodes all rows that a view holds.
     pub fn whole(&self, view: &View) -> EncodedView {
         let mut encoded = self.empty();
-        encoded.is_complete = holds_everything(view);
+        (encoded.is_complete, encoded.has_all_nodes) = holds(view);
         encoded.index = view.index();
         encoded.zones = self.zones(view);
         let readable = ReadableView::new(view, &self.terms);
-        let keys: Vec<ServiceKey> = match view.service_keys(TENANT) {
-            Ok(keys) => keys.cloned().collect(),
-            Err(_) => return encoded,
-        };
         for row in view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default() {
             self.put_node(&mut encoded, &readable, row);
         }
-        encoded.rebuild_pointers(&readable);
         if encoded.is_complete {
+            encoded.rebuild_pointers(&readable);
             (0..self.schemes.len()).for_each(|at| self.fill(&mut encoded, &readable, at));
-            return encoded;
-        }
-        for key in keys {
-            // A service whose rows are not held gets no row, so the slow path obtains it.
-            let _ = self.put_service(&mut encoded, &readable, CONSUL, &key.service);
+        } else {
+            self.fill_held(&mut encoded, &readable);
         }
         encoded
     }
 
-    /// Encodes only the rows under one key of a scheme. The slow path uses it for rows that the table does not
-    /// hold.
+    /// Encodes only the rows under one key of a scheme.
     pub fn one_service(&self, view: &View, scheme: usize, key: &str) -> Held<EncodedView> {
         let mut encoded = self.empty();
-        encoded.is_complete = true;
+        (encoded.is_complete, encoded.has_all_nodes) = (true, true);
         (encoded.index, encoded.zones) = (view.index(), self.zones(view));
         let readable = ReadableView::new(view, &self.terms);
         self.put_service(&mut encoded, &readable, scheme, &Folded::new(key))?;
-        Ok(encoded)
-    }
-
-    /// Encodes only one node.
-    pub fn one_node(&self, view: &View, name: &str) -> Held<EncodedView> {
-        let mut encoded = self.empty();
-        encoded.is_complete = true;
-        encoded.zones = self.zones(view);
-        let key = NodeKey { tenant: TENANT, node: Folded::new(name) };
-        if let Some(row) = view.node(&key)?.value {
-            self.put_node(&mut encoded, &ReadableView::new(view, &self.terms), row);
-        }
         Ok(encoded)
     }
 

@@ -29,6 +29,10 @@ pub(crate) struct EncodedView {
     reverse: Reverse,
     /// Whether the view has the whole catalog. If not, missing rows may exist and are just not held.
     pub is_complete: bool,
+    /// Whether it has all nodes, although it may not be complete.
+    pub has_all_nodes: bool,
+    /// An address of which it has all names, although it is not complete.
+    pub held_address: Option<IpAddr>,
     /// The index of the catalog view.
     pub index: Index,
     /// The datacenter of the rows, lower-cased.
@@ -130,6 +134,8 @@ impl EncodedView {
             parents: Parents::new(hasher),
             reverse: Reverse::new(),
             is_complete: false,
+            has_all_nodes: false,
+            held_address: None,
             index: Index(0),
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),

@@ -345,9 +345,9 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
         ("n1.node.consul", "NOERROR", 2),
         ("down.service.consul", "NXDOMAIN", 3),
         ("nope.service.consul", "NXDOMAIN", 4),
-        ("nope.node.consul", "NXDOMAIN", 5),
-        ("web.service.dc9.consul", "NXDOMAIN", 5),
-        ("7f000001.addr.consul", "NOERROR", 5),
+        ("nope.node.consul", "NXDOMAIN", 6),
+        ("web.service.dc9.consul", "NXDOMAIN", 6),
+        ("7f000001.addr.consul", "NOERROR", 6),
     ] {
         let answer = running.udp(&query(name, "A")).expect("an answer");
         assert_eq!(answer["rcode"], rcode, "{name}");

@@ -125,15 +125,17 @@ fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
 fn with_meta(
     answer: Answer,
     index: Index,
-    (has_leader, contact): (bool, Duration),
+    (has_leader, age): (bool, Duration),
     uses_streaming: bool,
 ) -> Answer {
     let known = has_leader && !uses_streaming;
     let backend = if uses_streaming { "streaming" } else { "blocking-query" };
-    let contact = match contact.as_millis() {
+    let contact = match age.as_millis() {
         0 => HeaderValue::from_static("0"),
         millis => HeaderValue::from(u64::try_from(millis).unwrap_or(u64::MAX)),
     };
+    let answer =
+        if has_leader || age.is_zero() { answer } else { answer.with(AGE, age.as_secs().into()) };
     answer
         .with(INDEX, HeaderValue::from(index.0.max(1)))
         .with(KNOWN_LEADER, boolean_header(known))
@@ -144,6 +146,8 @@ fn with_meta(
 const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
 const KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
 const LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
+/// The age in seconds of a response from rows that no leader keeps up to date.
+const AGE: HeaderName = HeaderName::from_static("x-rutter-age");
 const QUERY_BACKEND: HeaderName = HeaderName::from_static("x-consul-query-backend");
 const CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
 

@@ -153,7 +153,7 @@ pub async fn members(call: Call) -> Result<Answer, Problem> {
     let is = &call.context.identity;
     let authorizer = call.authorizer();
     let mut members = match is_wan {
-        true if authorizer.node_read(is.node_name.as_str()) => vec![wan_member(is)],
+        true if is.server && authorizer.node_read(is.node_name.as_str()) => vec![wan_member(is)],
         true => Vec::new(),
         false => of_datacenter(&call.context),
     };
@@ -188,7 +188,7 @@ fn stats(call: &Call, members: &[Member]) -> Value {
     let of_ttl = checks.iter().filter(|check| check.kind == "ttl").count();
     let pool = call.context.pool.as_ref().map(|pool| pool.stats());
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
-    json!({
+    let mut stats = json!({
         "agent": {
             "check_monitors": (checks.len() - of_ttl).to_string(),
             "check_ttls": of_ttl.to_string(),
@@ -220,7 +220,17 @@ fn stats(call: &Call, members: &[Member]) -> Value {
         },
         "serf_lan": serf_stats(members, is.encrypted, pool.unwrap_or_default()),
         "serf_wan": serf_stats(&[wan_member(is)], is.encrypted, PoolStats::default()),
-    })
+    });
+    if let (false, Value::Object(stats)) = (is.server, &mut stats) {
+        // A client agent has no log and is not in the pool between datacenters.
+        let is_alive = |member: &&Member| member.status == MemberStatus::Alive;
+        let is_server =
+            |member: &&Member| member.tags.get("role").is_some_and(|role| role == "consul");
+        let known = members.iter().filter(is_alive).filter(is_server).count().to_string();
+        stats.retain(|name, _| !["raft", "serf_wan"].contains(&name.as_str()));
+        stats["consul"] = json!({ "acl": "disabled", "known_servers": known, "server": "false" });
+    }
+    stats
 }
 
 fn zeros(names: &[&str]) -> Map<String, Value> {

@@ -16,7 +16,7 @@ use crate::answer::{Answer, Content, json};
 use crate::call::Call;
 use crate::context::Settings;
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, MOST_HOLDS, ReadOptions, ReadOutput};
+use crate::read::{Body, ReadOptions, ReadOutput};
 use crate::scheduler::{OnOverload, RequestInfo, Work};
 use bytes::Bytes;
 use catalog::{
@@ -174,7 +174,7 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
     let renderer = Renderer { ops: &ops, auth: &auth, datacenter, meta: Some(&meta) };
     let limit = call.context.settings.hold_limit;
     // Each operation may name two rows, and each may have to be obtained.
-    let mut holds = MOST_HOLDS.max(2 * operations.len());
+    let mut holds = seams::MOST_FETCHES.max(2 * operations.len());
     loop {
         let seen = renderer
             .evaluate(call, fingerprint, || view.evaluate(auth.tenant(), &operations))

@@ -9,7 +9,7 @@ use crate::answer::{append, json};
 use crate::long::{self, Rows};
 use crate::problem::Stop;
 use crate::read::{Body, ReadInput, ReadOutput};
-use catalog::{Authorizer, NodeKey, View, Watch};
+use catalog::{Authorizer, Interest, NodeKey, View, Watch};
 use lang::filter::{Fields, Kind, List, Schema, Value as Field};
 use model::{Check, Index, Instance, Node, NodeName, Row, Status};
 use serde::Serialize;
@@ -134,6 +134,7 @@ fn dump<'v>(
 
 /// The index of the newest change in the result.
 fn index(input: &ReadInput) -> Result<Index, Stop> {
+    input.view.require(Interest::Registry(input.tenant()))?;
     let nodes = input.view.nodes(input.tenant())?.index;
     let instances = input.view.services(input.tenant())?.index;
     Ok(nodes.max(instances).max(input.view.tables().checks))
@@ -149,6 +150,7 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let search = filter::of(input.call, &NODE)?;
     let mut rows = Vec::new();
     let mut filtered = false;
+    input.view.require(Interest::Registry(input.tenant()))?;
     for row in input.view.nodes(input.tenant())?.value {
         let (shown, left_out) = dump(input.view, input.auth, row)?;
         filtered |= left_out;
@@ -259,6 +261,7 @@ pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let search = filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
     let mut services: BTreeMap<&str, Summary<'_>> = BTreeMap::new();
     let mut filtered = false;
+    input.view.require(Interest::Registry(input.tenant()))?;
     for row in input.view.services(input.tenant())?.value {
         if input.view.served_instead(input.tenant(), row).is_some() {
             continue;

@@ -3,6 +3,7 @@
 use super::{MesosDns, pretty, serial};
 use crate::problem::Stop;
 use crate::read::{Body, ReadInput, ReadOutput};
+use catalog::{Held, Interest};
 use catalog::{InstanceKey, Watch};
 use model::Mesos;
 use seams::{RecordData, ZoneRecord};
@@ -36,7 +37,7 @@ struct RecordShape<'v> {
 
 /// `enumerate`: the records of each task. A record that several tasks share is listed for the first one.
 pub fn enumerate(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let records = records(input);
+    let records = records(input)?;
     let mut tasks: HashMap<&InstanceKey, Vec<RecordShape>> = HashMap::new();
     for record in &records {
         if let Some(instance) = &record.instance {
@@ -92,7 +93,7 @@ struct RecordsShape<'v> {
 
 /// `axfr`: the data of each name.
 pub fn axfr(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let records = records(input);
+    let records = records(input)?;
     let mut shape = RecordsShape::default();
     for ZoneRecord { name, data, .. } in &records {
         let names = match rtype(data) {
@@ -117,13 +118,14 @@ pub fn axfr(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// All records of the zone, each once.
-fn records(input: &ReadInput) -> Vec<ZoneRecord> {
+fn records(input: &ReadInput) -> Held<Vec<ZoneRecord>> {
+    input.view.require(Interest::Registry(input.tenant()))?;
     let settings = input.call.dialect_as::<MesosDns>().settings.load();
     let names = input.call.context.names.as_ref();
     let records = names.and_then(|names| names.records(input.view, &settings.config.domain));
     let mut records = records.unwrap_or_default();
     records.dedup_by(|next, record| (&next.name, &next.data) == (&record.name, &record.data));
-    records
+    Ok(records)
 }
 
 /// The response, which is valid until an instance, a check or a node changes.

@@ -9,7 +9,7 @@ use crate::call::Call;
 use crate::consul::params;
 use crate::problem::Problem;
 use catalog::why::nearest;
-use catalog::{Command, InstanceKey, NodeKey, Token, View, drain};
+use catalog::{Command, InstanceKey, NodeKey, ServiceKey, Token, View, drain};
 use jiff::Timestamp;
 use model::{Check, Folded, Index, Instance, NodeName, Row, Tenant};
 use seams::{Complaint, Consistency, Position};
@@ -89,7 +89,7 @@ async fn change(
 ) -> Result<Answer, Problem> {
     let access = call.here();
     // The instance may just have been registered at another server.
-    let view = access.reader.current(Consistency::Default).await?;
+    let view = with_subject(call, access.reader.current(Consistency::Default).await?).await?;
     let authorizer = view.authorizer(&call.token);
     let subject = Subject::of(&view, &call.token, &call.name())?;
     for row in &subject.rows {
@@ -100,9 +100,28 @@ async fn change(
     if !commands.is_empty() {
         call.write(access, &authorizer, commands, "").await?;
     }
-    let view = access.reader.view();
+    let view = with_subject(call, access.reader.view()).await?;
     let subject = Subject::of(&view, &call.token, &call.name())?;
     Ok(Answer::json(&DrainShape { instances: subject.shapes(&view), uses: Vec::new() }))
+}
+
+/// A view that holds the node of the request. On a client agent, DNS also knows its services then.
+async fn with_subject(call: &Call, view: Arc<View>) -> Result<Arc<View>, Problem> {
+    let name = call.name();
+    let node = NodeName::new(name.rsplit_once('@').map_or("", |(_, node)| node));
+    let key = NodeKey::new(Tenant::DEFAULT, &node);
+    let holds = |view: &View| {
+        if view.node(&key)?.value.is_none() {
+            // For the most similar name.
+            view.nodes(key.tenant)?;
+        }
+        for row in view.instances_on(&key)? {
+            view.service_mark(&ServiceKey::new(key.tenant, &row.service))?;
+        }
+        Ok(view.clone())
+    };
+    let limit = call.context.settings.hold_limit;
+    Ok(Arc::new(seams::evaluate(&*call.here().reader, view, limit, holds).await?))
 }
 
 /// `GET`: what still uses the instances. With `wait`, waits until that is other than `uses`, which has the users and states
@@ -112,7 +131,7 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
     let ends = Instant::now() + wait.unwrap_or_default().min(call.context.settings.max_query_time);
     let known = call.query.first("uses").unwrap_or_default();
     loop {
-        let view = call.here().reader.view();
+        let view = with_subject(&call, call.here().reader.view()).await?;
         let subject = Subject::of(&view, &call.token, &call.name())?;
         let mut uses = Vec::new();
         for row in &subject.rows {

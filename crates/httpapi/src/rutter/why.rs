@@ -17,7 +17,7 @@ use crate::consul::params;
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadInput, ReadOutput};
 use catalog::why::{Absence, Causes, Judge, nearest};
-use catalog::{NodeKey, Offer, ServiceKey, Watch};
+use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
 use model::{Folded, Index, InstanceId, NodeName, Owner, ServiceName};
 use options::{Options, Protocol};
 use outcome::{DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, render_instances};
@@ -40,6 +40,11 @@ const MOST_SERVICES: usize = 64;
 /// Explains a name.
 pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let options = Options::of(input)?;
+    // Without a server, a client agent explains what it can from the rows that it holds.
+    if input.call.here().reader.contact().0 {
+        input.view.require(Interest::Registry(input.tenant()))?;
+        input.view.require(Interest::History)?;
+    }
     let subject = subject::of(input, &options)?;
     let answer = match &subject {
         Subject::Service(query) => {

@@ -1,8 +1,8 @@
 //! Updates an encoded view: encodes the rows that a publish changed, and shares all others.
 
-use super::{Encoder, Entity, ReadableView, TENANT, holds_everything};
+use super::{Encoder, Entity, ReadableView, TENANT, holds};
 use crate::encoded::service::{Replacement, ServiceDraft};
-use crate::encoded::view::{CONSUL, EncodedView};
+use crate::encoded::view::EncodedView;
 use crate::encoded::{Draft, NodeFacts};
 use crate::naming::{Renewal, Rows};
 use catalog::{InstanceKey, NodeKey, Touched, View};
@@ -22,8 +22,10 @@ type Changed = BTreeMap<(usize, Folded), Vec<Draft>>;
 impl Encoder {
     /// The encoded view after a publish that changed only what `touched` contains.
     pub fn next(&self, before: &EncodedView, view: &View, touched: &Touched) -> EncodedView {
-        let is_complete = holds_everything(view);
-        if touched.is_everything() || is_complete != before.is_complete {
+        let (is_complete, has_all_nodes) = holds(view);
+        if touched.is_everything()
+            || (is_complete, has_all_nodes) != (before.is_complete, before.has_all_nodes)
+        {
             return self.whole(view);
         }
         let mut encoded = before.clone();
@@ -54,28 +56,7 @@ impl Encoder {
         }
     }
 
-    /// On an agent, which holds a part of the catalog: encodes each touched service, as far as it is held.
-    /// Other schemes have no rows there.
-    fn follow_held(
-        &self,
-        encoded: &mut EncodedView,
-        readable: &ReadableView<'_>,
-        touched: &Touched,
-    ) {
-        for key in touched.nodes().filter(|key| key.tenant == TENANT) {
-            encoded.drop_node(&key.node);
-            if let Ok(Some(row)) = readable.view.node(key).map(|node| node.value) {
-                self.put_node(encoded, readable, row);
-            }
-        }
-        for key in touched.services().filter(|key| key.tenant == TENANT) {
-            encoded.rows[CONSUL].remove(&key.service);
-            let _ = self.put_service(encoded, readable, CONSUL, &key.service);
-        }
-        encoded.rebuild_pointers(readable);
-    }
-
-    /// On a server: updates the rows of touched instances, and all rows of touched nodes.
+    /// With the whole catalog: updates the rows of touched instances, and all rows of touched nodes.
     fn follow(&self, encoded: &mut EncodedView, readable: &ReadableView<'_>, touched: &Touched) {
         let mut replacements = Replacements::new();
         for key in touched.whole_nodes().filter(|key| key.tenant == TENANT) {

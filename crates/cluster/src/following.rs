@@ -104,17 +104,20 @@ async fn found(this: &Members, servers: &[Candidate]) {
 
 /// Stores the addresses of the other members, so that this server finds them after a restart.
 async fn remember(this: &Arc<Members>, members: &[Member]) {
-    let others = members.iter().filter(|member| {
-        member.name != this.own.name && matches!(member.status, Status::Alive | Status::Failed)
-    });
-    let others: Vec<SocketAddr> = others.map(|member| member.address).collect();
-    // After a restart, the others are not known yet.
-    if members.len() <= 1 {
-        return;
-    }
+    let Some(others) = to_remember(&this.own.name, members) else { return };
     let this = Arc::clone(this);
     // An error means that the process ends.
     let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;
+}
+
+/// The addresses of the other members, servers first; `None` after a restart, when they are not known yet.
+pub(crate) fn to_remember(own: &str, members: &[Member]) -> Option<Vec<SocketAddr>> {
+    let others = members.iter().filter(|member| {
+        member.name != own && matches!(member.status, Status::Alive | Status::Failed)
+    });
+    let (servers, agents): (Vec<_>, Vec<_>) = others.partition(|one| ServerTags::of(one).is_some());
+    let addresses = servers.into_iter().chain(agents).map(|member| member.address);
+    (members.len() > 1).then(|| addresses.collect())
 }
 
 /// Logs which other server leads. This one logs its own election when it takes up the duties.

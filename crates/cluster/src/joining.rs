@@ -13,6 +13,7 @@ use gossip::{Gossip, JoinError};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
@@ -25,11 +26,11 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
 /// The result of an attempt.
 #[derive(Debug, Default)]
-struct Attempt {
+pub(crate) struct Attempt {
     /// The number of other nodes that responded.
-    joined: usize,
+    pub joined: usize,
     /// Why others did not, by address.
-    problems: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 /// Joins the nodes; returns an error for the operator if all attempts failed.
@@ -58,6 +59,15 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join) -> Result<(), String> {
     Ok(())
 }
 
+/// Waits until the configured nodes could not be joined, and returns why; for ever if they were.
+pub(crate) async fn failure_of(mut failure: watch::Receiver<Option<String>>) -> String {
+    let failed = failure.wait_for(Option::is_some).await.map(|message| message.clone());
+    match failed {
+        Ok(message) => message.unwrap_or_default(),
+        Err(_) => std::future::pending().await,
+    }
+}
+
 /// Joins the members of the last run, until this node has another member.
 pub(crate) async fn rejoin(gossip: Gossip, remembered: Vec<SocketAddr>) {
     let members = gossip.members();
@@ -74,7 +84,8 @@ pub(crate) async fn rejoin(gossip: Gossip, remembered: Vec<SocketAddr>) {
     }
 }
 
-async fn attempt(gossip: &Gossip, join: &Join) -> Attempt {
+/// Tries all addresses once.
+pub(crate) async fn attempt(gossip: &Gossip, join: &Join) -> Attempt {
     let mut attempt = Attempt::default();
     let mut addresses = BTreeSet::new();
     for text in &join.addresses {

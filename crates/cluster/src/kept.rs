@@ -1,4 +1,4 @@
-//! What a server remembers about its cluster, in files of the data directory.
+//! What a node remembers about its cluster, in files of the data directory.
 //!
 //! | file | meaning |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | `incomplete` | the server has not received the whole catalog yet, and must not serve its part of it |
 //! | `removed` | an operator removed this server from its cluster, and it may not join again with this data |
 //! | `members` | the addresses for gossip of the last known members, a line each |
+//! | `left` | a client agent has left these members, and joins them again only with `-rejoin` |
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -85,6 +86,28 @@ impl Kept {
         let Some(data) = &self.data else { return Vec::new() };
         let text = fs::read_to_string(data.join("members")).unwrap_or_default();
         text.lines().filter_map(|line| line.parse().ok()).take(MEMBERS_MAX).collect()
+    }
+
+    /// Remembers that this node has left the members.
+    pub fn set_left(&self) {
+        if let Err(error) = self.write("left", b"") {
+            warn!(%error, "the next start will join the members again");
+        }
+    }
+
+    /// The members to join at the start: those of the last run, unless this node left them and does not rejoin.
+    pub fn members_to_rejoin(&self, rejoins: bool) -> Vec<SocketAddr> {
+        if let Some(left) =
+            self.data.as_ref().map(|data| data.join("left")).filter(|it| it.exists())
+        {
+            if !rejoins {
+                self.set_members(&[]);
+            }
+            if let Err(error) = fs::remove_file(left) {
+                warn!(%error, "the file `left` was not removed");
+            }
+        }
+        self.members()
     }
 
     /// Remembers the other members. A failure is only logged: they are found by other ways, too.

@@ -15,7 +15,7 @@
 //! servers take the same lease, the catalog gives it to one of them.
 
 use crate::duties::members::LIVENESS;
-use catalog::{Claim, Command, Lease, NodeKey, Outcome, Reply, TakeLease, View};
+use catalog::{Claim, Command, Interest, Lease, NodeKey, Outcome, Reply, TakeLease, View};
 use model::{Author, CheckId, Index, NodeName, Origin, Owner, Status, Tenant};
 use seams::{BoxFuture, Candidacy, Consistency, Proposal, Reader, RunsOn, WriteError, Writer};
 use std::sync::Arc;
@@ -66,7 +66,12 @@ impl Leases {
         }
         let (began, mut taken) = (Instant::now(), None);
         loop {
-            let view = self.reader.view();
+            // Whether the holder is alive is in the rows of its node, which a client agent has to fetch.
+            let Ok(view) = self.reader.hold(Interest::Registry(Tenant::DEFAULT), PERIOD).await
+            else {
+                sleep(PERIOD).await;
+                continue;
+            };
             let step = self.step(&view, &owner, taken);
             match step {
                 Step::Keep(now) => set(&runs_on, now),

@@ -10,13 +10,16 @@
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
 //! | what a server does with the members: as the leader, and otherwise | `duties/servers`, `duties/roster`; `following` |
 //! | events, and when a node writes its coordinate | `pool`, `coordinates` |
+//! | a client agent, and what a server does for it | `client/`; `agents/` |
 //! | metrics | `meters`, `member_counts` |
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
 //!
-//! Decisions 0001, 0004, 0006.
+//! Decisions 0001, 0004, 0006, 0022.
 
 mod addresses;
+mod agents;
+mod client;
 mod clock;
 mod coordinates;
 mod duties;
@@ -45,9 +48,10 @@ mod start;
 mod tags;
 mod writer;
 
+pub use client::{Client, start_client};
 pub use coordinates::publish_coordinate;
 pub use duties::members::ServerRow;
 pub use meters::Meters;
-pub use options::{Expect, Join, Network, Options};
+pub use options::{ClientOptions, Expect, Join, Network, Options};
 pub use pool::pool;
 pub use start::{Cluster, StartError, start};

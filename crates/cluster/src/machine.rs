@@ -70,7 +70,7 @@ impl Published {
     }
 
     /// Makes a view available to all readers; waiters are woken separately, afterwards.
-    fn publish(&self, view: View, touched: &Touched) {
+    pub fn publish(&self, view: View, touched: &Touched) {
         let view = Arc::new(view);
         let (old, new) = (self.view.load().index(), view.index());
         self.consumers.publish(touched, old, new, || {

@@ -10,6 +10,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Unit;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The metrics of a server's members.
 pub(crate) struct MemberCounts(pub Arc<Members>);
@@ -22,28 +23,48 @@ impl fmt::Debug for MemberCounts {
 
 impl Collector for MemberCounts {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (members, log) = (self.0.now(), self.0.consensus.status());
-        let with = |status| members.iter().filter(|member| member.status == status).count() as u64;
-        let by_status = [
-            ("alive", with(Status::Alive)),
-            ("leaving", with(Status::Leaving)),
-            ("left", with(Status::Left)),
-            ("failed", with(Status::Failed)),
-        ];
-        let help = "Members of the datacenter by status, as this server knows them";
-        gauges(&mut encoder, "members", help, "status", &by_status)?;
+        encode_members(&mut encoder, &self.0.now())?;
+        let log = self.0.consensus.status();
         let by_vote = [("true", log.voters.len() as u64), ("false", log.learners.len() as u64)];
         let help = "Servers of the replicated log by whether they have a vote";
         gauges(&mut encoder, "log_servers", help, "vote", &by_vote)?;
-        let help = "Time since the last contact with the leader or, on the leader, with a majority";
-        let seconds = Some(&Unit::Seconds);
-        let gauge = encoder.encode_descriptor("last_contact", help, seconds, MetricType::Gauge)?;
-        ConstGauge::new(self.0.consensus.last_contact().as_secs_f64()).encode(gauge)?;
+        encode_last_contact(&mut encoder, self.0.consensus.last_contact())?;
         encode_gossip(&mut encoder, self.0.gossip.as_ref().map(Gossip::counts).unwrap_or_default())
     }
 }
 
-fn encode_gossip(encoder: &mut DescriptorEncoder<'_>, counts: Counts) -> Result<(), fmt::Error> {
+/// Encodes the number of members by status.
+pub(crate) fn encode_members(
+    encoder: &mut DescriptorEncoder<'_>,
+    members: &[gossip::Member],
+) -> Result<(), fmt::Error> {
+    let with = |status| members.iter().filter(|member| member.status == status).count() as u64;
+    let by_status = [
+        ("alive", with(Status::Alive)),
+        ("leaving", with(Status::Leaving)),
+        ("left", with(Status::Left)),
+        ("failed", with(Status::Failed)),
+    ];
+    let help = "Members of the datacenter by status, as this node knows them";
+    gauges(encoder, "members", help, "status", &by_status)
+}
+
+/// Encodes how old this node's catalog may be.
+pub(crate) fn encode_last_contact(
+    encoder: &mut DescriptorEncoder<'_>,
+    age: Duration,
+) -> Result<(), fmt::Error> {
+    let help = "Time since the last contact with the leader or, on the leader, with a majority";
+    let seconds = Some(&Unit::Seconds);
+    let gauge = encoder.encode_descriptor("last_contact", help, seconds, MetricType::Gauge)?;
+    ConstGauge::new(age.as_secs_f64()).encode(gauge)
+}
+
+/// Encodes what gossip has counted.
+pub(crate) fn encode_gossip(
+    encoder: &mut DescriptorEncoder<'_>,
+    counts: Counts,
+) -> Result<(), fmt::Error> {
     let help = "How slowly this node itself responds to gossip: 0 is best, up to 8";
     let score = encoder.encode_descriptor("gossip_health_score", help, None, MetricType::Gauge)?;
     ConstGauge::new(u64::from(counts.health_score)).encode(score)?;

@@ -368,7 +368,7 @@ fn alone() -> MembershipError {
 }
 
 /// A member without the tags that only servers use.
-fn shown(member: &gossip::Member) -> Member {
+pub(crate) fn shown(member: &gossip::Member) -> Member {
     let tags: Tags = member.tags.clone();
     Member {
         name: member.name.clone(),

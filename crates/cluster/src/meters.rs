@@ -3,6 +3,7 @@
 //! Histograms are updated where the time is spent. Sizes are read from the newest view when the metrics
 //! are scraped, so that they cost the writers nothing.
 
+use crate::agents::Feeds;
 use crate::machine::Published;
 use catalog::View;
 use consensus::{Consensus, Status};
@@ -81,6 +82,7 @@ impl Meters {
 pub(crate) struct Sizes {
     pub published: Arc<Published>,
     pub consensus: Consensus,
+    pub feeds: Arc<Feeds>,
 }
 
 impl fmt::Debug for Sizes {
@@ -110,10 +112,9 @@ impl Collector for Sizes {
             ),
             ("proposals_queued", "Proposals in flight", status.queued as u64),
             ("waiters", "Subscriptions of waiting requests to keys", waiters.waiting() as u64),
+            ("agents", "Client agents that follow this server", self.feeds.agents() as u64),
         ];
-        for (name, help, value) in gauges {
-            gauge(&mut encoder, name, help, None, value)?;
-        }
+        encode_gauges(&mut encoder, &gauges)?;
         let bytes = Some(&Unit::Bytes);
         gauge(&mut encoder, "log_size", "Size of the log on disk", bytes, status.log_bytes)?;
         let queued = status.queued_bytes as u64;
@@ -124,7 +125,19 @@ impl Collector for Sizes {
     }
 }
 
-fn encode_rows(encoder: &mut DescriptorEncoder<'_>, view: &View) -> Result<(), fmt::Error> {
+/// Encodes gauges without a unit, each with its name and help.
+pub(crate) fn encode_gauges(
+    encoder: &mut DescriptorEncoder<'_>,
+    gauges: &[(&str, &str, u64)],
+) -> Result<(), fmt::Error> {
+    gauges.iter().try_for_each(|(name, help, value)| gauge(encoder, name, help, None, *value))
+}
+
+/// Encodes the number of rows of each table.
+pub(crate) fn encode_rows(
+    encoder: &mut DescriptorEncoder<'_>,
+    view: &View,
+) -> Result<(), fmt::Error> {
     let help = "Rows of the catalog by table";
     let mut family = encoder.encode_descriptor("catalog_rows", help, None, MetricType::Gauge)?;
     for (table, count) in view.counts() {

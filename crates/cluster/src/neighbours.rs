@@ -1,9 +1,11 @@
 //! Starts what connects a server with others: gossip, the port for other servers, and the tasks that follow both.
 
 use crate::addresses::Addresses;
+use crate::agents::{Agents, Feeds};
 use crate::duties::members::ServerRow;
 use crate::following::follow;
-use crate::forward::leading::{Answering, Leading};
+use crate::forward::Connected;
+use crate::forward::leading::Answering;
 use crate::joining::{join, rejoin};
 use crate::kept::Kept;
 use crate::membership::{Members, Operator, REMOVED};
@@ -39,7 +41,8 @@ impl Neighbours<'_> {
     pub fn start(
         self,
         network: Option<Network>,
-        leading: Arc<Leading>,
+        connected: &Connected,
+        feeds: &Arc<Feeds>,
     ) -> Result<Started, StartError> {
         let (failed, failure) = watch::channel(None);
         let own = self.own_member(network.as_ref());
@@ -67,10 +70,16 @@ impl Neighbours<'_> {
         let members = Arc::new(self.members(own, gossip.clone()));
         let answers = Answers {
             consensus: members.consensus.clone(),
-            forward: Arc::new(Answering(leading)),
+            forward: Arc::new(Answering(Arc::clone(&connected.leading))),
+            agents: Arc::new(Agents {
+                access: connected.access.clone(),
+                writer: Arc::clone(&connected.writer),
+                members: Arc::clone(&members),
+                feeds: Arc::clone(feeds),
+            }),
             servers: Arc::new(Operator(Arc::clone(&members))),
         };
-        members.port.set(network.listener, secrets, answers)?;
+        members.port.set(network.listener, secrets, network.connections, answers)?;
         if is_open {
             members.port.open()?;
             gossip.iter().for_each(Gossip::open);

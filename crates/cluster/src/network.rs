@@ -27,10 +27,13 @@ pub(crate) enum Kind {
     Renew = 4,
     /// A change of the cluster's servers.
     Operate = 5,
+    /// A request of a client agent.
+    Agent = 6,
 }
 
 impl Kind {
-    const ALL: [Kind; 5] = [Kind::Log, Kind::Write, Kind::Read, Kind::Renew, Kind::Operate];
+    const ALL: [Kind; 6] =
+        [Kind::Log, Kind::Write, Kind::Read, Kind::Renew, Kind::Operate, Kind::Agent];
 
     fn from_number(number: u8) -> Option<Kind> {
         Kind::ALL.into_iter().find(|kind| *kind as u8 == number)
@@ -82,6 +85,8 @@ pub(crate) struct Answers {
     pub forward: Arc<dyn Handler>,
     /// For [`Kind::Operate`].
     pub servers: Arc<dyn Handler>,
+    /// For [`Kind::Agent`].
+    pub agents: Arc<dyn Handler>,
 }
 
 impl Answer for Answers {
@@ -94,6 +99,7 @@ impl Answer for Answers {
             }
             Kind::Write | Kind::Read | Kind::Renew => self.forward.answer(kind, request),
             Kind::Operate => self.servers.answer(kind, request),
+            Kind::Agent => self.agents.answer(kind, request),
         };
         Box::pin(async move { Some(response.await) })
     }
@@ -109,6 +115,6 @@ mod tests {
             assert_eq!(Kind::from_number(kind as u8), Some(kind));
         }
         assert_eq!(Kind::from_number(0), None);
-        assert_eq!(Kind::from_number(6), None);
+        assert_eq!(Kind::from_number(7), None);
     }
 }

@@ -1,8 +1,10 @@
-//! The configuration of a server.
+//! The configuration of a server and of a client agent.
 
 use crate::duties::members::ServerRow;
-use catalog::Acl;
+use catalog::{Acl, Interests};
 use consensus::Limits;
+use model::Node;
+use net::connections::Connections;
 use seams::Projection;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -25,10 +27,36 @@ pub struct Options {
     pub network: Option<Network>,
 }
 
+/// The configuration of a client agent.
+pub struct ClientOptions {
+    /// The data directory; `None` keeps everything in memory.
+    pub data: Option<PathBuf>,
+    /// Its row in the catalog.
+    pub node: Node,
+    /// The access control.
+    pub acl: Acl,
+    /// Projections, which are updated with each view before waiting requests are woken.
+    pub projections: Vec<Arc<dyn Projection>>,
+    /// Its part in gossip. The keys are also those of the servers' port.
+    pub gossip: gossip::Options,
+    /// The port for gossip.
+    pub sockets: gossip::Sockets,
+    /// The nodes to join.
+    pub join: Join,
+    /// Whether it joins the members of its last run also after it has left them.
+    pub rejoins: bool,
+    /// The rows that it holds although nobody asks for them.
+    pub pinned: Interests,
+    /// Other rows are released when nobody has asked for them for this time, or for up to twice as long.
+    pub idle_time: Duration,
+}
+
 /// How a server finds other servers and is reached by them.
 pub struct Network {
     /// The port for other servers. The advertised one is in [`ServerRow`].
     pub listener: TcpListener,
+    /// Limits the connections of client agents beyond the first few hundred.
+    pub connections: Connections,
     /// The port for gossip; `None` if it could not be bound. The server is then alone.
     pub gossip: Option<gossip::Sockets>,
     /// The address for gossip that others use, which may differ from the bound one.

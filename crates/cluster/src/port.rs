@@ -3,6 +3,7 @@
 //! While it is closed, connections are accepted and ended at once, so that others do not wait for a timeout.
 
 use crate::network::Answers;
+use net::connections::Connections;
 use net::peers::{Secrets, Server};
 use std::io;
 use std::net::TcpListener;
@@ -26,6 +27,7 @@ enum State {
     Closed {
         listener: TcpListener,
         secrets: Secrets,
+        connections: Connections,
         answers: Answers,
         refusing: JoinHandle<()>,
     },
@@ -34,9 +36,15 @@ enum State {
 
 impl Port {
     /// Takes the listener; connections are refused until [`Port::open`] is called.
-    pub fn set(&self, listener: TcpListener, secrets: Secrets, answers: Answers) -> io::Result<()> {
+    pub fn set(
+        &self,
+        listener: TcpListener,
+        secrets: Secrets,
+        connections: Connections,
+        answers: Answers,
+    ) -> io::Result<()> {
         let refusing = tokio::spawn(refuse(listener.try_clone()?));
-        *self.lock() = State::Closed { listener, secrets, answers, refusing };
+        *self.lock() = State::Closed { listener, secrets, connections, answers, refusing };
         Ok(())
     }
 
@@ -44,9 +52,14 @@ impl Port {
     pub fn open(&self) -> io::Result<()> {
         let mut state = self.lock();
         match std::mem::take(&mut *state) {
-            State::Closed { listener, secrets, answers, refusing } => {
+            State::Closed { listener, secrets, connections, answers, refusing } => {
                 refusing.abort();
-                *state = State::Open(net::peers::serve(listener, secrets, Arc::new(answers))?);
+                *state = State::Open(net::peers::serve(
+                    listener,
+                    secrets,
+                    connections,
+                    Arc::new(answers),
+                )?);
             }
             other => *state = other,
         }

@@ -4,11 +4,13 @@
 //! (`neighbours`), and the duties.
 
 use crate::addresses::{Addresses, Located};
+use crate::agents::Feeds;
 use crate::clock::Clock;
 use crate::duties::Duties;
 use crate::duties::roster::Roster;
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
+use crate::joining::failure_of;
 use crate::kept::Kept;
 use crate::machine::{Machine, Published};
 use crate::member_counts::MemberCounts;
@@ -24,13 +26,14 @@ use net::peers::{Peers, Secrets};
 use prometheus_client::registry::Registry;
 use seams::{BoxFuture, CatalogAccess, Membership, Projection, Waiters};
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
 
-/// Why a server did not start; nothing was changed.
+/// Why a server or a client agent did not start; nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The log could not be opened; the message says what to do.
@@ -42,6 +45,12 @@ pub enum StartError {
     /// The data directory cannot be written, or the port for other servers cannot be used.
     #[error("cannot use the data directory or the port for other servers")]
     Io(#[from] io::Error),
+    /// A client agent was started with the data directory of a server.
+    #[error(
+        "the data directory {} has the log of a server; add -server, or give the client agent another directory",
+        .0.display()
+    )]
+    DataOfServer(PathBuf),
 }
 
 /// A running server of the catalog. Cloning shares it.
@@ -52,6 +61,7 @@ pub struct Cluster {
     duties: Arc<Duties>,
     core: Core,
     members: Arc<Members>,
+    feeds: Arc<Feeds>,
     /// Why the configured nodes were not joined.
     failure: watch::Receiver<Option<String>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
@@ -94,7 +104,9 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
     let neighbours =
         Neighbours { consensus: &consensus, server: &server, messenger, kept, addresses };
-    let (members, mut tasks, failure) = neighbours.start(network, connected.leading)?;
+    let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
+    let (members, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
+    tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     let roster = Roster {
         own: server,
@@ -105,7 +117,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let (access, leadership) = (connected.access, consensus.leadership());
     let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
-    Ok(Cluster { consensus, access, duties, core, members, failure, tasks })
+    Ok(Cluster { consensus, access, duties, core, members, feeds, failure, tasks })
 }
 
 /// Records when this server has caught up with a leader.
@@ -210,7 +222,8 @@ impl Cluster {
     /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
     pub fn register(&self, registry: &mut Registry) {
         let published = Arc::clone(&self.core.published);
-        let sizes = Sizes { published, consensus: self.consensus.clone() };
+        let (consensus, feeds) = (self.consensus.clone(), Arc::clone(&self.feeds));
+        let sizes = Sizes { published, consensus, feeds };
         self.core.meters.register(registry, sizes);
         registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
     }
@@ -224,15 +237,7 @@ impl Cluster {
     /// Waits for an error after which the process must exit; returns its message.
     pub fn fatal(&self) -> BoxFuture<'static, String> {
         let (engine, duties) = (self.consensus.fatal(), self.duties.failure());
-        let mut failure = self.failure.clone();
-        let joining = async move {
-            let failed = failure.wait_for(Option::is_some).await.map(|message| message.clone());
-            match failed {
-                Ok(message) => message.unwrap_or_default(),
-                // The configured nodes were joined.
-                Err(_) => std::future::pending().await,
-            }
-        };
+        let joining = failure_of(self.failure.clone());
         Box::pin(async move {
             tokio::select! {
                 message = engine => message,

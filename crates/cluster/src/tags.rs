@@ -18,8 +18,9 @@ use std::str::FromStr;
 /// Tags with this prefix are for other servers only.
 pub(crate) const PRIVATE: &str = "rutter_";
 
-/// The role of a server.
+/// The roles of a server and of a client agent.
 const SERVER: &str = "consul";
+const CLIENT: &str = "node";
 
 /// A server as it publishes itself.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -82,6 +83,11 @@ impl ServerTags {
             put("rutter_removed", "1".to_owned());
         }
     }
+}
+
+/// Whether a member is a client agent.
+pub(crate) fn is_client(member: &Member) -> bool {
+    member.tags.get("role").is_some_and(|role| role == CLIENT)
 }
 
 fn number<N: FromStr>(tags: &Tags, name: &str) -> Option<N> {

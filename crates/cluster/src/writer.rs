@@ -5,7 +5,7 @@
 //! first outcome again (law 6). So an outcome is reported as unknown only if no leader responded in
 //! time, or if so many writes followed that the first outcome was dropped.
 
-mod waiting;
+pub(crate) mod waiting;
 
 use crate::forward::leading::{Leading, priority};
 use crate::forward::route::{Attempts, Leader, Route};
@@ -99,6 +99,14 @@ impl Writer {
         self.repeat(Repeated { bytes, may_forward, is_uncertain }).await
     }
 
+    /// Executes the write of a client agent, which has the time of its first attempt.
+    pub async fn relay(&self, bytes: Bytes, is_uncertain: bool) -> Result<Committed, WriteError> {
+        let unreadable = |error| WriteError::Unsupported(format!("write not understood: {error}"));
+        let priority = priority(&format::decode_entry(&bytes).map_err(unreadable)?.commands);
+        let _space = self.waiting.admit(bytes.len(), priority)?;
+        self.repeat(Repeated { bytes, may_forward: true, is_uncertain }).await
+    }
+
     /// The time from which an entry with this timestamp can be applied, here or by another leader.
     ///
     /// The catalog takes a repeated entry for one whose outcome was dropped if newer outcomes were dropped
@@ -190,18 +198,27 @@ impl Writer {
 
 impl seams::Writer for Writer {
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
-        let entry = Entry {
-            time: self.leading.clock.now(self.leading.published.view.load().time()),
-            author: proposal.author,
-            owner: proposal.owner,
-            claim: proposal.claim,
-            tenant: proposal.tenant,
-            request: Some(proposal.request.unwrap_or_else(|| self.request())),
-            first_tried: None,
-            fence: proposal.fence,
-            commands: proposal.commands,
-        };
-        Box::pin(self.propose_counted(entry))
+        let time = self.leading.clock.now(self.leading.published.view.load().time());
+        Box::pin(self.propose_counted(entry_of(proposal, time, || self.request())))
+    }
+}
+
+/// The entry for a proposal; `request` makes its key if it has none.
+pub(crate) fn entry_of(
+    proposal: Proposal,
+    time: Timestamp,
+    request: impl FnOnce() -> RequestKey,
+) -> Entry {
+    Entry {
+        time,
+        author: proposal.author,
+        owner: proposal.owner,
+        claim: proposal.claim,
+        tenant: proposal.tenant,
+        request: Some(proposal.request.unwrap_or_else(request)),
+        first_tried: None,
+        fence: proposal.fence,
+        commands: proposal.commands,
     }
 }
 
@@ -212,7 +229,7 @@ fn tried_since(entry: &[u8], time: Timestamp) -> Bytes {
 }
 
 /// The result of an entry that was applied.
-fn committed(index: u64, outcome: &[u8]) -> Result<Committed, WriteError> {
+pub(crate) fn committed(index: u64, outcome: &[u8]) -> Result<Committed, WriteError> {
     let outcome =
         format::decode_outcome(outcome).map_err(|error| WriteError::Unknown(error.to_string()))?;
     match outcome {

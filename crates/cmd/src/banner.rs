@@ -17,8 +17,8 @@ pub struct Bound {
     pub cloud_map: Vec<SocketAddr>,
     /// The DNS addresses, one for each client address.
     pub dns: Vec<SocketAddr>,
-    /// The address for other servers.
-    pub server: SocketAddr,
+    /// The address for other servers; `None` on a client agent.
+    pub server: Option<SocketAddr>,
     /// The port for gossip.
     pub gossip_port: u16,
     /// Whether messages between members are encrypted.
@@ -54,7 +54,8 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
             .expect("a string");
     }
     let (http, dns) = (first(&bound.http), first(&bound.dns));
-    write!(text, "ports: http={http} dns={dns} server={}", bound.server).expect("a string");
+    write!(text, "ports: http={http} dns={dns} server={}", first(bound.server.as_slice()))
+        .expect("a string");
     write!(text, " gossip={}", SocketAddr::new(config.members.gossip_bind, bound.gossip_port))
         .expect("a string");
     if let Some(mesos_dns) = bound.mesos_dns.first() {
@@ -83,12 +84,13 @@ fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, S
     };
     let clients: Vec<String> = config.http.iter().map(IpAddr::to_string).collect();
     let (http, dns) = (port(&bound.http), port(&bound.dns));
+    let segment = if config.server { "<all>" } else { "" };
     let mut rows = vec![
         ("Version", format!("'{version}'")),
         ("Node ID", format!("'{}'", config.node_id)),
         ("Node name", format!("'{}'", config.node.name)),
-        ("Datacenter", format!("'{}' (Segment: '<all>')", config.datacenter)),
-        ("Server", format!("true (Bootstrap: {})", config.bootstrap)),
+        ("Datacenter", format!("'{}' (Segment: '{segment}')", config.datacenter)),
+        ("Server", format!("{} (Bootstrap: {})", config.server, config.bootstrap)),
         ("Client Addr", format!("[{}] (HTTP: {http}, HTTPS: -1, DNS: {dns})", clients.join(" "))),
         ("Cluster Addr", cluster(config, bound, as_consul)),
         (
@@ -116,7 +118,8 @@ fn cluster(config: &Config, bound: &Bound, as_consul: bool) -> String {
             format!("{address} (LAN: {lan}, WAN: {wan})")
         }
         false => {
-            format!("{address} (server: {}, gossip: {})", bound.server.port(), bound.gossip_port)
+            let server = bound.server.map(|server| format!("server: {}, ", server.port()));
+            format!("{address} ({}gossip: {})", server.unwrap_or_default(), bound.gossip_port)
         }
     }
 }

@@ -52,6 +52,8 @@ struct Adapters {
 
 /// The parts that accept new settings while they run.
 pub struct Parts {
+    /// The client agent, if this is one.
+    pub client: Option<cluster::Client>,
     /// The agent, for the definitions in files.
     pub files: agent::Files,
     /// The registered instances.
@@ -190,6 +192,7 @@ impl Process {
             followed.map_err(|error| loaded.refused(error, &registered))?;
             parts.dns.reconfigure(&config.dns)?;
             *served() = names;
+            parts.client.iter().for_each(|client| client.pin(loaded.own.pinned()));
             self.follow(&loaded.own);
             // Without the block the old settings stay, so that its removal opens no API.
             let block =

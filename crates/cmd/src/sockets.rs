@@ -17,8 +17,8 @@ pub struct Sockets {
     pub cloud_map: Vec<TcpListener>,
     /// For DNS.
     pub dns: dns::Sockets,
-    /// For other servers.
-    pub server: TcpListener,
+    /// For other servers and for agents; `None` on a client agent.
+    pub server: Option<TcpListener>,
     /// For gossip; `None` if the port is in use and this server needs no others.
     pub gossip: Option<gossip::Sockets>,
 }
@@ -40,8 +40,9 @@ impl Sockets {
         let cloud_map = cloud_map.context("HTTP of cloud_map (port, listener)")?;
         let dns = dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns)
             .context("DNS (-dns-port, -client)")?;
-        let server = net::listen(SocketAddr::new(config.bind, config.ports.server))
-            .context("servers (-server-port)")?;
+        let server =
+            config.server.then(|| net::listen(SocketAddr::new(config.bind, config.ports.server)));
+        let server = server.transpose().context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
         Ok(Sockets { http, mesos_dns, cloud_map, dns, server, gossip })
     }

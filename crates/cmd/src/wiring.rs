@@ -2,8 +2,10 @@
 //!
 //! Ports are bound first, so that a second process with the same ports fails before it changes anything. Then the log
 //! and the catalog are started, then the agent, and last the HTTP and DNS servers, so that all responses are made from
-//! a complete catalog. A server that has yet to join a cluster serves HTTP at once, because it is configured and
+//! a complete catalog. A client agent, or a server that has yet to join a cluster, serves HTTP at once, because it is configured and
 //! observed through it; its reads, sources and sinks wait for the catalog.
+
+mod role;
 
 use crate::banner::{self, Bound};
 use crate::cli::CONSUL_VERSION;
@@ -14,10 +16,11 @@ use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, local_addresses};
 use crate::{identity, keyring, logs, nofile, pages, pid, sample, signals};
 use anyhow::{Context, anyhow};
-use catalog::Acl;
-use cluster::{Cluster, Expect, Network, ServerRow};
+use cluster::{Client, Expect};
 use httpapi::{Identity, Listener, Settings};
-use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle, Projection};
+use net::connections::Connections;
+use role::{Ports, Role, largest_entry};
+use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -37,14 +40,8 @@ pub struct Plan {
     pub invoked_as: String,
 }
 
-/// The size of a log entry besides the value: key, author, request id. The real size is far lower.
-const ENTRY_OVERHEAD: usize = 64 << 10;
-
 /// Clients parse a date here. It is constant, so that builds are reproducible.
 const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
-
-/// How long to wait for the server's own rows before serving clients without them.
-const READY_LIMIT: Duration = Duration::from_secs(5);
 
 /// How long an orderly end may take before the process ends in any case.
 const END_LIMIT: Duration = Duration::from_secs(5);
@@ -162,15 +159,15 @@ async fn run_until_stopped(
 
 /// All running parts.
 struct Running {
-    cluster: Cluster,
+    cluster: Role,
     agent: agent::Agent,
     dns: dns::Server,
     http: httpapi::Server,
     bound: Bound,
-    /// Waits until this server has joined its cluster.
+    /// Waits until this node has joined its cluster.
     joining: Option<AbortOnDropHandle<()>>,
     /// Probes the instances of Cloud Map.
-    cloud_map_health: AbortOnDropHandle<()>,
+    cloud_map_health: Option<AbortOnDropHandle<()>>,
 }
 
 async fn start(
@@ -185,23 +182,30 @@ async fn start(
     let keys = keyring::load(config)?;
     let identity = identity_of(config, &sockets, !keys.is_empty())?;
     let Sockets { http, mesos_dns, cloud_map, dns, server, gossip } = sockets;
-    let bound = server.local_addr()?;
-    let network = network(config, &identity, keys, server, gossip);
+    let bound = server.as_ref().map(TcpListener::local_addr).transpose()?;
+    // The connections of agents need file descriptors from the share of HTTP.
+    let http_limits = http_limits(config, &shares);
+    let connections = Connections::in_pool(usize::MAX, shares.http, &http_limits.pool);
+    let ports = Ports { server, gossip, keys, connections };
     let table = dns::table(&config.dns);
-    let reserve = loaded.own.disk_reserve_bytes;
-    let cluster = start_cluster(config, reserve, network, Arc::<dns::Table>::clone(&table)).await?;
+    let cluster =
+        role::start((config, &loaded.own), &identity, ports, Arc::<dns::Table>::clone(&table))
+            .await?;
     let access = cluster.access().clone();
+    let surroundings = cluster.client().map(Client::surroundings);
     let settings = agent_settings(config, shares.probes, open_files);
     let sources = start_sources(config, &loaded.own, &settings, access.clone())?;
-    let cloud_map_health = start_cloud_map_health(&loaded.own, &settings, access.clone());
+    let cloud_map_health =
+        config.server.then(|| start_cloud_map_health(&loaded.own, &settings, access.clone()));
+    let settings = agent::Config { surroundings, ..settings };
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
-    let is_complete = wait_until_ready(&cluster).await?;
+    let is_complete = cluster.wait_until_ready().await?;
     let registered = agent.registrar().instances();
     let definitions = loaded.definitions(registered.clone())?;
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
-    let core = Core { cluster, agent, sources, cloud_map_health, table, shares };
+    let core = Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits };
     let faces = Faces { http, mesos_dns, cloud_map, dns, server: bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
@@ -216,12 +220,13 @@ async fn start(
 
 /// The parts that run before clients are served.
 struct Core {
-    cluster: Cluster,
+    cluster: Role,
     agent: agent::Agent,
     sources: Arc<sources::Running>,
-    cloud_map_health: AbortOnDropHandle<()>,
+    cloud_map_health: Option<AbortOnDropHandle<()>>,
     table: Arc<dns::Table>,
     shares: nofile::Shares,
+    http_limits: net::http::Limits,
 }
 
 /// The sockets for clients, and the address for other servers.
@@ -230,7 +235,7 @@ struct Faces {
     mesos_dns: Vec<TcpListener>,
     cloud_map: Vec<TcpListener>,
     dns: dns::Sockets,
-    server: SocketAddr,
+    server: Option<SocketAddr>,
 }
 
 /// Serves DNS and HTTP.
@@ -242,7 +247,7 @@ fn serve(
     faces: Faces,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
-    let Core { cluster, agent, sources, cloud_map_health, table, shares } = core;
+    let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits } = core;
     let access = cluster.access().clone();
     let http = local_addresses(&faces.http)?;
     let sinks = start_sinks(&http, &access, &sources);
@@ -258,6 +263,7 @@ fn serve(
     });
     let aws = CloudMap::of(config, &loaded.own).map(|block| block.api.shared());
     process.runs(Parts {
+        client: cluster.client().cloned(),
         aws: aws.clone(),
         cloud_map_dns: cloud_map::dns::wanted(config, &loaded.own, None).into(),
         mesos_dns: mesos_dns.clone(),
@@ -281,7 +287,7 @@ fn serve(
     let context = httpapi::Context {
         identity,
         settings: http_settings(config),
-        limits: http_limits(config, &shares),
+        limits: http_limits,
         datacenters: Datacenters::only(&config.datacenter, access),
         membership: Some(cluster.membership()),
         pool: cluster.gossip().map(cluster::pool),
@@ -318,10 +324,10 @@ fn listeners(
     all
 }
 
-/// Starts what needs the whole catalog: now, or when this server has joined its cluster.
+/// Starts what needs the whole catalog: now, or when this node has joined its cluster.
 fn complete(
     is_complete: bool,
-    cluster: &Cluster,
+    cluster: &Role,
     process: &Arc<Process>,
 ) -> Option<AbortOnDropHandle<()>> {
     if is_complete {
@@ -337,33 +343,9 @@ fn complete(
     Some(AbortOnDropHandle::new(joining))
 }
 
-/// How this server finds others and is reached by them, with its own port for them.
-fn network(
-    config: &Config,
-    identity: &Identity,
-    keys: Vec<gossip::Key>,
-    listener: TcpListener,
-    gossip: Option<gossip::Sockets>,
-) -> (u16, Network) {
-    let members = &config.members;
-    let network = Network {
-        listener,
-        gossip,
-        gossip_address: SocketAddr::new(config.advertise, identity.serf_lan_port),
-        datacenter: config.datacenter.clone(),
-        keys,
-        tags: identity.tags(),
-        timing: members.timing.clone(),
-        expect: members.expect,
-        join: members.join.clone(),
-        multiplier: members.multiplier,
-    };
-    (identity.server_address.port(), network)
-}
-
 /// The metrics of all parts.
 fn numbers(
-    cluster: &Cluster,
+    cluster: &Role,
     agent: &agent::Agent,
     sources: &Arc<sources::Running>,
     sinks: &Arc<sinks::Running>,
@@ -388,35 +370,6 @@ impl Running {
         self.agent.shutdown().await;
         self.cluster.shutdown().await;
     }
-}
-
-/// The size limit of a log entry: the largest value and the largest transaction must fit.
-fn largest_entry(config: &Config) -> usize {
-    let usual = consensus::Limits::default().max_entry_bytes;
-    usual.max(config.kv_max_value_size.max(config.txn_max_req_len) + ENTRY_OVERHEAD)
-}
-
-async fn start_cluster(
-    config: &Config,
-    disk_reserve_bytes: u64,
-    (port, network): (u16, Network),
-    projection: Arc<dyn Projection>,
-) -> anyhow::Result<Cluster> {
-    let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };
-    let limits = consensus::Limits {
-        disk_reserve_bytes,
-        max_entry_bytes: largest_entry(config),
-        ..consensus::Limits::default()
-    };
-    let options = cluster::Options {
-        data: config.data.clone(),
-        server,
-        acl: Acl::Off,
-        limits,
-        projections: vec![projection],
-        network: Some(network),
-    };
-    Ok(cluster::start(options).await?)
 }
 
 fn agent_settings(config: &Config, most_probes: usize, open_files: Option<u64>) -> agent::Config {
@@ -490,26 +443,11 @@ pub fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
     all.clone().find(|address| address.ip().is_loopback()).or_else(|| all.clone().next())
 }
 
-/// Waits until the catalog is complete and has the server's own rows. If they cannot be written, as on a full disk or
-/// without a majority of the servers, the server starts with the data that it has. Returns false if it has none, because
-/// it has yet to receive the catalog from a cluster.
-async fn wait_until_ready(cluster: &Cluster) -> anyhow::Result<bool> {
-    if !cluster.access().reader.is_complete() {
-        return Ok(false);
-    }
-    tokio::select! {
-        () = cluster.ready() => {}
-        message = cluster.fatal() => return Err(anyhow!("{message}")),
-        () = tokio::time::sleep(READY_LIMIT) => {
-            warn!("this server's own rows could not be written yet; serving what is there");
-        }
-    }
-    Ok(true)
-}
-
-/// What this server reports about itself. The DNS port is added when it is served.
+/// What this node reports about itself. The DNS port is added when it is served.
 fn identity_of(config: &Config, sockets: &Sockets, encrypted: bool) -> anyhow::Result<Identity> {
     let http = local_addresses(&sockets.http)?;
+    let server = sockets.server.as_ref().map(TcpListener::local_addr).transpose()?;
+    let server_port = server.map_or(config.ports.server, |address| address.port());
     Ok(Identity {
         node_name: config.node.name.clone(),
         node_id: config.node_id,
@@ -520,13 +458,13 @@ fn identity_of(config: &Config, sockets: &Sockets, encrypted: bool) -> anyhow::R
         revision: String::new(),
         build_date: BUILD_DATE.to_owned(),
         address: config.advertise,
-        server_address: SocketAddr::new(config.advertise, sockets.server.local_addr()?.port()),
+        server_address: SocketAddr::new(config.advertise, server_port),
         serf_lan_port: sockets.gossip_port(config),
         join_port: config.members.join.port,
         serf_wan_port: config.ports.serf_wan,
         http_port: http.first().map_or(0, SocketAddr::port),
         dns_port: 0,
-        server: true,
+        server: config.server,
         bootstrap: config.members.expect == Expect::Alone,
         bootstrap_expect: config.members.expected(),
         encrypted,

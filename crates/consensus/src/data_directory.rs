@@ -182,7 +182,7 @@ impl IdentityFile {
 
 /// The lock on a data directory, which is released when dropped.
 #[derive(Debug)]
-pub(crate) struct Lock(File);
+pub struct Lock(File);
 
 impl Drop for Lock {
     /// Unlocks explicitly: a child process that was just forked also has the open file until it
@@ -195,7 +195,7 @@ impl Drop for Lock {
 }
 
 /// Creates the directory if it does not exist, and locks it.
-pub(crate) fn claim(directory: &Path) -> Result<Lock, StartError> {
+pub fn claim(directory: &Path) -> Result<Lock, StartError> {
     make_directories(directory).map_err(|source| StartError::Io {
         doing: "make the data directory",
         path: directory.to_owned(),

@@ -4,13 +4,17 @@ use crate::counts::Counts;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Counts open connections and enforces the limits.
-#[derive(Debug)]
+/// Counts open connections and enforces the limits. Clones share the counts.
+#[derive(Debug, Clone)]
 pub struct Connections {
     per_client: usize,
     all: usize,
     open: Arc<Mutex<Open>>,
 }
+
+/// The open connections of several ports, which count for the total limit of each. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Pool(Arc<Mutex<Open>>);
 
 #[derive(Default)]
 struct Open {
@@ -30,7 +34,8 @@ pub enum ConnectionLimit {
 /// Permission for one connection; released when dropped.
 #[derive(Debug)]
 pub struct Permit {
-    client: IpAddr,
+    /// `None` if it counts only for the total.
+    client: Option<IpAddr>,
     open: Arc<Mutex<Open>>,
 }
 
@@ -51,6 +56,20 @@ impl Connections {
         Connections { per_client, all, open: Arc::default() }
     }
 
+    /// The same, counted in a pool.
+    pub fn in_pool(per_client: usize, all: usize, pool: &Pool) -> Connections {
+        Connections { per_client, all, open: Arc::clone(&pool.0) }
+    }
+
+    /// Counts a new connection for the total limit only; `None` if that is reached.
+    pub fn acquire_for_total(&self) -> Option<Permit> {
+        let mut open = lock(&self.open);
+        (open.all < self.all).then(|| {
+            open.all += 1;
+            Permit { client: None, open: Arc::clone(&self.open) }
+        })
+    }
+
     /// Counts a new connection from this client, unless a limit is reached.
     pub fn acquire(&self, client: IpAddr) -> Result<Permit, ConnectionLimit> {
         // An IPv4 client has a mapped address on an IPv6 socket.
@@ -64,7 +83,7 @@ impl Connections {
         }
         open.by_client.add(client, 1);
         open.all += 1;
-        Ok(Permit { client, open: Arc::clone(&self.open) })
+        Ok(Permit { client: Some(client), open: Arc::clone(&self.open) })
     }
 }
 
@@ -72,7 +91,9 @@ impl Drop for Permit {
     fn drop(&mut self) {
         let mut open = lock(&self.open);
         open.all -= 1;
-        open.by_client.take(&self.client, 1);
+        if let Some(client) = &self.client {
+            open.by_client.take(client, 1);
+        }
     }
 }
 

@@ -21,7 +21,7 @@ pub use local::Local;
 pub use pieces::{Body, NextPiece, PIECE, PieceSource};
 pub use traffic::{Limit, Traffic};
 
-use crate::connections::{ConnectionLimit, Connections, Permit};
+use crate::connections::{ConnectionLimit, Connections, Permit, Pool};
 use body::{BodyBudget, BodySpace};
 use dispatcher::{Dispatcher, Parked, WaitFlag};
 use http::{HeaderValue, StatusCode, header};
@@ -50,6 +50,8 @@ pub struct Limits {
     pub connections_per_client: usize,
     /// The most connections in total; further ones get a 503 and are closed.
     pub connections: usize,
+    /// The connections that count for that limit, with those of other ports.
+    pub pool: Pool,
     /// The most connections that are being rejected with a response; further ones are closed without one.
     pub refusing: usize,
     /// The most bytes of a request's head; a larger one gets a 431.
@@ -93,6 +95,7 @@ impl Default for Limits {
         Limits {
             connections_per_client: 200,
             connections: 100_000,
+            pool: Pool::default(),
             refusing: 128,
             head: 408 << 10,
             header_timeout: Duration::from_secs(120),
@@ -199,7 +202,11 @@ pub fn serve(
     let tasks = TaskTracker::new();
     let grace = limits.shutdown_grace;
     let shared = Arc::new(Shared {
-        connections: Connections::new(limits.connections_per_client, limits.connections),
+        connections: Connections::in_pool(
+            limits.connections_per_client,
+            limits.connections,
+            &limits.pool,
+        ),
         bodies: BodyBudget::new(&limits, traffic.clone()),
         traffic,
         rejections: Rejections::new(limits.refusing),

@@ -1,10 +1,10 @@
-//! The rows of a server: its node, an instance of service `consul`, and the check `serfHealth`.
+//! The rows of a member: its node, the check `serfHealth` and, for a server, an instance of service `consul`.
 //!
 //! Source: Consul, "Servers register themselves"; shapes observed on Consul 1.21 (story 01).
 
-use catalog::{Command, NodeKey, View};
+use catalog::{Command, Held, NodeKey, View};
 use model::{
-    Check, CheckId, Instance, InstanceId, Node, NodeName, ServiceName, Status, Tenant, Text,
+    Check, CheckId, Instance, InstanceId, Node, NodeName, Owner, ServiceName, Status, Tenant, Text,
     TextMap,
 };
 use std::time::Duration;
@@ -91,6 +91,32 @@ impl ServerRow {
             ..Instance::default()
         }
     }
+}
+
+/// The commands that register a client agent as alive; none if its rows are up to date.
+pub(super) fn agent_rows(node: &Node, view: &View) -> Held<Vec<Command>> {
+    let key = NodeKey::new(Tenant::DEFAULT, &node.name);
+    let check = liveness(&node.name, Status::Passing);
+    let mut commands = Vec::new();
+    if view.node(&key)?.value.is_none_or(|row| row.claim != *node) {
+        commands.push(Command::PutNode(node.clone()));
+    }
+    // A server had this name before.
+    let server = view.instance(&key.instance(&InstanceId::from(SERVERS)))?;
+    if server.is_some_and(|row| row.owner == Owner::leader()) {
+        commands.push(Command::RemoveInstance(node.name.clone(), InstanceId::from(SERVERS)));
+    }
+    let alive = view.check(&key.check(&check.id))?;
+    if alive.is_none_or(|row| row.claim != check || row.owner != Owner::leader()) {
+        commands.push(Command::PutCheck(Box::new(check)));
+    }
+    Ok(commands)
+}
+
+/// Whether the leader has registered a node as a member.
+pub(crate) fn is_member(view: &View, node: &NodeName) -> bool {
+    let key = NodeKey::new(Tenant::DEFAULT, node).check(&CheckId::from(LIVENESS));
+    view.check(&key).is_ok_and(|row| row.is_some_and(|row| row.owner == Owner::leader()))
 }
 
 /// The check that reports whether the node is alive. While it is critical, so are all services on the node.

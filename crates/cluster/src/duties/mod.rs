@@ -7,6 +7,7 @@
 mod critical;
 mod holds;
 pub(crate) mod members;
+pub(crate) mod own_node;
 mod registration;
 mod renamed;
 pub(crate) mod roster;

@@ -1,17 +1,22 @@
 //! Writes the rows of the members: `roster` says what is expected, this file makes it so.
 //!
-//! The leader writes the rows of all servers. Other servers publish only a part of their node's row by gossip, and
+//! The leader writes the rows of all members. The others publish only a part of their node's row by gossip, and
 //! correct the rest themselves.
 
-use super::members::{LIVENESS, PERIOD, ServerRow};
+use super::members::{ServerRow, agent_rows};
+use super::own_node::{self, OwnNode};
 use super::renamed::FormerName;
-use super::roster::{Unknown, fail};
-use super::{RENAMED_AT_ONCE, RETRY, Runner};
-use catalog::{Claim, Command, NodeKey, Outcome, View, Watch};
-use model::{Author, CheckId, NodeName, Origin, Owner, Tenant};
-use seams::Proposal;
-use tokio::time::{Instant, timeout};
-use tracing::{info, warn};
+use super::roster::{Agent, Unknown, fail};
+use super::{RENAMED_AT_ONCE, Runner};
+use catalog::View;
+use futures_util::future::join_all;
+use model::NodeName;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tracing::info;
+
+/// How many client agents are registered at a time, so that their entries share a sync.
+const AGENTS_AT_ONCE: usize = 64;
 
 impl Runner {
     /// Makes the catalog match the members. First what is urgent: services on failed nodes become critical.
@@ -31,6 +36,24 @@ impl Runner {
         for name in expected.gone {
             self.remove(name).await?;
         }
+        // One whose rows are refused must not keep the others out.
+        let mut done = Ok(());
+        for agents in expected.agents.chunks(AGENTS_AT_ONCE) {
+            let registered = join_all(agents.iter().map(|agent| self.register_agent(agent))).await;
+            done = registered.into_iter().fold(done, Result::and);
+        }
+        done
+    }
+
+    /// Registers a client agent under its present name, and removes its former one.
+    async fn register_agent(&self, Agent { node, former }: &Agent) -> Result<(), ()> {
+        if let Some(former) = former {
+            self.remove(former.clone()).await?;
+            info!(node = %node.name, %former, "node renamed");
+        }
+        let commands = agent_rows(node, &self.access.reader.view()).unwrap_or_default();
+        self.write(commands).await?;
+        info!(node = %node.name, "member alive");
         Ok(())
     }
 
@@ -91,49 +114,12 @@ impl Runner {
         if let Some(log) = &self.roster.log {
             log.caught_up().await;
         }
-        let own = &self.roster.own.node;
-        let key = NodeKey::new(Tenant::DEFAULT, &own.name);
-        loop {
-            let subscription = self.access.reader.subscribe(&[Watch::Node(key.clone())]);
-            let view = self.access.reader.view();
-            let liveness = view.check(&key.check(&CheckId::from(LIVENESS)));
-            let is_registered = liveness.is_ok_and(|row| row.is_some());
-            let row = view.node(&key).ok().and_then(|row| row.value);
-            let is_complete = row.is_some_and(|row| row.claim == *own);
-            let mut pause = PERIOD;
-            if is_registered && is_complete {
-                self.ready.send_replace(true);
-            } else if is_registered && !self.complete_own_node().await {
-                pause = RETRY;
-            }
-            // An error means that the time is over.
-            let _ = timeout(pause, subscription.changed()).await;
-        }
-    }
-
-    /// Writes this server's node through the leader; returns whether that succeeded.
-    async fn complete_own_node(&self) -> bool {
-        let node = self.roster.own.node.clone();
-        let actor = Owner::agent(&node.name.fold()).as_str().into();
-        let proposal = Proposal {
-            author: Author { actor, origin: Origin::Agent, ..Author::default() },
-            owner: Owner::leader(),
-            claim: Claim::Reconcile,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands: vec![Command::PutNode(node)],
+        let (state, mut own) = watch::channel(OwnNode::default());
+        let ready = async {
+            // The sender lives as long as this future.
+            let _ = own.wait_for(|own| own.registered.is_some()).await;
+            self.ready.send_replace(true);
         };
-        match self.access.writer.propose(proposal).await {
-            Ok(committed) => match committed.outcome {
-                Outcome::Done(_) => true,
-                Outcome::Refused(refusal) => {
-                    warn!(%refusal, "this server's node was not written");
-                    false
-                }
-            },
-            // Without a leader, it is written later.
-            Err(_) => false,
-        }
+        tokio::join!(own_node::follow(&self.access, &self.roster.own.node, &state), ready);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! | a member | its rows |
 //! |---|---|
-//! | is alive | its node, an instance of service `consul`, and a passing liveness check |
+//! | is alive | its node, a passing liveness check and, for a server, an instance of service `consul` |
 //! | has failed | the liveness check is critical, and so are all services on the node |
 //! | has left | removed, with everything that its agent registered |
 //! | was forgotten by gossip, 72 h after it failed | removed |
@@ -12,8 +12,8 @@
 //!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
-use super::members::{LIVENESS, PERIOD, SERVERS, ServerRow, liveness};
-use crate::tags::ServerTags;
+use super::members::{LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, liveness};
+use crate::tags::{ServerTags, is_client};
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;
 use gossip::{Member, Status};
@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
+use tracing::warn;
 
 /// How long a new leader waits for a node of the catalog that is no member, as after a restart of all servers.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
@@ -47,10 +48,20 @@ pub(crate) struct Roster {
 pub(crate) struct Expected {
     /// The servers that are alive, this one first.
     pub alive: Vec<ServerRow>,
+    /// The client agents that are alive and whose rows are missing or outdated.
+    pub agents: Vec<Agent>,
     /// The nodes that do not respond and are not critical yet.
     pub failed: Vec<NodeName>,
     /// The nodes to remove.
     pub gone: Vec<NodeName>,
+}
+
+/// A client agent to register.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Agent {
+    pub node: Node,
+    /// The name under which the catalog has its ID, if that is another one.
+    pub former: Option<NodeName>,
 }
 
 /// What a leader remembers of nodes that are no members.
@@ -121,24 +132,51 @@ fn compare(
     let mut expected = Expected { alive: vec![own.clone()], ..Expected::default() };
     let own = own.node.name.fold();
     for member in members.iter().filter(|member| Folded::new(&member.name) != own) {
-        let Some(tags) = ServerTags::of(member) else { continue };
-        if tags.cluster.is_some() && tags.cluster != cluster {
+        let tags = ServerTags::of(member);
+        let is_foreign = |tags: &ServerTags| tags.cluster.is_some() && tags.cluster != cluster;
+        if tags.as_ref().map_or(!is_client(member), is_foreign) {
             continue;
         }
         let name = NodeName::from(member.name.as_str());
-        match member.status {
-            Status::Alive | Status::Leaving => {
-                expected.alive.push(of_member(member, &tags, view)?);
+        match (member.status, tags) {
+            (Status::Alive | Status::Leaving, Some(tags)) => {
+                let (node, version) = (node_of(member, view)?, tags.version.as_str().into());
+                expected.alive.push(ServerRow { node, port: tags.port, version });
             }
-            Status::Failed if is_passing(&name, view)? => expected.failed.push(name),
-            Status::Left if is_server(&name, view)? => expected.gone.push(name),
-            Status::Failed | Status::Left => {}
+            (Status::Alive, None) => expected.agents.extend(agent(member, members, view)?),
+            (Status::Failed, _) if is_passing(&name, view)? => expected.failed.push(name),
+            (Status::Left, _) if is_member(view, &name) || is_server(&name, view)? => {
+                expected.gone.push(name);
+            }
+            _ => {}
         }
     }
     Ok(expected)
 }
 
-/// Adds the servers of the catalog that are no members: first as failed, later as gone.
+/// What is to be written for a client agent that is alive, if anything.
+fn agent(member: &Member, members: &[Member], view: &View) -> Held<Option<Agent>> {
+    let node = node_of(member, view)?;
+    if agent_rows(&node, view)?.is_empty() {
+        return Ok(None);
+    }
+    let holder = node.id.map(|id| view.node_by_id(Tenant::DEFAULT, id)).transpose()?.flatten();
+    let Some(holder) = holder.filter(|key| key.node != node.name.fold()) else {
+        return Ok(Some(Agent { node, former: None }));
+    };
+    let is_holder =
+        |one: &Member| one.status == Status::Alive && Folded::new(&one.name) == holder.node;
+    if members.iter().any(is_holder) {
+        let advice =
+            "remove the file `node-id` from the data directory of one of them, and restart it";
+        warn!(node = member.name, other = %holder.node, advice, "member not registered: two have the same ID");
+        return Ok(None);
+    }
+    let former = view.node(holder)?.value.map(|row| row.name.clone());
+    Ok(Some(Agent { node, former }))
+}
+
+/// Adds the nodes that were registered as members and are none: first as failed, later as gone.
 fn add_unknown(
     expected: &mut Expected,
     known: &BTreeSet<Folded>,
@@ -147,15 +185,18 @@ fn add_unknown(
     now: Instant,
 ) -> Held<()> {
     let servers = ServiceKey::new(Tenant::DEFAULT, &ServiceName::from(SERVERS));
-    let registered: Vec<NodeName> = view
-        .service(&servers)?
-        .into_iter()
-        .filter(|offer| offer.instance.owner == Owner::leader())
-        .map(|offer| offer.node.name.clone())
-        .filter(|name| !known.contains(&name.fold()))
+    let servers = view.service(&servers)?.into_iter();
+    let servers = servers.filter(|offer| offer.instance.owner == Owner::leader());
+    let others = view.nodes(Tenant::DEFAULT)?.value.into_iter();
+    let others = others.filter(|row| !row.owner.is_source() && is_member(view, &row.name));
+    let registered: BTreeMap<Folded, NodeName> = servers
+        .map(|offer| offer.node)
+        .chain(others)
+        .map(|row| (row.name.fold(), row.name.clone()))
+        .filter(|(name, _)| !known.contains(name))
         .collect();
-    unknown.since.retain(|name, _| registered.iter().any(|one| one.fold() == *name));
-    for name in registered {
+    unknown.since.retain(|name, _| registered.contains_key(name));
+    for name in registered.into_values() {
         let since = *unknown.since.entry(name.fold()).or_insert(now);
         let missing = now.saturating_duration_since(since);
         if missing >= FORGOTTEN_AFTER || unknown.seen.contains(&name.fold()) {
@@ -169,17 +210,17 @@ fn add_unknown(
     Ok(())
 }
 
-/// The rows of another server. What it does not publish by gossip stays as it is: it writes that itself.
-fn of_member(member: &Member, tags: &ServerTags, view: &View) -> Held<ServerRow> {
+/// The node of another member. What it does not publish by gossip stays as it is: it writes that itself.
+fn node_of(member: &Member, view: &View) -> Held<Node> {
     let name = NodeName::from(member.name.as_str());
-    let (id, address) = (tags.node_id.parse().ok(), member.address.ip().to_string());
+    let (id, address) =
+        (member.tags.get("id").and_then(|id| id.parse().ok()), member.address.ip().to_string());
     let known = view.node(&NodeKey::new(Tenant::DEFAULT, &name))?.value;
     let is_same = |row: &&Arc<Row<Node>>| row.id == id && row.address == address.as_str();
-    let node = match known.filter(is_same) {
+    Ok(match known.filter(is_same) {
         Some(row) => row.claim.clone(),
         None => Node { name, id, address: Text::from(address.as_str()), ..Node::default() },
-    };
-    Ok(ServerRow { node, port: tags.port, version: tags.version.as_str().into() })
+    })
 }
 
 /// Whether a node has a liveness check that is not critical.
@@ -256,6 +297,39 @@ mod tests {
         check(&["a"], Status::Failed, CLUSTER, "");
         check(&["a"], Status::Left, CLUSTER, "");
         check(&["a"], Status::Alive, 8, "");
+    }
+
+    /// What follows from client agents with these names, IDs and statuses, if the catalog has `c` with the ID 1.
+    #[track_caller]
+    fn check_agents(agents: &[(&str, u128, Status)], expected: &str) {
+        let id = |number| model::NodeId::from_u128(number);
+        let catalog = catalog(&["a"]);
+        let node = Node { id: Some(id(1)), ..server("c").node };
+        catalog.write_as(Owner::leader(), agent_rows(&node, &catalog.view()).expect("held"));
+        let client = |&(name, number, status): &(&str, u128, Status)| {
+            let tags = [("role", "node".to_owned()), ("id", id(number).to_string())];
+            let tags = tags.map(|(name, value)| (name.to_owned(), value)).into();
+            Member { tags, ..member(name, status, CLUSTER) }
+        };
+        let members: Vec<Member> = agents.iter().map(client).collect();
+        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        let alive = found.agents.iter().map(|one| match &one.former {
+            Some(former) => format!("{former} renamed {}", one.node.name),
+            None => format!("alive {}", one.node.name),
+        });
+        let failed = found.failed.iter().map(|name| format!("failed {name}"));
+        let gone = found.gone.iter().map(|name| format!("gone {name}"));
+        assert_eq!(alive.chain(failed).chain(gone).collect::<Vec<_>>().join(", "), expected);
+    }
+
+    #[test]
+    fn client_agents_are_registered_renamed_and_replaced() {
+        check_agents(&[("c", 1, Status::Alive)], "");
+        check_agents(&[("c", 1, Status::Failed), ("d", 2, Status::Alive)], "alive d, failed c");
+        check_agents(&[("c", 1, Status::Left)], "gone c");
+        check_agents(&[("c", 2, Status::Alive)], "alive c");
+        check_agents(&[("c", 1, Status::Failed), ("d", 1, Status::Alive)], "c renamed d, failed c");
+        check_agents(&[("c", 1, Status::Alive), ("d", 1, Status::Alive)], "");
     }
 
     #[test]

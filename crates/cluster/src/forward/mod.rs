@@ -70,6 +70,8 @@ pub(crate) struct Connected {
     pub timers: Arc<SessionTimers>,
     /// Executes the requests of other servers.
     pub leading: Arc<Leading>,
+    /// Executes the writes of client agents too.
+    pub writer: Arc<Writer>,
 }
 
 /// Connects the parts of a server. Starts no task.
@@ -91,10 +93,10 @@ pub(crate) fn connect(parts: Parts) -> Connected {
     let sessions = Arc::new(Renewals { leading: Arc::clone(&leading), route: Arc::clone(&route) });
     let limit = parts.max_entry_bytes;
     let writer = Writer::new(Arc::clone(&leading), route, parts.client, limit, parts.meters);
-    let writer: Arc<dyn seams::Writer> = Arc::new(writer);
-    let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer), node));
-    let access = CatalogAccess { reader, writer, sessions, leases };
-    Connected { access, timers, leading }
+    let writer = Arc::new(writer);
+    let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer) as _, node));
+    let access = CatalogAccess { reader, writer: Arc::clone(&writer) as _, sessions, leases };
+    Connected { access, timers, leading, writer }
 }
 
 #[cfg(test)]

@@ -121,6 +121,7 @@ pub(super) async fn start(machine: Machine, invariants: Invariants) -> Result<Se
         consensus: consensus.clone(),
         forward: Arc::new(Answering(connected.leading)),
         servers: Arc::new(NoOperator),
+        agents: Arc::new(NoOperator),
     };
     port.listen(Arc::new(move |kind, request| {
         let response = answers.answer(kind, request);

@@ -15,7 +15,7 @@ const OVERHEAD: usize = 4 << 10;
 const RESERVE: usize = 8;
 
 /// The space for waiting writes.
-pub(super) struct Waiting(Semaphore);
+pub(crate) struct Waiting(Semaphore);
 
 impl Default for Waiting {
     fn default() -> Waiting {

@@ -95,6 +95,7 @@ async fn start(
     };
     let network = Network {
         listener,
+        connections: net::connections::Connections::new(0, 0),
         gossip: Some(sockets),
         gossip_address: gossip,
         datacenter: "dc1".into(),

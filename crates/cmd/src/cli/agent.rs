@@ -10,7 +10,7 @@ use std::path::PathBuf;
 /// Flags of `rutter agent`; each overrides the configuration key of the same meaning.
 #[derive(Args, Default)]
 #[command(
-    after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n\n\
+    after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n  $ rutter agent -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n\n\
                   With the block cloud_map, the AWS CLI and SDKs find the agent after:\n  \
                   export AWS_ENDPOINT_URL_SERVICEDISCOVERY=http://127.0.0.1:8550\n  \
                   export AWS_ENDPOINT_URL_ROUTE_53=http://127.0.0.1:8550\n  \
@@ -20,7 +20,7 @@ pub struct AgentFlags {
     /// Run an in-memory server on loopback; no data is stored
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     dev: Option<bool>,
-    /// Run as a server, which stores the replicated log
+    /// Run as a server, which stores the replicated log; otherwise as a client agent
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     server: Option<bool>,
     /// Run as the first server, which needs no others

@@ -8,14 +8,21 @@ use super::mesos_dns::{self, MesosDns};
 use super::own::{self, DISK_RESERVE_BYTES};
 use super::recursors;
 use super::watches::{self, Watches};
+use catalog::{Interest, Interests};
 use lang::settings::{Adapter, Complaint, Configured, Settings, members};
 use lang::tree::{Member, Tree, Value};
+use model::Tenant;
+use std::time::Duration;
 
 /// The settings that Consul does not have.
 #[derive(Clone, Default)]
 pub struct Own {
     /// Writes are rejected if less than this is free on the disk, in bytes.
     pub disk_reserve_bytes: u64,
+    /// Whether a client agent holds the whole catalog.
+    pub is_full_replica: bool,
+    /// After how long a client agent releases rows that nobody asks for.
+    pub replica_idle_time: Duration,
     /// The sources defined by `source` blocks.
     pub sources: Vec<sources::Configured>,
     /// The sinks defined by `sink` blocks.
@@ -28,6 +35,25 @@ pub struct Own {
     pub cloud_map: Option<CloudMap>,
     /// The watches.
     pub watches: Watches,
+}
+
+impl Own {
+    /// The rows that a client agent holds although nobody has asked for them, because these settings need them.
+    pub fn pinned(&self) -> Interests {
+        let has_ecs = self.sources.iter().any(|source| source.plug.kind == "ecs");
+        let wanted = [
+            (self.is_full_replica, Interest::Everything),
+            (self.cloud_map.is_some() || has_ecs, Interest::CloudMap(Tenant::DEFAULT)),
+            (
+                self.mesos_dns.is_some() || !self.sinks.is_empty(),
+                Interest::Registry(Tenant::DEFAULT),
+            ),
+        ];
+        wanted
+            .into_iter()
+            .filter_map(|(is_wanted, interest)| is_wanted.then_some(interest))
+            .collect()
+    }
 }
 
 /// One of rutter's own keys or blocks in a file.
@@ -92,8 +118,24 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let conflicts = sinks::conflicts(&sinks).into_iter();
     complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     let disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    let own =
-        Own { disk_reserve_bytes, sources, sinks, zone_recursors, mesos_dns, cloud_map, watches };
+    let replica = settings.text(&own::REPLICA).to_ascii_lowercase();
+    if !["partial", "full"].contains(&replica.as_str()) {
+        let place = place(typed, own::REPLICA.name);
+        complaints.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
+    }
+    let (is_full_replica, replica_idle_time) =
+        (replica == "full", settings.duration(&own::REPLICA_IDLE_TIME));
+    let own = Own {
+        disk_reserve_bytes,
+        is_full_replica,
+        replica_idle_time,
+        sources,
+        sinks,
+        zone_recursors,
+        mesos_dns,
+        cloud_map,
+        watches,
+    };
     (own, complaints)
 }
 

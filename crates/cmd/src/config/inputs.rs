@@ -144,11 +144,7 @@ impl Inputs {
         if self.only_checked {
             all.complaints.extend(own.watches.complaints());
         }
-        let wanted = match (self.dev, self.only_checked) {
-            (true, _) => Use::Dev,
-            (false, true) => Use::Check,
-            (false, false) => Use::Serve,
-        };
+        let wanted = if self.dev { Use::Dev } else { Use::Serve };
         let resolved = resolve(all.raw.clone(), wanted);
         if let Err(errors) = &resolved {
             let found = errors.0.iter().filter_map(|why| all.placed(why.clone()));

@@ -1,4 +1,4 @@
-//! How a server finds the others of its datacenter, and how they communicate.
+//! How a node finds the others of its datacenter, and how they communicate.
 
 use super::Raw;
 use super::addresses;
@@ -11,7 +11,7 @@ use model::Nanos;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// How a server finds others and communicates with them.
+/// How a node finds others and communicates with them.
 #[derive(Debug, Clone)]
 pub struct Members {
     /// What the server does while its data directory is empty.
@@ -30,10 +30,12 @@ pub struct Members {
     pub timing: gossip::Timing,
     /// By how much the times for heartbeats and elections are multiplied; `None` for the default.
     pub multiplier: Option<u32>,
-    /// Whether the server leaves its cluster on SIGTERM.
+    /// Whether the node leaves its cluster on SIGTERM.
     pub leave_on_terminate: bool,
-    /// Whether the server leaves its cluster on SIGINT.
+    /// Whether the node leaves its cluster on SIGINT.
     pub leave_on_interrupt: bool,
+    /// Whether a client agent joins the members of its last run although it has left them.
+    pub rejoins: bool,
 }
 
 /// The time between two attempts to join, as in Consul.
@@ -48,7 +50,7 @@ impl Members {
         self.expect != Expect::Alone || !self.join.addresses.is_empty()
     }
 
-    /// Whether the server leaves its cluster when this signal ends it: `INT` or `TERM`.
+    /// Whether the node leaves its cluster when this signal ends it: `INT` or `TERM`.
     pub fn leaves_on(&self, signal: &str) -> bool {
         if signal == "INT" { self.leave_on_interrupt } else { self.leave_on_terminate }
     }
@@ -70,6 +72,7 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
         0 => Expect::Unknown,
         count => Expect::Servers(u32::try_from(count).context("bootstrap_expect")?),
     };
+    let is_client = raw.server != Some(true);
     let gossip_bind = raw.serf_lan.as_deref().filter(|text| !text.is_empty());
     let gossip_bind = gossip_bind.map(|text| addresses::ip("serf_lan", text)).transpose()?;
     let retry_max = raw.retry_max.unwrap_or(0).max(0);
@@ -91,8 +94,9 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
         keyring_file: raw.disable_keyring_file != Some(true),
         timing: timing(raw)?,
         multiplier: multiplier.context("performance.raft_multiplier")?,
-        leave_on_terminate: raw.leave_on_terminate == Some(true),
-        leave_on_interrupt: raw.skip_leave_on_interrupt == Some(false),
+        leave_on_terminate: raw.leave_on_terminate.unwrap_or(is_client),
+        leave_on_interrupt: !raw.skip_leave_on_interrupt.unwrap_or(!is_client),
+        rejoins: raw.rejoin_after_leave == Some(true),
     })
 }
 

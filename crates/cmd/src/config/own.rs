@@ -3,6 +3,7 @@
 //! To add a key: a line in [`KEYS`] and its row in `docs/manual/configuration.md`, which a test compares.
 
 use lang::settings::Key;
+use std::time::Duration;
 
 /// Writes are rejected if less than this is free on the disk.
 pub const DISK_RESERVE_BYTES: Key = Key::whole(
@@ -13,8 +14,24 @@ pub const DISK_RESERVE_BYTES: Key = Key::whole(
     i64::MAX,
 );
 
+/// Which rows a client agent holds.
+pub const REPLICA: Key = Key::text_or(
+    "replica",
+    "what a client agent holds: `partial`, the rows that it is asked for, or `full`, the whole catalog, which needs as much memory as on a server",
+    "partial",
+);
+
+/// When a client agent releases rows.
+pub const REPLICA_IDLE_TIME: Key = Key::duration(
+    "replica_idle_time",
+    "a client agent releases rows that nobody has asked for during this time, or at most twice as long; less saves memory and traffic, more keeps more answers for an outage",
+    Duration::from_secs(3600),
+    Duration::from_secs(1),
+    Duration::from_secs(365 * 24 * 3600),
+);
+
 /// All keys outside of blocks.
-pub const KEYS: &[Key] = &[DISK_RESERVE_BYTES];
+pub const KEYS: &[Key] = &[DISK_RESERVE_BYTES, REPLICA, REPLICA_IDLE_TIME];
 
 /// The block that defines a source: `source "KIND" "NAME" { … }`.
 pub const SOURCE: &str = "source";

@@ -59,6 +59,7 @@ pub struct Raw {
     pub primary_datacenter: Option<String>,
     pub reconnect_timeout: Option<String>,
     pub recursors: Option<Vec<String>>,
+    pub rejoin_after_leave: Option<bool>,
     pub retry_interval: Option<String>,
     pub retry_join: Option<Vec<String>>,
     pub retry_max: Option<i64>,
@@ -226,6 +227,7 @@ impl Raw {
         take(&mut self.primary_datacenter, over.primary_datacenter);
         take(&mut self.reconnect_timeout, over.reconnect_timeout);
         join(&mut self.recursors, over.recursors);
+        take(&mut self.rejoin_after_leave, over.rejoin_after_leave);
         take(&mut self.retry_interval, over.retry_interval);
         join(&mut self.retry_join, over.retry_join);
         take(&mut self.retry_max, over.retry_max);

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The settings of a server.
+/// The settings of a server or a client agent.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Warnings for the operator.
@@ -53,6 +53,8 @@ pub struct Config {
     pub log: LogTo,
     /// Whether `bootstrap` is set, about which Consul warns.
     pub bootstrap: bool,
+    /// Whether this is a server; otherwise it is a client agent.
+    pub server: bool,
     /// How the server finds others and communicates with them.
     pub members: Members,
     /// The minimal TTL of a session.
@@ -146,10 +148,8 @@ pub struct Faults(pub Vec<String>);
 pub enum Use {
     /// To run a server in memory.
     Dev,
-    /// To run a server.
+    /// To run or validate any other agent.
     Serve,
-    /// To validate it only: settings that other versions could run are accepted.
-    Check,
 }
 
 /// Validates the settings and adds defaults.
@@ -188,7 +188,9 @@ fn faults(raw: &Raw, wanted: Use) -> Vec<anyhow::Result<()>> {
     ]
 }
 
-fn fill_in(raw: Raw, dev: bool) -> anyhow::Result<Config> {
+fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
+    let server = dev || raw.server == Some(true);
+    raw.server = Some(server);
     let addresses = addresses(&raw)?;
     let (http, dns_addresses) = client_addresses(&raw)?;
     let datacenter = raw.datacenter.as_deref().unwrap_or("dc1").to_ascii_lowercase();
@@ -203,6 +205,7 @@ fn fill_in(raw: Raw, dev: bool) -> anyhow::Result<Config> {
     Ok(Config {
         warnings: warnings(&raw, &name, dev),
         members,
+        server,
         node: node_row(&name, &addresses, &raw),
         node_id: node_id.unwrap_or_else(Uuid::new_v4),
         node_id_given: node_id.is_some(),
@@ -330,7 +333,7 @@ pub(super) fn scripts(raw: &Raw) -> agent::Scripts {
     }
 }
 
-/// Consul's rules with its messages. Client agents are not supported.
+/// Consul's rules with its messages.
 fn check_role(raw: &Raw, wanted: Use) -> anyhow::Result<()> {
     let dev = wanted == Use::Dev;
     let server = raw.server.unwrap_or(false) || dev;
@@ -347,11 +350,6 @@ fn check_role(raw: &Raw, wanted: Use) -> anyhow::Result<()> {
     ensure!(
         dev || !bootstrap || expected == 0,
         "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"
-    );
-    ensure!(
-        server || wanted == Use::Check,
-        "without -server or -dev this would be a client agent, which this version does not have; \
-         add -server -bootstrap-expect=1, or -dev"
     );
     ensure!(dev || data.is_some(), "data_dir cannot be empty");
     Ok(())
@@ -555,7 +553,7 @@ fn check_node_meta(raw: &Raw) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The row of this server in the catalog.
+/// The row of this node in the catalog.
 ///
 /// Source: observed on Consul 1.21, where each server's node has these addresses and metadata.
 fn node_row(name: &str, addresses: &Addresses, raw: &Raw) -> Node {

@@ -394,7 +394,6 @@ fn long_keys_are_shortened_in_messages() {
 #[test]
 fn an_unsupported_role_is_rejected() {
     for (raw, reason) in [
-        (Raw { data_dir: Some("/x".into()), ..Raw::default() }, "client agent"),
         (
             Raw { server: Some(true), bootstrap: Some(true), ..Raw::default() },
             "data_dir cannot be empty",
@@ -714,22 +713,22 @@ fn a_misspelt_key_is_found_in_nested_blocks() {
 }
 
 #[test]
-fn validation_accepts_any_role() {
+fn a_client_agent_and_any_number_of_servers_are_accepted() {
     let client = || Raw {
         data_dir: Some("/x".into()),
         bind_addr: Some("10.0.0.1".into()),
         ..Raw::default()
     };
-    assert!(resolve(client(), Use::Check).is_ok());
+    assert!(resolve(client(), Use::Serve).is_ok());
     for (expected, warning) in [(2, "no failure tolerance"), (4, "even number"), (3, "")] {
         let raw = Raw { server: Some(true), bootstrap_expect: Some(expected), ..client() };
-        let warnings = resolve(raw, Use::Check).expect("it is taken").warnings.join("");
+        let warnings = resolve(raw, Use::Serve).expect("it is taken").warnings.join("");
         assert!(
             warnings.contains(warning) && warnings.is_empty() == warning.is_empty(),
             "{warnings}"
         );
     }
-    let error = resolve(Raw::default(), Use::Check).expect_err("it is refused").to_string();
+    let error = resolve(Raw::default(), Use::Serve).expect_err("it is refused").to_string();
     assert_eq!(error, "data_dir cannot be empty");
 }
 

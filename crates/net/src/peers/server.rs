@@ -26,7 +26,8 @@ const GREETING_LIMIT: Duration = Duration::from_secs(2);
 const GREETINGS_PER_CLIENT: usize = 32;
 const GREETINGS: usize = 256;
 
-/// The most connections of servers. Several may have the same address behind a translation of addresses.
+/// The connections of servers and agents that are always accepted. Several may have the same address behind a
+/// translation of addresses.
 const SERVERS: usize = 256;
 
 /// The most bytes of responses that the client has not read. Beyond them, its connection is closed.
@@ -51,14 +52,18 @@ struct Shared {
     answer: Arc<dyn Answer>,
     greetings: Connections,
     servers: Connections,
+    /// The connections beyond [`SERVERS`].
+    further: Connections,
     /// The last rejection of each client.
     rejected: Mutex<HashMap<IpAddr, String>>,
 }
 
-/// Answers the requests of other servers that connect to this listener. Must be called within a tokio runtime.
+/// Answers the requests of the servers and agents that connect to this listener. Many of them also need room in `further`.
+/// Must be called within a tokio runtime.
 pub fn serve(
     listener: std::net::TcpListener,
     secrets: Secrets,
+    further: Connections,
     answer: Arc<dyn Answer>,
 ) -> io::Result<Server> {
     listener.set_nonblocking(true)?;
@@ -70,6 +75,7 @@ pub fn serve(
         answer,
         greetings: Connections::new(GREETINGS_PER_CLIENT, GREETINGS),
         servers: Connections::new(SERVERS, SERVERS),
+        further,
         rejected: Mutex::default(),
     });
     tasks.spawn(accept(listener, shared, ending.clone(), tasks.clone()));
@@ -137,8 +143,10 @@ impl Shared {
             Err(_) => return debug!(%client, "no greeting in time"),
         }
         drop(permit);
-        let Ok(_permit) = self.servers.acquire(client.ip()) else {
-            return warn!(%client, limit = SERVERS, "too many connections of servers");
+        let permit = self.servers.acquire_for_total();
+        let Some(_permit) = permit.or_else(|| self.further.acquire_for_total()) else {
+            let advice = "raise the limit of open files (ulimit -n, LimitNOFILE), or add a server";
+            return warn!(%client, advice, "too many connections of servers and agents");
         };
         let Err(error) = answer_all(Link::new(stream), &self.answer).await;
         debug!(%client, %error, "connection of a server ended");

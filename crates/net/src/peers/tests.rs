@@ -51,7 +51,16 @@ fn secrets(key: &str) -> Secrets {
 fn start(address: SocketAddr, secrets: Secrets) -> (Server, watch::Receiver<usize>) {
     let handler = Handler::default();
     let waiting = handler.waiting.subscribe();
-    (serve(crate::listen(address).unwrap(), secrets, Arc::new(handler)).unwrap(), waiting)
+    (
+        serve(
+            crate::listen(address).unwrap(),
+            secrets,
+            crate::connections::Connections::new(0, 0),
+            Arc::new(handler),
+        )
+        .unwrap(),
+        waiting,
+    )
 }
 
 fn any() -> SocketAddr {

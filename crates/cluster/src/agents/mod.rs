@@ -1,0 +1,81 @@
+//! What a server does for client agents: it sends them the rows that they hold, and executes their requests as it
+//! would those of its own clients.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | the rows and their changes | `feeds` |
+//! | the messages | `wire` |
+//! | the other end | `client/` |
+//!
+//! Decision 0022.
+
+mod feeds;
+pub(crate) mod wire;
+
+use crate::membership::Members;
+use crate::network::{Handler, Kind};
+use crate::writer::Writer;
+use bytes::Bytes;
+use catalog::format;
+use model::SessionId;
+use prost::Message;
+use seams::{BoxFuture, CatalogAccess, Membership, ServerRef, WriteError};
+use std::sync::Arc;
+use wire::{Failure, Operation, Request, Response};
+
+pub(crate) use feeds::{Feeds, HEARTBEAT};
+
+/// Responds to the requests of client agents.
+#[derive(Clone)]
+pub(crate) struct Agents {
+    pub access: CatalogAccess,
+    pub writer: Arc<Writer>,
+    pub members: Arc<Members>,
+    pub feeds: Arc<Feeds>,
+}
+
+impl Handler for Agents {
+    fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
+        let this = self.clone();
+        Box::pin(async move {
+            let failed = |failure| Response { failure: Some(failure), ..Response::default() };
+            this.execute(request).await.unwrap_or_else(failed).encode_to_vec().into()
+        })
+    }
+}
+
+impl Agents {
+    async fn execute(&self, request: Bytes) -> Result<Response, Failure> {
+        let operation = Request::decode(request).ok().and_then(|request| request.operation);
+        match operation.ok_or_else(Failure::too_new)? {
+            Operation::Follow(follow) => self.feeds.follow(follow).await,
+            Operation::NextPage(agent) => self.feeds.next_page(agent).await,
+            Operation::Write(write) => {
+                let committed = self.writer.relay(write.entry, write.is_repeated).await?;
+                let bytes = format::encode_outcome(&committed.outcome);
+                Ok(Response { index: committed.index.0, bytes, ..Response::default() })
+            }
+            Operation::Renew(id) => {
+                let id = SessionId::from_slice(&id).map_err(|_| Failure::too_new())?;
+                let renewed: Result<_, WriteError> = self.access.sessions.renew(id).await;
+                // An agent that has the session's last change has its row. No row has the index 0.
+                let index = renewed?.map_or(0, |row| row.modified.0);
+                Ok(Response { index, ..Response::default() })
+            }
+            Operation::ListServers(()) => {
+                let servers = self.members.servers_at_leader().await?;
+                let servers = servers.into_iter().map(Into::into).collect();
+                Ok(Response { servers, ..Response::default() })
+            }
+            Operation::RemoveServer(server) => {
+                let server = Option::<ServerRef>::from(server).ok_or_else(Failure::too_new)?;
+                self.members.remove_server(server).await?;
+                Ok(Response::default())
+            }
+            Operation::TransferLeadership(to) => {
+                self.members.transfer_leadership(to.into()).await?;
+                Ok(Response::default())
+            }
+        }
+    }
+}

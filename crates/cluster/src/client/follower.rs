@@ -1,0 +1,292 @@
+//! Keeps an agent's rows up to date: one request to a server after the other.
+//!
+//! A request waits at the server until a row changes. It is cancelled when a reader needs new rows or a confirmation,
+//! or a writer its own write; the next request then has what all of them need. After a failure, the next server is tried
+//! at once, and all of them again after a pause.
+
+use super::link::{Reached, Round};
+use super::{Shared, servers};
+use crate::agents::HEARTBEAT;
+use crate::agents::wire::{Cause, Failure, Follow, Operation, Response, encode_interests};
+use catalog::{Interest, format};
+use gossip::Member;
+use seams::Consistency;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info, warn};
+use uuid::Uuid;
+
+/// How long a server may take for changes, and for all rows of interests. A server that does not even answer the
+/// connection's pings is given up after 1.5 s.
+const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4));
+const FETCH_LIMIT: Duration = Duration::from_secs(30);
+
+/// The most bytes of one list of changes, and so of the rows that are fetched at once.
+const MOST_BYTES: usize = 2 << 30;
+
+/// Larger lists of changes are applied on a thread that may block.
+const LARGE_BYTES: usize = 64 << 10;
+
+/// The longest pause after all servers have failed; half of it is random, so that agents do not return together.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// How long an agent stays with a server that has no leader, if there are others.
+const LEADERLESS_LIMIT: Duration = Duration::from_secs(1);
+
+/// About how often an agent chooses its server again, so that one that has restarted gets its share.
+const REBALANCE: Duration = Duration::from_secs(600);
+
+/// How often an agent without a server says so.
+const WARNING_PERIOD: Duration = Duration::from_secs(60);
+
+/// The task that follows a server.
+pub(super) struct Follower {
+    shared: Arc<Shared>,
+    members: watch::Receiver<Arc<Vec<Member>>>,
+    /// This process, for the server's feed.
+    agent: u64,
+    sequence: u64,
+    /// The server that has this agent's interests, and when to choose again.
+    server: Option<(String, Instant)>,
+    /// The servers that have failed since the last pause or the last response with a leader.
+    failed: Vec<String>,
+    /// Interests that the server has, and the agent no longer.
+    released: Vec<Interest>,
+    idle_time: Duration,
+    sweep_at: Instant,
+    /// When the last response had a leader.
+    led_at: Instant,
+    warn_at: Instant,
+}
+
+fn random() -> u64 {
+    let (high, low) = Uuid::new_v4().as_u64_pair();
+    high ^ low
+}
+
+/// A random duration between half of `time` and all of it.
+pub(super) fn jittered(time: Duration) -> Duration {
+    time / 2 + time / 2 * (random() % 1024) as u32 / 1024
+}
+
+impl Follower {
+    /// Rows are released between `idle_time` and twice that after their last use.
+    pub fn new(
+        shared: Arc<Shared>,
+        members: watch::Receiver<Arc<Vec<Member>>>,
+        idle_time: Duration,
+    ) -> Follower {
+        let now = Instant::now();
+        Follower {
+            shared,
+            members,
+            agent: random(),
+            sequence: 0,
+            server: None,
+            failed: Vec::new(),
+            released: Vec::new(),
+            idle_time,
+            sweep_at: now + idle_time,
+            led_at: now,
+            // Joining takes a moment.
+            warn_at: now + Duration::from_secs(5),
+        }
+    }
+
+    /// Follows for ever.
+    pub async fn run(mut self) {
+        loop {
+            let round = self.shared.link.take_round();
+            let reached = self.try_servers(&round).await;
+            round.end(reached);
+            if reached == Reached::Nobody {
+                self.pause().await;
+            }
+        }
+    }
+
+    /// Sends one request: to the present server, and if that fails to each of the others.
+    async fn try_servers(&mut self, round: &Round) -> Reached {
+        let mut reason = "no server is known; check -retry-join, or run `rutter join`".to_owned();
+        while let Some((server, is_first)) = self.next_server().await {
+            match self.exchange(&server, is_first, round).await {
+                Ok(reached) => return reached,
+                // The server has restarted, or has forgotten this agent while it was stopped.
+                Err(failure) if failure.cause() == Cause::NoFeed && !is_first => self.server = None,
+                Err(failure) => {
+                    debug!(peer = server, error = failure.text, "server not followed");
+                    reason = format!("{server}: {}", failure.text);
+                    self.server = None;
+                    self.failed.push(server);
+                    self.lose_server();
+                }
+            }
+        }
+        self.failed.clear();
+        self.lose_server();
+        if Instant::now() >= self.warn_at {
+            self.warn_at = Instant::now() + WARNING_PERIOD;
+            warn!(reason, "no server responds; serving the last known rows");
+        }
+        Reached::Nobody
+    }
+
+    /// The server for the next request, and whether it is new.
+    async fn next_server(&mut self) -> Option<(String, bool)> {
+        if let Some((server, until)) = &self.server {
+            let is_leaderless = self.shared.link.contact.borrow().leader.is_none()
+                && self.led_at.elapsed() > LEADERLESS_LIMIT;
+            if !is_leaderless && Instant::now() < *until {
+                return Some((server.clone(), false));
+            }
+            self.failed.extend(is_leaderless.then(|| server.clone()));
+        }
+        let cluster = self.shared.holding.lock().await.cluster.clone();
+        let cluster = cluster[..].try_into().ok().map(u128::from_be_bytes);
+        let members = Arc::clone(&self.members.borrow_and_update());
+        let chosen = servers::choose(&members, cluster, &self.failed, random());
+        let present = self.server.take().map(|(server, _)| server);
+        if chosen.is_none() && present.is_some() {
+            self.failed.clear();
+        }
+        let server = chosen.or(present.clone())?;
+        self.led_at = Instant::now();
+        self.server = Some((server.clone(), Instant::now() + jittered(REBALANCE)));
+        let is_new = present.as_ref() != Some(&server);
+        Some((server, is_new))
+    }
+
+    fn lose_server(&self) {
+        self.shared.link.contact.send_if_modified(|contact| {
+            contact.leader = None;
+            contact.server.take().is_some()
+        });
+    }
+
+    /// Waits before the servers are tried again, unless there is a reason to do it now.
+    async fn pause(&mut self) {
+        tokio::select! {
+            () = sleep(jittered(PAUSE)) => {}
+            () = self.shared.link.woken() => {}
+            Ok(()) = self.members.changed() => {}
+        }
+    }
+
+    async fn exchange(
+        &mut self,
+        server: &str,
+        is_first: bool,
+        round: &Round,
+    ) -> Result<Reached, Failure> {
+        let (request, wanted) = self.request(is_first, round).await;
+        let link = &self.shared.link;
+        let limit = if is_first || !wanted.is_empty() { FETCH_LIMIT } else { CHANGES_LIMIT };
+        let waits = request.waits;
+        let mut response = tokio::select! {
+            biased;
+            response = link.send(server, Operation::Follow(request), limit) => response?,
+            // Such a request changes nothing at the server, and nobody waits for it.
+            () = link.woken(), if waits => return Ok(Reached::Server),
+        };
+        let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
+        let mut has_more = response.has_more;
+        while has_more && bytes.len() < MOST_BYTES {
+            let page = link.send(server, Operation::NextPage(self.agent), FETCH_LIMIT).await?;
+            bytes.extend_from_slice(&page.bytes);
+            has_more = page.has_more;
+        }
+        self.apply(bytes, wanted, &response).await?;
+        let reached = if response.is_confirmed { Reached::Leader } else { Reached::Server };
+        self.heard(server, response);
+        Ok(reached)
+    }
+
+    /// The next request, and the interests whose rows it asks for.
+    async fn request(&mut self, is_first: bool, round: &Round) -> (Follow, Vec<Interest>) {
+        let mut holding = self.shared.holding.lock().await;
+        // While the servers are away, nothing is forgotten.
+        let is_due =
+            Instant::now() >= self.sweep_at && self.shared.link.contact.borrow().leader.is_some();
+        if !is_first && (is_due || holding.is_full()) {
+            self.sweep_at = Instant::now() + self.idle_time;
+            self.released.extend(holding.sweep());
+        }
+        let mut wanted: Vec<Interest> = holding.missing().chain(&round.wanted).cloned().collect();
+        wanted.retain(|interest| !holding.show(interest));
+        let (added, released) =
+            (std::mem::take(&mut holding.added), std::mem::take(&mut self.released));
+        let is_quiet = added.is_empty() && released.is_empty() && wanted.is_empty();
+        let position = holding.replica.position();
+        self.sequence += 1;
+        let request = Follow {
+            agent: self.agent,
+            sequence: self.sequence,
+            is_first,
+            cluster: holding.cluster.clone(),
+            index: position.index.0,
+            changed: position.changed.0,
+            changed_at: position.changed_at.0,
+            added: match is_first {
+                true => encode_interests(holding.replica.interests().iter()),
+                false => encode_interests(&added),
+            },
+            released: encode_interests(released.iter().filter(|_| !is_first)),
+            wanted: encode_interests(&wanted),
+            at_least: round.at_least.0,
+            confirms: round.confirm.is_some(),
+            needs_quorum: round.confirm == Some(Consistency::Consistent),
+            waits: is_quiet && !is_first && !round.is_requested(),
+        };
+        (request, wanted)
+    }
+
+    async fn apply(
+        &self,
+        bytes: Vec<u8>,
+        wanted: Vec<Interest>,
+        response: &Response,
+    ) -> Result<(), Failure> {
+        let (shared, cluster) = (Arc::clone(&self.shared), response.cluster.clone());
+        let is_large = bytes.len() > LARGE_BYTES;
+        let apply = async move {
+            let changes = format::decode_changes(&bytes).map_err(|error| error.to_string())?;
+            drop(bytes);
+            shared.meters.rows.inc_by(changes.rows() as u64);
+            let mut holding = shared.holding.lock().await;
+            holding.cluster = cluster;
+            holding.apply(changes, &wanted);
+            Ok(())
+        };
+        let applied = if is_large {
+            let runtime = tokio::runtime::Handle::current();
+            let applied = tokio::task::spawn_blocking(move || runtime.block_on(apply)).await;
+            applied.unwrap_or_else(|error| Err(error.to_string()))
+        } else {
+            apply.await
+        };
+        applied.map_err(|text: String| Failure::new(Cause::Unsupported, text))
+    }
+
+    /// Publishes what a response says about the cluster.
+    fn heard(&mut self, server: &str, response: Response) {
+        let now = Instant::now();
+        self.warn_at = now;
+        if response.leader.is_some() {
+            self.led_at = now;
+            self.failed.clear();
+        }
+        self.shared.link.contact.send_if_modified(|contact| {
+            let is_new = contact.server.as_deref() != Some(server);
+            if is_new {
+                info!(peer = server, "following a server");
+                self.shared.meters.servers.inc();
+                contact.server = Some(server.to_owned());
+            }
+            (contact.leader, contact.servers) = (response.leader, response.servers);
+            (contact.age, contact.heard) = (Some(Duration::from_millis(response.age_ms)), now);
+            is_new
+        });
+    }
+}

@@ -1,0 +1,207 @@
+//! The rows that a client agent holds, and for how long.
+//!
+//! Readers do not record what they use, so that a DNS answer costs the same as on a server. Instead, a sweep hides
+//! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and asks for
+//! them, which shows them again without a server. What is still hidden at the next sweep is released.
+
+use crate::machine::Published;
+use bytes::Bytes;
+use catalog::{Acl, Changes, Interest, Interests, Replica, Touched};
+use std::sync::Arc;
+
+/// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
+pub(crate) const MOST_SHOWN: usize = 8192;
+
+/// The rows and the interests of an agent.
+pub(super) struct Holding {
+    pub replica: Replica,
+    /// The cluster that the rows are from.
+    pub cluster: Bytes,
+    /// How often interests were added, and how often rows were changed.
+    pub versions: (u64, u64),
+    /// The interests that were added without a server, which it has yet to learn.
+    pub added: Vec<Interest>,
+    acl: Acl,
+    published: Arc<Published>,
+    shown: Interests,
+    pinned: Interests,
+}
+
+impl Holding {
+    /// Publishes a view without rows.
+    pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests) -> Holding {
+        let (replica, cluster, versions, added, shown) = Default::default();
+        let holding = Holding { replica, cluster, versions, added, acl, published, shown, pinned };
+        holding.publish(&Touched::everything());
+        holding
+    }
+
+    /// Adds interests that no sweep hides.
+    pub fn pin(&mut self, interests: &Interests) {
+        interests.iter().for_each(|interest| _ = self.pinned.insert(interest.clone()));
+    }
+
+    /// The pinned interests that are not shown yet.
+    pub fn missing(&self) -> impl Iterator<Item = &Interest> {
+        self.pinned.iter().filter(|interest| !self.shown.contains(interest))
+    }
+
+    /// Whether a sweep is needed to make room.
+    pub fn is_full(&self) -> bool {
+        self.shown.len() >= MOST_SHOWN
+    }
+
+    /// Shows an interest if its rows are here; returns whether they are.
+    pub fn show(&mut self, interest: &Interest) -> bool {
+        if self.shown.contains(interest) {
+            return true;
+        }
+        let is_new = !self.replica.interests().contains(interest);
+        if is_new && self.is_full() {
+            // Without a server there is no sweep. The interests that cover this one need no room.
+            let all = self.replica.interests().clone();
+            let covers = all.cover(interest);
+            if covers {
+                self.shown = all;
+                self.publish(&Touched::everything());
+            }
+            return covers;
+        }
+        if !self.replica.add_covered(interest) {
+            return false;
+        }
+        self.added.extend(is_new.then(|| interest.clone()));
+        self.publish_with(Touched::default(), std::slice::from_ref(interest));
+        true
+    }
+
+    /// Applies the changes of a server, which have the rows of `wanted`, and shows these.
+    pub fn apply(&mut self, changes: Changes, wanted: &[Interest]) {
+        let touched = self.replica.apply(changes, wanted);
+        self.versions.0 += u64::from(!wanted.is_empty());
+        self.versions.1 += u64::from(!touched.is_empty());
+        self.publish_with(touched, wanted);
+    }
+
+    /// Releases and returns the interests that nobody asked for since the last sweep, and hides the others.
+    pub fn sweep(&mut self) -> Vec<Interest> {
+        let held = self.replica.interests();
+        let is_used = |one: &&Interest| self.shown.contains(one) || self.pinned.contains(one);
+        let released: Vec<Interest> = held.iter().filter(|one| !is_used(one)).cloned().collect();
+        let kept: Interests =
+            self.pinned.iter().filter(|one| held.contains(one)).cloned().collect();
+        if released.is_empty() && kept == self.shown {
+            return released;
+        }
+        self.added.retain(|interest| self.shown.contains(interest));
+        self.replica.release(&released);
+        self.shown = kept;
+        self.versions.1 += 1;
+        // Requests that wait are woken, and so ask for their rows again.
+        self.publish(&Touched::everything());
+        released
+    }
+
+    /// Shows interests, and publishes them together with changed rows.
+    fn publish_with(&mut self, mut touched: Touched, interests: &[Interest]) {
+        for interest in interests.iter().filter(|one| self.shown.insert((*one).clone())) {
+            match interest {
+                // No reader has derived anything from rows that it could not read.
+                Interest::Key(_) | Interest::Kv(_) | Interest::Session(..) => {}
+                // The records of instances depend on its tables.
+                Interest::CloudMap(_) | Interest::Everything => touched = Touched::everything(),
+                _ => touched.extend(interest.watches()),
+            }
+        }
+        self.publish(&touched);
+    }
+
+    fn publish(&self, touched: &Touched) {
+        self.published.publish(self.replica.view(self.acl, self.shown.clone()), touched);
+        self.published.waiters.wake(touched);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::{KvRowKey, NodeKey, ServiceKey, View};
+    use model::Tenant;
+    use seams::fakes::FakeCatalog;
+    use seams::{Reader, Waiters};
+
+    const TENANT: Tenant = Tenant::DEFAULT;
+
+    fn service(name: &str) -> Interest {
+        Interest::Service(ServiceKey::new(TENANT, &name.into()))
+    }
+
+    fn own() -> Interest {
+        Interest::Node(NodeKey::new(TENANT, &"n1".into()))
+    }
+
+    fn server() -> Arc<View> {
+        let catalog = FakeCatalog::new(Acl::Off);
+        let node = model::Node { name: "n2".into(), ..model::Node::default() };
+        let instance = |name: &str| {
+            let (node, id, service) = ("n2".into(), name.into(), name.into());
+            Box::new(model::Instance { node, id, service, ..model::Instance::default() })
+        };
+        let instances = ["web", "db"].map(instance).map(catalog::Command::PutInstance);
+        let commands = [catalog::Command::PutNode(node)].into_iter().chain(instances);
+        catalog.write_as(model::Owner::http(), commands.collect());
+        catalog.view()
+    }
+
+    fn holding(wanted: &[Interest]) -> Holding {
+        let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
+        let mut holding = Holding::new(Acl::Off, published, Interests::from_iter([own()]));
+        let wanted: Vec<Interest> = holding.missing().chain(wanted).cloned().collect();
+        let changes = server().changes(Default::default(), None, &Interests::default(), &wanted);
+        holding.apply(changes, &wanted);
+        holding
+    }
+
+    fn is_shown(holding: &Holding, interest: &Interest) -> bool {
+        holding.published.view.load().require(interest.clone()).is_ok()
+    }
+
+    fn instances(holding: &Holding) -> usize {
+        holding.published.view.load().counts().find(|(name, _)| *name == "instances").unwrap().1
+    }
+
+    #[test]
+    fn what_nobody_asks_for_between_two_sweeps_is_released() {
+        let (web, db) = (service("web"), service("db"));
+        let mut holding = holding(&[web.clone(), db.clone()]);
+        assert_eq!(holding.sweep(), []);
+        assert!(!is_shown(&holding, &web) && is_shown(&holding, &own()));
+        assert!(holding.show(&web) && is_shown(&holding, &web));
+        assert_eq!((holding.sweep(), instances(&holding)), (vec![db.clone()], 1));
+        assert!(!holding.show(&db), "it needs a server");
+        assert_eq!((holding.sweep(), instances(&holding)), (vec![web], 0));
+        assert!(is_shown(&holding, &own()));
+    }
+
+    #[test]
+    fn a_part_of_a_list_outlives_the_list() {
+        let mut holding = holding(&[Interest::Registry(TENANT)]);
+        holding.sweep();
+        assert!(holding.show(&service("web")));
+        assert_eq!(holding.added, [service("web")]);
+        assert_eq!((holding.sweep(), instances(&holding)), (vec![Interest::Registry(TENANT)], 1));
+    }
+
+    #[test]
+    fn without_a_sweep_the_interests_stay_bounded_and_everything_held_is_served() {
+        let mut holding = holding(&[Interest::Kv(KvRowKey::new(TENANT, b"a/"))]);
+        let key = |name: String| Interest::Key(KvRowKey::new(TENANT, name.as_bytes()));
+        holding.sweep();
+        for number in 0..MOST_SHOWN + 10 {
+            let asked = key(format!("a/{number}"));
+            assert!(holding.show(&asked) && is_shown(&holding, &asked));
+        }
+        assert!(holding.replica.interests().len() <= MOST_SHOWN + 1);
+        assert!(!holding.show(&key("b".into())));
+    }
+}

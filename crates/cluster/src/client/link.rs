@@ -1,0 +1,221 @@
+//! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
+
+use crate::agents::wire::{Cause, Failure, Operation, Request, Response, Server};
+use crate::forward::route::PATIENCE;
+use crate::network::Kind;
+use catalog::Interest;
+use model::Index;
+use net::peers::Peers;
+use prost::Message;
+use seams::Consistency;
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+/// The time between two attempts of a request that found no server or no leader.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// How long a server may take to execute a request; it waits for a leader itself.
+const CALL_LIMIT: Duration = Duration::from_secs(12);
+
+/// The connection of an agent.
+pub(super) struct Link {
+    peers: Peers,
+    pub contact: watch::Sender<Contact>,
+    next: Mutex<Round>,
+    wake: Notify,
+}
+
+/// What the last response of a server said.
+#[derive(Debug, Clone)]
+pub(super) struct Contact {
+    /// The server's address; `None` while none responds.
+    pub server: Option<String>,
+    /// The leader's address; `None` without a leader or a server.
+    pub leader: Option<String>,
+    pub servers: Vec<Server>,
+    /// How old the rows were at `heard`; `None` if there never were any.
+    pub age: Option<Duration>,
+    /// When the response arrived, or the process started.
+    pub heard: Instant,
+}
+
+/// What readers and writers want from the follower's next request.
+#[derive(Debug, Default)]
+pub(super) struct Round {
+    pub wanted: BTreeSet<Interest>,
+    pub at_least: Index,
+    pub confirm: Option<Consistency>,
+    waiting: Vec<oneshot::Sender<Reached>>,
+}
+
+/// How a round ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reached {
+    Nobody,
+    Server,
+    /// The leader has confirmed that the rows have all writes that were acknowledged before.
+    Leader,
+}
+
+impl Contact {
+    /// How old the rows may be now.
+    pub fn age(&self) -> Duration {
+        match self.age {
+            Some(age) if self.leader.is_some() => age,
+            Some(age) => age + self.heard.elapsed(),
+            None => Duration::ZERO,
+        }
+    }
+}
+
+impl Round {
+    /// Whether anybody waits for it.
+    pub fn is_requested(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub fn end(self, reached: Reached) {
+        // A caller may have given up.
+        self.waiting.into_iter().for_each(|waiting| _ = waiting.send(reached));
+    }
+}
+
+impl Link {
+    /// A link without a server; `age` is that of the rows from the last run.
+    pub fn new(peers: Peers, age: Option<Duration>) -> Link {
+        let heard = Instant::now();
+        let contact = Contact { server: None, leader: None, servers: Vec::new(), age, heard };
+        let (next, wake) = Default::default();
+        Link { peers, contact: watch::Sender::new(contact), next, wake }
+    }
+
+    /// Waits for the end of a round that begins after this call, with what `add` adds to it.
+    pub async fn round(&self, add: impl FnOnce(&mut Round)) -> Reached {
+        let (sender, reached) = oneshot::channel();
+        {
+            let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
+            add(&mut next);
+            next.waiting.push(sender);
+        }
+        self.wake();
+        reached.await.unwrap_or(Reached::Nobody)
+    }
+
+    /// Repeats rounds until one reaches `needed`; returns false if the deadline comes first.
+    ///
+    /// So callers do not notice a change of the server or of the leader. When no server has responded for longer than
+    /// such a change takes, one round is enough to fail.
+    pub async fn rounds(
+        &self,
+        needed: Reached,
+        deadline: Instant,
+        add: impl Fn(&mut Round),
+    ) -> bool {
+        let attempts = async {
+            loop {
+                match self.round(&add).await {
+                    reached if reached >= needed => return true,
+                    Reached::Nobody if self.contact.borrow().heard.elapsed() > PATIENCE => {
+                        return false;
+                    }
+                    _ => sleep(PAUSE).await,
+                }
+            }
+        };
+        timeout_at(deadline, attempts).await.unwrap_or(false)
+    }
+
+    /// Makes the follower begin a round.
+    pub fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Waits until the follower is to begin a round.
+    pub async fn woken(&self) {
+        self.wake.notified().await;
+    }
+
+    /// Takes what was requested for the next round.
+    pub fn take_round(&self) -> Round {
+        std::mem::take(&mut *self.next.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Sends a request to a server. After [`Cause::Unknown`] it may or may not have been executed.
+    pub async fn send(
+        &self,
+        server: &str,
+        operation: Operation,
+        limit: Duration,
+    ) -> Result<Response, Failure> {
+        let request = Request { operation: Some(operation) }.encode_to_vec().into();
+        let bytes = match timeout(limit, self.peers.call(server, Kind::Agent as u8, request)).await
+        {
+            Ok(Ok(bytes)) => bytes,
+            Ok(Err(error)) => {
+                return Err(match error.kind() {
+                    ErrorKind::Unsupported => Failure::too_new(),
+                    ErrorKind::NotConnected => Failure::new(Cause::Unavailable, error.to_string()),
+                    _ => Failure::new(Cause::Unknown, error.to_string()),
+                });
+            }
+            Err(_) => {
+                return Err(Failure::new(Cause::Unknown, "the server did not respond in time"));
+            }
+        };
+        let response = Response::decode(bytes);
+        let mut response =
+            response.map_err(|error| Failure::new(Cause::Unknown, error.to_string()))?;
+        response.failure.take().map_or(Ok(response), Err)
+    }
+
+    /// Sends a request to the server that is followed; waits for one until the deadline.
+    pub async fn call(&self, operation: Operation, deadline: Instant) -> Result<Response, Failure> {
+        let no_server = || Failure::new(Cause::NoLeader, "");
+        let mut contact = self.contact.subscribe();
+        if contact.borrow().server.is_none()
+            && !self.rounds(Reached::Server, deadline, |_| {}).await
+        {
+            return Err(no_server());
+        }
+        let server = contact.borrow().server.clone();
+        let server =
+            server.ok_or_else(|| Failure::new(Cause::Unavailable, "the server was lost"))?;
+        tokio::select! {
+            biased;
+            response = self.send(&server, operation, CALL_LIMIT) => response,
+            _ = contact.wait_for(|now| now.server.is_none()) => {
+                Err(Failure::new(Cause::Unknown, "the server was lost"))
+            }
+        }
+    }
+
+    /// Sends a request until a server has executed or refused it, or the time for a change of servers is over.
+    /// `request` gets whether an earlier attempt may have been executed.
+    pub async fn call_repeatedly(
+        &self,
+        request: impl Fn(bool) -> Operation,
+    ) -> Result<Response, Failure> {
+        let deadline = Instant::now() + PATIENCE;
+        let mut uncertain = None;
+        loop {
+            let failure = match self.call(request(uncertain.is_some()), deadline).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            let may_repeat = matches!(failure.cause(), Cause::Unknown | Cause::Unavailable);
+            if failure.cause() == Cause::Unknown {
+                uncertain = Some(failure.clone());
+            }
+            if !may_repeat || Instant::now() >= deadline {
+                return Err(uncertain.unwrap_or(failure));
+            }
+            // The follower finds out whether the server is gone.
+            self.wake();
+            sleep(PAUSE).await;
+        }
+    }
+}

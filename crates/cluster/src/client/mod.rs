@@ -1,0 +1,209 @@
+//! A client agent: a member of the datacenter without a log, which holds the rows that it is asked for (law 5).
+//!
+//! It offers the same [`CatalogAccess`] as a server, so that DNS, HTTP and the checks run on it unchanged.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | which rows are held, and for how long | `holding` |
+//! | how they stay up to date | `follower`; the server's end is `agents/` |
+//! | which server is used, and what is known of it | `servers`, `link` |
+//! | reads, and writes | `reader`, `writer` |
+//! | the rows after a restart | `saved` |
+//! | the members, and how the servers are found again | `members` |
+//!
+//! Decision 0022.
+
+mod follower;
+mod holding;
+mod link;
+mod members;
+mod meters;
+mod reader;
+mod saved;
+mod servers;
+mod writer;
+
+use crate::duties::own_node::{self, OwnNode};
+use crate::joining::{failure_of, join};
+use crate::kept::Kept;
+use crate::leases::Leases;
+use crate::machine::Published;
+use crate::options::ClientOptions;
+use crate::start::{StartError, secrets};
+use catalog::{Interest, Interests, NodeKey};
+use consensus::DirectoryLock;
+use follower::Follower;
+use gossip::Gossip;
+use holding::Holding;
+use link::Link;
+use members::ClientMembers;
+use model::{Node, Tenant};
+use net::peers::Peers;
+use prometheus_client::registry::Registry;
+use saved::Saved;
+use seams::{BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tracing::info;
+
+pub(crate) use holding::MOST_SHOWN;
+
+/// A running client agent. Cloning shares it.
+#[derive(Clone)]
+pub struct Client {
+    access: CatalogAccess,
+    shared: Arc<Shared>,
+    members: Arc<ClientMembers>,
+    saved: Option<Arc<Saved>>,
+    surroundings: watch::Receiver<Surroundings>,
+    /// Why the configured nodes were not joined.
+    failure: watch::Receiver<Option<String>>,
+    tasks: Arc<Vec<JoinHandle<()>>>,
+    _lock: Option<Arc<DirectoryLock>>,
+}
+
+/// What the parts of a client agent share.
+struct Shared {
+    node: Node,
+    published: Arc<Published>,
+    holding: tokio::sync::Mutex<Holding>,
+    link: Link,
+    /// What the catalog has of this node.
+    own: watch::Sender<OwnNode>,
+    meters: meters::Meters,
+}
+
+/// Starts a client agent: loads the rows of its last run, joins the others, and follows a server.
+pub fn start_client(options: ClientOptions) -> BoxFuture<'static, Result<Client, StartError>> {
+    Box::pin(async move { assemble(options) })
+}
+
+fn assemble(options: ClientOptions) -> Result<Client, StartError> {
+    let ClientOptions { data, node, acl, projections, gossip: network, .. } = options;
+    let lock = data.as_deref().map(claim).transpose()?;
+    let kept = Kept::open(data.clone())?;
+    let remembered = kept.members_to_rejoin(options.rejoins);
+    let peers = Peers::new(secrets(&network.keys));
+    info!(node = network.name, address = %network.advertise, "member joined");
+    let gossip = gossip::start(network, options.sockets)?;
+    let published = Arc::new(Published::new(acl, projections, Waiters::default()));
+    let mut pinned = options.pinned;
+    pinned.insert(Interest::Node(NodeKey::new(Tenant::DEFAULT, &node.name)));
+    let mut holding = Holding::new(acl, Arc::clone(&published), pinned);
+    let saved = data.map(|data| Arc::new(Saved::new(&data)));
+    let age = saved.as_ref().and_then(|saved| saved.load(&mut holding));
+    let shared = Arc::new(Shared {
+        node,
+        published,
+        holding: holding.into(),
+        link: Link::new(peers, age),
+        own: watch::Sender::default(),
+        meters: meters::Meters::default(),
+    });
+    let access = access(&shared);
+    let members = Arc::new(ClientMembers { gossip, shared: Arc::clone(&shared), kept });
+    let (failed, failure) = watch::channel(None);
+    let (changed, surroundings) = watch::channel(Surroundings::default());
+    let follower = Follower::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
+    let (this, of_node, configured) = (Arc::clone(&shared), access.clone(), options.join.clone());
+    let gossip = members.gossip.clone();
+    let mut tasks = vec![
+        tokio::spawn(follower.run()),
+        tokio::spawn(async move { own_node::follow(&of_node, &this.node, &this.own).await }),
+        tokio::spawn(Arc::clone(&members).follow(changed)),
+        tokio::spawn(Arc::clone(&members).reconnect(options.join, remembered)),
+        tokio::spawn(async move {
+            if let Err(reason) = join(&gossip, &configured).await {
+                failed.send_replace(Some(reason));
+            }
+        }),
+    ];
+    tasks.extend(saved.clone().map(|saved| tokio::spawn(saved.keep(Arc::clone(&shared)))));
+    let (tasks, _lock) = (Arc::new(tasks), lock.map(Arc::new));
+    Ok(Client { access, shared, members, saved, surroundings, failure, tasks, _lock })
+}
+
+/// Locks the data directory, unless it is that of a server, whose cluster would lose it unnoticed.
+fn claim(data: &Path) -> Result<DirectoryLock, StartError> {
+    let lock = consensus::claim(data)?;
+    match data.join("identity").exists() {
+        true => Err(StartError::DataOfServer(data.to_owned())),
+        false => Ok(lock),
+    }
+}
+
+fn access(shared: &Arc<Shared>) -> CatalogAccess {
+    let reader: Arc<dyn seams::Reader> = Arc::new(reader::Reader(Arc::clone(shared)));
+    let sessions = Arc::new(writer::Writer::new(Arc::clone(shared)));
+    let writer: Arc<dyn seams::Writer> = Arc::clone(&sessions) as _;
+    let node = shared.node.name.clone();
+    let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer), node));
+    CatalogAccess { reader, writer, sessions, leases }
+}
+
+impl Client {
+    /// The interfaces to the catalog.
+    pub fn access(&self) -> &CatalogAccess {
+        &self.access
+    }
+
+    /// The members of the datacenter and the servers of the log.
+    pub fn membership(&self) -> Arc<dyn Membership> {
+        Arc::clone(&self.members) as Arc<dyn Membership>
+    }
+
+    /// This node's part in gossip.
+    pub fn gossip(&self) -> Gossip {
+        self.members.gossip.clone()
+    }
+
+    /// What anti-entropy depends on, and its changes.
+    pub fn surroundings(&self) -> watch::Receiver<Surroundings> {
+        self.surroundings.clone()
+    }
+
+    /// Adds interests that are held although nobody asks for them.
+    pub fn pin(&self, interests: Interests) {
+        let shared = Arc::clone(&self.shared);
+        tokio::spawn(async move {
+            shared.holding.lock().await.pin(&interests);
+            shared.link.wake();
+        });
+    }
+
+    /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
+    pub fn register(&self, registry: &mut Registry) {
+        meters::register(registry, &self.shared, &self.members.gossip);
+    }
+
+    /// Waits until this agent holds its own node, as the leader has registered it.
+    pub fn ready(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.shared.registered())
+    }
+
+    /// Waits for an error after which the process must exit; returns its message.
+    pub fn fatal(&self) -> BoxFuture<'static, String> {
+        Box::pin(failure_of(self.failure.clone()))
+    }
+
+    /// Stops following, saves the rows, and ends gossip.
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.tasks.iter().for_each(JoinHandle::abort);
+            if let Some(saved) = &self.saved {
+                saved.save(&self.shared).await;
+            }
+            self.members.gossip.shutdown().await;
+        })
+    }
+}
+
+impl Shared {
+    /// Waits until the catalog has this node as a member.
+    async fn registered(&self) {
+        // The sender is part of `self`.
+        let _ = self.own.subscribe().wait_for(|own| own.registered.is_some()).await;
+    }
+}

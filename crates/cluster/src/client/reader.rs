@@ -1,0 +1,118 @@
+//! Reads on a client agent: from the rows that it holds, after a round with its server if they must be current (law 4).
+
+use super::Shared;
+use super::link::{Reached, Round};
+use crate::forward::route::PATIENCE;
+use catalog::{Interest, View, Watch};
+use model::Index;
+use seams::{
+    BoxFuture, Consistency, Consumers, Leadership, LogPosition, Marks, ReadError, Subscription,
+};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// The reader of a client agent.
+pub(super) struct Reader(pub Arc<Shared>);
+
+impl Shared {
+    /// Waits until the rows have everything up to an index, for a few seconds at most.
+    pub(super) async fn reach(&self, index: Index) {
+        if self.published.view.load().index() < index {
+            let deadline = Instant::now() + PATIENCE;
+            let at_least = |round: &mut Round| round.at_least = round.at_least.max(index);
+            self.link.rounds(Reached::Server, deadline, at_least).await;
+        }
+    }
+
+    /// A view with the rows of an interest, which are fetched if they are not here.
+    pub(super) async fn hold(
+        &self,
+        interest: Interest,
+        limit: Duration,
+    ) -> Result<Arc<View>, ReadError> {
+        let deadline = Instant::now() + limit;
+        let attempts = async {
+            loop {
+                let view = self.published.view.load_full();
+                if view.require(interest.clone()).is_ok() {
+                    return Some(view);
+                }
+                let is_here = self.holding.lock().await.show(&interest);
+                let want = |round: &mut Round| _ = round.wanted.insert(interest.clone());
+                if !is_here && !self.link.rounds(Reached::Server, deadline, want).await {
+                    return None;
+                }
+            }
+        };
+        let view = timeout_at(deadline, attempts).await.ok().flatten();
+        view.ok_or(ReadError::NotHeld(interest))
+    }
+}
+
+impl seams::Reader for Reader {
+    fn view(&self) -> Arc<View> {
+        self.0.published.view.load_full()
+    }
+
+    fn marks(&self) -> Option<&Marks> {
+        Some(&self.0.published.marks)
+    }
+
+    fn current(&self, consistency: Consistency) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
+        Box::pin(async move {
+            let confirm = |round: &mut Round| {
+                if round.confirm != Some(Consistency::Consistent) {
+                    round.confirm = Some(consistency);
+                }
+            };
+            match self.0.link.rounds(Reached::Leader, Instant::now() + PATIENCE, confirm).await {
+                true => Ok(self.view()),
+                false => Err(ReadError::NoLeader),
+            }
+        })
+    }
+
+    fn reached(&self, index: Index) -> BoxFuture<'_, ()> {
+        Box::pin(self.0.reach(index))
+    }
+
+    fn subscribe(&self, watches: &[Watch]) -> Subscription {
+        self.0.published.waiters.subscribe(watches)
+    }
+
+    fn consumers(&self) -> &Consumers {
+        &self.0.published.consumers
+    }
+
+    fn hold(
+        &self,
+        interest: Interest,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
+        Box::pin(self.0.hold(interest, limit))
+    }
+
+    fn leadership(&self) -> Leadership {
+        let contact = self.0.link.contact.borrow();
+        Leadership { leader: contact.leader.clone(), is_leader: false, last_contact: contact.age() }
+    }
+
+    fn contact(&self) -> (bool, Duration) {
+        let contact = self.0.link.contact.borrow();
+        (contact.leader.is_some(), contact.age())
+    }
+
+    /// An agent has no log; its rows show the entry with this index.
+    fn log_position(&self) -> LogPosition {
+        let index = self.view().index().0;
+        let voters = self.0.link.contact.borrow().servers.iter().filter(|one| one.has_vote).count();
+        LogPosition {
+            last_index: index,
+            commit_index: index,
+            applied_index: index,
+            peers: voters,
+            ..LogPosition::default()
+        }
+    }
+}

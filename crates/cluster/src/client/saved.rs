@@ -1,0 +1,135 @@
+//! Saves the rows that an agent holds, so that it serves them after a restart, also without a server.
+//!
+//! The file `held` has a checksum and a protobuf message with the cluster, the interests and the rows. Its time of
+//! modification is when the rows were last known to be current. It is only a copy: one that cannot be read is ignored.
+
+use super::Shared;
+use super::holding::Holding;
+use crate::agents::wire::{decode_interests, encode_interests};
+use bytes::Bytes;
+use catalog::{Replica, format};
+use prost::Message;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+/// How soon new interests are saved, and how soon changed rows.
+const SOON: Duration = Duration::from_secs(1);
+const PERIOD: Duration = Duration::from_secs(15);
+
+/// After a save, the next one waits at least this many times as long as it took.
+const REST: u32 = 50;
+
+#[derive(Message)]
+struct Contents {
+    #[prost(bytes = "bytes", tag = "1")]
+    cluster: Bytes,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    interests: Vec<Vec<u8>>,
+    #[prost(bytes = "bytes", tag = "3")]
+    rows: Bytes,
+}
+
+/// The file of an agent.
+pub(super) struct Saved {
+    path: PathBuf,
+    /// The [`Holding::versions`] in the file, and whether the last attempt to write it failed.
+    state: Mutex<((u64, u64), bool)>,
+}
+
+impl Saved {
+    pub fn new(data: &Path) -> Saved {
+        Saved { path: data.join("held"), state: Mutex::default() }
+    }
+
+    /// Loads the rows of the last run, and returns their age; `None` if there are none.
+    pub fn load(&self, holding: &mut Holding) -> Option<Duration> {
+        let modified = fs::metadata(&self.path).and_then(|file| file.modified()).ok()?;
+        if let Err(error) = read(&self.path, holding) {
+            warn!(path = %self.path.display(), error, "saved rows ignored; a server sends them again");
+            return None;
+        }
+        self.state.try_lock().expect("no task uses it yet").0 = holding.versions;
+        let age = modified.elapsed().unwrap_or_default();
+        let index = holding.replica.position().index.0;
+        info!(index, elapsed_s = age.as_secs(), "rows of the last run loaded");
+        Some(age)
+    }
+
+    /// Saves the rows after changes, for ever.
+    pub async fn keep(self: Arc<Self>, shared: Arc<Shared>) {
+        let mut due = Instant::now() + PERIOD;
+        loop {
+            sleep(SOON).await;
+            let interests = shared.holding.lock().await.versions.0;
+            let ((saved, _), has_failed) = *self.state.lock().await;
+            if Instant::now() >= due || interests != saved && !has_failed {
+                let began = Instant::now();
+                self.save(&shared).await;
+                sleep(began.elapsed() * REST).await;
+                due = Instant::now() + PERIOD;
+            }
+        }
+    }
+
+    /// Saves the rows if they have changed, and their age in any case.
+    pub async fn save(&self, shared: &Shared) {
+        let mut state = self.state.lock().await;
+        let holding = shared.holding.lock().await;
+        let (versions, cluster) = (holding.versions, holding.cluster.clone());
+        let changed = (versions != state.0).then(|| holding.replica.clone());
+        drop(holding);
+        if cluster.is_empty() {
+            return;
+        }
+        let current_at = SystemTime::now() - shared.link.contact.borrow().age();
+        let path = self.path.clone();
+        let written = tokio::task::spawn_blocking(move || match changed {
+            Some(replica) => write(&path, &replica, cluster, current_at),
+            None => File::open(&path)?.set_modified(current_at),
+        });
+        *state = match written.await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(()) => (versions, false),
+            Err(error) => {
+                if !state.1 {
+                    warn!(path = %self.path.display(), %error, "rows not saved; a restart needs a server");
+                }
+                ((0, 0), true)
+            }
+        };
+    }
+}
+
+fn read(path: &Path, holding: &mut Holding) -> Result<(), String> {
+    let bytes = fs::read(path).map_err(|error| error.to_string())?;
+    let is_whole = |(sum, rest): &(&[u8; 4], &[u8])| **sum == crc32fast::hash(rest).to_be_bytes();
+    let (_, rest) = bytes.split_first_chunk().filter(is_whole).ok_or("the file is damaged")?;
+    let contents = Contents::decode(rest).map_err(|error| error.to_string())?;
+    let interests =
+        decode_interests(&contents.interests).map_err(|_| "a newer version wrote it")?;
+    let changes = format::decode_changes(&contents.rows).map_err(|error| error.to_string())?;
+    holding.cluster = contents.cluster;
+    holding.apply(changes, &interests);
+    Ok(())
+}
+
+/// Writes the file completely or not at all. Only its owner may read it, because it has values of keys.
+fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime) -> io::Result<()> {
+    let interests = encode_interests(replica.interests().iter());
+    let rows = format::encode_changes(&replica.as_changes()).into();
+    let bytes = Contents { cluster, interests, rows }.encode_to_vec();
+    let new = path.with_extension("new");
+    let mut file =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+    file.write_all(&crc32fast::hash(&bytes).to_be_bytes())?;
+    file.write_all(&bytes)?;
+    file.set_modified(current_at)?;
+    file.sync_all()?;
+    fs::rename(&new, path)
+}

@@ -1,0 +1,97 @@
+//! Writes and renewals of sessions on a client agent: its server executes them.
+//!
+//! A write has a request key, so it is repeated at another server if the response is lost (law 6).
+
+use super::Shared;
+use crate::agents::wire::{Operation, Write};
+use crate::duties::members::is_member;
+use crate::forward::leading::priority;
+use crate::forward::route::PATIENCE;
+use crate::writer::waiting::Waiting;
+use crate::writer::{committed, entry_of};
+use bytes::Bytes;
+use catalog::{Entry, Interest, format};
+use model::{Index, Owner, RequestKey, Row, Session, SessionId, Tenant, Timestamp};
+use net::peers::LARGEST_MESSAGE_BYTES;
+use seams::{BoxFuture, Committed, Proposal, Sessions, WriteError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::time::timeout;
+use uuid::Uuid;
+
+/// The most bytes of an entry that fit into a request. The server's own limit is lower.
+const LARGEST_ENTRY_BYTES: usize = LARGEST_MESSAGE_BYTES - 64;
+
+/// The writer of a client agent.
+pub(super) struct Writer {
+    shared: Arc<Shared>,
+    waiting: Waiting,
+    client: Uuid,
+    sequence: AtomicU64,
+}
+
+impl Writer {
+    pub fn new(shared: Arc<Shared>) -> Writer {
+        let (waiting, sequence) = Default::default();
+        Writer { shared, waiting, client: Uuid::new_v4(), sequence }
+    }
+
+    async fn write(&self, proposal: Proposal) -> Result<Committed, WriteError> {
+        let shared = &*self.shared;
+        // Otherwise the node would be created without an address, or again after it has left.
+        if proposal.owner == Owner::agent(&shared.node.name.fold()) {
+            timeout(PATIENCE, shared.registered()).await.map_err(|_| WriteError::NoLeader)?;
+            if !is_member(&shared.published.view.load(), &shared.node.name) {
+                return Err(WriteError::NoLeader);
+            }
+        }
+        // The leader stamps the entry. No attempt is applied before the newest entry that this agent knows.
+        let time = Timestamp(shared.published.view.load().time().0.saturating_add(1));
+        let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
+        let entry = entry_of(proposal, time, || RequestKey { client: self.client, sequence });
+        let priority = priority(&entry.commands);
+        let entry = format::encode_entry(&Entry { first_tried: Some(time), ..entry });
+        if entry.len() > LARGEST_ENTRY_BYTES {
+            return Err(WriteError::TooLarge { size: entry.len(), limit: LARGEST_ENTRY_BYTES });
+        }
+        let _space = self.waiting.admit(entry.len(), priority)?;
+        let request = |is_repeated| Operation::Write(Write { entry: entry.clone(), is_repeated });
+        let response = shared.link.call_repeatedly(request).await?;
+        let committed = committed(response.index, &response.bytes)?;
+        // The client reads its own write here.
+        shared.reach(committed.index).await;
+        Ok(committed)
+    }
+
+    async fn renewed(&self, id: SessionId) -> Result<Option<Arc<Row<Session>>>, WriteError> {
+        let shared = &*self.shared;
+        let request = |_| Operation::Renew(Bytes::copy_from_slice(id.as_bytes()));
+        // A renewal changes nothing in the log, so its outcome is never unknown.
+        let response =
+            shared.link.call_repeatedly(request).await.map_err(|_| WriteError::NoLeader)?;
+        if response.index == 0 {
+            return Ok(None);
+        }
+        shared.reach(Index(response.index)).await;
+        let view = shared.hold(Interest::Session(Tenant::DEFAULT, id), PATIENCE).await;
+        let view = view.ok().filter(|view| view.index().0 >= response.index);
+        let view = view.ok_or(WriteError::NoLeader)?;
+        Ok(view.session(Tenant::DEFAULT, id).ok().and_then(|row| row.value.cloned()))
+    }
+}
+
+impl seams::Writer for Writer {
+    fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
+        Box::pin(async move {
+            let done = self.write(proposal).await;
+            self.shared.meters.count_write(done.is_ok());
+            done
+        })
+    }
+}
+
+impl Sessions for Writer {
+    fn renew(&self, id: SessionId) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
+        Box::pin(self.renewed(id))
+    }
+}

@@ -1,0 +1,182 @@
+//! Starts the part that differs between a server and a client agent. All others get the same interfaces from both.
+
+use crate::cli::CONSUL_VERSION;
+use crate::config::{Config, Own};
+use anyhow::{Context, anyhow};
+use catalog::Acl;
+use cluster::{Client, ClientOptions, Cluster, Network, ServerRow};
+use httpapi::Identity;
+use net::connections::Connections;
+use prometheus_client::registry::Registry;
+use seams::{BoxFuture, CatalogAccess, Membership, Projection};
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::warn;
+
+/// The size of a log entry besides the value: key, author, request id. The real size is far lower.
+const ENTRY_OVERHEAD: usize = 64 << 10;
+
+/// How long to wait for the server's own rows before serving clients without them.
+const READY_LIMIT: Duration = Duration::from_secs(5);
+
+/// What this process is in its datacenter. Cloning shares it.
+#[derive(Clone)]
+pub enum Role {
+    /// It has the log and the whole catalog.
+    Server(Cluster),
+    /// It follows a server.
+    Client(Client),
+}
+
+/// How a node reaches the others and is reached by them.
+pub struct Ports {
+    /// The port for other servers and for agents; `None` on a client agent.
+    pub server: Option<TcpListener>,
+    /// The port for gossip; `None` on a server that runs alone.
+    pub gossip: Option<gossip::Sockets>,
+    /// The keys for both.
+    pub keys: Vec<gossip::Key>,
+    /// Limits the connections of agents.
+    pub connections: Connections,
+}
+
+/// The size limit of a log entry: the largest value and the largest transaction must fit.
+pub fn largest_entry(config: &Config) -> usize {
+    let usual = consensus::Limits::default().max_entry_bytes;
+    usual.max(config.kv_max_value_size.max(config.txn_max_req_len) + ENTRY_OVERHEAD)
+}
+
+/// Starts a server if there is a port for one, and otherwise a client agent.
+pub async fn start(
+    (config, own): (&Config, &Own),
+    identity: &Identity,
+    ports: Ports,
+    projection: Arc<dyn Projection>,
+) -> anyhow::Result<Role> {
+    let Ports { server, gossip, keys, connections } = ports;
+    let (data, members, projections) = (config.data.clone(), &config.members, vec![projection]);
+    let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
+    let Some(listener) = server else {
+        let options = ClientOptions {
+            data,
+            node: config.node.clone(),
+            acl: Acl::Off,
+            projections,
+            gossip: gossip::Options {
+                name: config.node.name.to_string(),
+                id: config.node_id.as_u128(),
+                datacenter: config.datacenter.clone(),
+                advertise: gossip_address,
+                tags: identity.tags(),
+                keys,
+                is_open: true,
+                timing: members.timing.clone(),
+            },
+            sockets: gossip.context("a client agent needs the port for gossip")?,
+            join: members.join.clone(),
+            rejoins: members.rejoins,
+            pinned: own.pinned(),
+            idle_time: own.replica_idle_time,
+        };
+        return Ok(Role::Client(cluster::start_client(options).await?));
+    };
+    let network = Network {
+        listener,
+        connections,
+        gossip,
+        gossip_address,
+        datacenter: config.datacenter.clone(),
+        keys,
+        tags: identity.tags(),
+        timing: members.timing.clone(),
+        expect: members.expect,
+        join: members.join.clone(),
+        multiplier: members.multiplier,
+    };
+    let port = identity.server_address.port();
+    let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };
+    let limits = consensus::Limits {
+        disk_reserve_bytes: own.disk_reserve_bytes,
+        max_entry_bytes: largest_entry(config),
+        ..consensus::Limits::default()
+    };
+    let network = Some(network);
+    let options = cluster::Options { data, server, acl: Acl::Off, limits, projections, network };
+    Ok(Role::Server(cluster::start(options).await?))
+}
+
+/// Calls the method of the same name of a server or a client agent.
+macro_rules! either {
+    ($role:expr, $method:ident($($argument:expr),*)) => {
+        match $role {
+            Role::Server(server) => server.$method($($argument),*),
+            Role::Client(client) => client.$method($($argument),*),
+        }
+    };
+}
+
+impl Role {
+    /// The client agent, if it is one.
+    pub fn client(&self) -> Option<&Client> {
+        match self {
+            Role::Server(_) => None,
+            Role::Client(client) => Some(client),
+        }
+    }
+
+    /// The interfaces to the catalog.
+    pub fn access(&self) -> &CatalogAccess {
+        either!(self, access())
+    }
+
+    /// The members of the datacenter and the servers of the log.
+    pub fn membership(&self) -> Arc<dyn Membership> {
+        either!(self, membership())
+    }
+
+    /// This node's gossip; `None` on a server without a port for it.
+    pub fn gossip(&self) -> Option<gossip::Gossip> {
+        match self {
+            Role::Server(server) => server.gossip(),
+            Role::Client(client) => Some(client.gossip()),
+        }
+    }
+
+    /// Adds the metrics to a registry.
+    pub fn register(&self, registry: &mut Registry) {
+        either!(self, register(registry));
+    }
+
+    /// Waits until the catalog has this node.
+    pub fn ready(&self) -> BoxFuture<'_, ()> {
+        either!(self, ready())
+    }
+
+    /// Waits for an error after which the process must exit; returns its message.
+    pub fn fatal(&self) -> BoxFuture<'static, String> {
+        either!(self, fatal())
+    }
+
+    /// Ends it.
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        either!(self, shutdown())
+    }
+
+    /// Waits until the catalog is complete and has the server's own rows. If they cannot be written, as on a full disk or
+    /// without a majority of the servers, the server starts with the data that it has. Returns false at once for a client
+    /// agent, and for a server that has yet to receive the catalog from a cluster.
+    pub async fn wait_until_ready(&self) -> anyhow::Result<bool> {
+        if self.client().is_some() || !self.access().reader.is_complete() {
+            return Ok(false);
+        }
+        tokio::select! {
+            () = self.ready() => {}
+            message = self.fatal() => return Err(anyhow!("{message}")),
+            () = tokio::time::sleep(READY_LIMIT) => {
+                warn!("this server's own rows could not be written yet; serving what is there");
+            }
+        }
+        Ok(true)
+    }
+}

@@ -33,6 +33,7 @@ pub mod tasks;
 pub mod tmpfs;
 pub mod tools;
 pub mod traffic;
+mod trio;
 pub mod wait;
 pub mod web;
 pub mod wrk;

@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use crate::binary::rutter;
 use crate::http::Http;
 use crate::tools::{self, Dug};
+use crate::trio::Company;
 use crate::wait::{SOON, until};
 
 /// The longest time that a start may take: with a full log, on a busy machine.
@@ -32,6 +33,7 @@ pub struct Launch {
     args: Vec<OsString>,
     env: Vec<(OsString, OsString)>,
     dir: Arc<TempDir>,
+    company: Option<Company>,
 }
 
 impl Launch {
@@ -39,7 +41,14 @@ impl Launch {
     pub fn bare(args: &[&str]) -> Launch {
         let dir = TempDir::with_prefix("rutter-").expect("the temporary directory can be written");
         let args = args.iter().map(OsString::from).collect();
-        Launch { before: vec![], program: rutter().into(), args, env: vec![], dir: Arc::new(dir) }
+        Launch {
+            before: vec![],
+            program: rutter().into(),
+            args,
+            env: vec![],
+            dir: Arc::new(dir),
+            company: None,
+        }
     }
 
     /// An agent in memory, on free ports.
@@ -52,6 +61,17 @@ impl Launch {
         let launch = Launch::bare(&[]);
         let data = launch.dir().join("data");
         launch.with_data(&data)
+    }
+
+    /// A client agent with its own data directory.
+    pub fn client() -> Launch {
+        let launch = Launch::bare(&["agent", "-data-dir"]);
+        let data = launch.dir().join("data");
+        launch.args(&[data]).on_free_ports()
+    }
+
+    pub(crate) fn with_company(self, company: Company) -> Launch {
+        Launch { company: Some(company), ..self }
     }
 
     /// A durable server with this data directory.
@@ -132,6 +152,7 @@ impl Launch {
             output,
             readers: readers.into_iter().flatten().collect(),
             _dir: self.dir.clone(),
+            _company: self.company.clone(),
         })
     }
 
@@ -144,7 +165,9 @@ impl Launch {
 
     /// Starts a server and waits until it responds.
     pub fn start(&self) -> Result<Server> {
-        self.listen()?.ready()
+        let server = self.listen()?;
+        self.company.iter().try_for_each(|company| company.join(&server))?;
+        server.ready()
     }
 
     /// Starts a server and waits until it has printed its ports.
@@ -171,7 +194,7 @@ pub struct Listening {
     pub http: SocketAddr,
     /// For DNS.
     pub dns: SocketAddr,
-    /// For other servers.
+    /// For other servers; unspecified on a client agent.
     pub server: SocketAddr,
     /// For gossip.
     pub gossip: SocketAddr,
@@ -185,7 +208,10 @@ impl Listening {
         Ok(Listening {
             http: address(line, "http=")?,
             dns: address(line, "dns=")?,
-            server: address(line, "server=")?,
+            server: match line.contains("server=off") {
+                true => SocketAddr::from(([0; 4], 0)),
+                false => address(line, "server=")?,
+            },
             gossip: address(line, "gossip=")?,
         })
     }
@@ -243,6 +269,7 @@ pub struct Process {
     output: Said,
     readers: Vec<std::thread::JoinHandle<()>>,
     _dir: Arc<TempDir>,
+    _company: Option<Company>,
 }
 
 impl Process {

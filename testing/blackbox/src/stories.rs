@@ -70,6 +70,15 @@ const SHORT_TIMES: [ShortTime; 11] = [
 /// How often such a story is replayed: the last time with the server's files in memory, if there is room.
 const REPLAYS: usize = 3;
 
+/// What the story's node is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Asked {
+    /// A server, as it was recorded.
+    Server,
+    /// A client agent of another server.
+    Client,
+}
+
 /// The output of `replay.py` for one story.
 #[derive(Debug, Default)]
 struct Replay {
@@ -100,16 +109,26 @@ pub fn recorded() -> Result<Vec<String>> {
 }
 
 /// Replays one story with a new server. Only the steps listed in `pending.txt` may differ, and each of them must.
-pub fn replay(story: &str) -> Result<()> {
+/// On a client agent, those in `on-client.txt` may differ too.
+pub fn replay(story: &str, asked: Asked) -> Result<()> {
     let alone = !all_are_wanted();
-    let mut replay = if alone { replay_once(story, None)? } else { replay_with_the_others(story)? };
-    let pending = Pending::of(story, &std::fs::read_to_string(fixtures().join("pending.txt"))?)?;
+    let mut replay = if alone {
+        replay_once(story, asked, None)?
+    } else {
+        replay_with_the_others(story, asked)?
+    };
+    let listed = |file| Pending::of(story, &std::fs::read_to_string(fixtures().join(file))?);
+    let mut pending = listed("pending.txt")?;
+    if asked == Asked::Client {
+        pending.optional = listed("on-client.txt")?.steps;
+        pending.steps.extend(&pending.optional);
+    }
     for again in 2..=REPLAYS {
         if !pending.was_too_late(story, &replay) {
             break;
         }
         println!("{story} was replayed too slowly and is repeated:\n{}", replay.text);
-        replay = replay_once(story, (again == REPLAYS).then(room_in_memory).flatten())?;
+        replay = replay_once(story, asked, (again == REPLAYS).then(room_in_memory).flatten())?;
     }
     pending.judge(story, &replay.text)
 }
@@ -130,10 +149,11 @@ fn room_in_memory() -> Option<&'static Path> {
 }
 
 /// Runs `replay.py` for one story, with the server's files in this directory or in the usual temporary one.
-fn replay_once(story: &str, directory: Option<&Path>) -> Result<Replay> {
+fn replay_once(story: &str, asked: Asked, directory: Option<&Path>) -> Result<Replay> {
     let mut command = Command::new("python3");
     command.envs(directory.map(|directory| ("TMPDIR", directory)));
-    command.arg(fixtures().join("replay.py")).arg("--times").arg("--spawn");
+    command.arg(fixtures().join("replay.py")).arg("--times");
+    command.args((asked == Asked::Client).then_some("--client")).arg("--spawn");
     command.arg(format!("{} agent -config-file {{config}}", rutter().display()));
     command.arg(fixtures().join(format!("{story}.json")));
     let output = command.output().context("python3")?;
@@ -171,9 +191,9 @@ struct Replays {
     changed: Condvar,
 }
 
-fn replay_with_the_others(story: &str) -> Result<Replay> {
-    static ALL: OnceLock<Arc<Replays>> = OnceLock::new();
-    let replays = ALL.get_or_init(replay_all);
+fn replay_with_the_others(story: &str, asked: Asked) -> Result<Replay> {
+    static ALL: [OnceLock<Arc<Replays>>; 2] = [const { OnceLock::new() }; 2];
+    let replays = ALL[asked as usize].get_or_init(|| replay_all(asked));
     let mut texts = replays.texts.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         match texts.remove(story) {
@@ -183,7 +203,7 @@ fn replay_with_the_others(story: &str) -> Result<Replay> {
     }
 }
 
-fn replay_all() -> Arc<Replays> {
+fn replay_all(asked: Asked) -> Arc<Replays> {
     let mut stories = recorded().expect("the fixtures are in the checkout");
     stories.sort_by_key(|story| waits(story));
     let (replays, stories) = (Arc::new(Replays::default()), Arc::new(Mutex::new(stories)));
@@ -192,7 +212,7 @@ fn replay_all() -> Arc<Replays> {
         std::thread::spawn(move || {
             let next = || stories.lock().unwrap_or_else(PoisonError::into_inner).pop();
             while let Some(story) = next() {
-                let text = std::panic::catch_unwind(|| replay_once(&story, None));
+                let text = std::panic::catch_unwind(|| replay_once(&story, asked, None));
                 let text = text.unwrap_or_else(|_| Err(anyhow!("the replay panicked")));
                 replays.texts.lock().unwrap_or_else(PoisonError::into_inner).insert(story, text);
                 replays.changed.notify_all();
@@ -217,6 +237,8 @@ fn waits(story: &str) -> usize {
 #[derive(Debug, Default, PartialEq)]
 struct Pending {
     steps: BTreeSet<u32>,
+    /// Those of them that need not.
+    optional: BTreeSet<u32>,
     stops: bool,
 }
 
@@ -270,7 +292,11 @@ impl Pending {
             let lines: Vec<_> = text.lines().filter(listed).collect();
             bail!("{story}: {} steps differ:\n{}", unlisted.len(), lines.join("\n"));
         }
-        let overdue: Vec<_> = self.steps.difference(&differing).collect();
+        let overdue: Vec<_> = self
+            .steps
+            .difference(&differing)
+            .filter(|step| !self.optional.contains(step))
+            .collect();
         ensure!(
             overdue.is_empty(),
             "{story}: steps {overdue:?} pass now; remove them from pending.txt"
@@ -351,7 +377,7 @@ mod tests {
     #[test]
     fn the_list_of_pending_steps_takes_ranges() {
         let steps = BTreeSet::from([3, 4, 5, 9]);
-        assert_eq!(Pending::of("http/a", LIST).unwrap(), Pending { steps, stops: false });
+        assert_eq!(Pending::of("http/a", LIST).unwrap(), Pending { steps, ..Pending::default() });
         assert!(Pending::of("http/c", LIST).unwrap().stops);
         for wrong in ["http/a 3", "http/a x why", "http/a 3- why"] {
             assert!(Pending::of("http/a", wrong).is_err(), "{wrong}");
@@ -386,7 +412,7 @@ mod tests {
                 "{story} {output:?}"
             );
         }
-        let pending = Pending { steps: BTreeSet::from([3]), stops: false };
+        let pending = Pending { steps: BTreeSet::from([3]), ..Pending::default() };
         let (listed, late) = ("b step 3 (x): x\n", "b step 55 (x): \"TTL expired\"\n");
         let times = "# 54 1.0 1.1\n# 55 1.2 2.3\n";
         assert!(pending.was_too_late(checks, &replay(&[times, listed, late])));

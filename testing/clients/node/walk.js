@@ -43,7 +43,7 @@ async function status(c) {
   assert.match(String(await c.status.leader()), /:\d+$/);
   const peers = await c.status.peers();
   assert(peers.includes(await c.status.leader()));
-  assert.strictEqual(peers.length, (await c.agent.members()).length);
+  assert.strictEqual(peers.length, (await c.agent.members()).filter((member) => member.Tags.role === "consul").length);
 }
 
 /** @param {Client} c */

@@ -56,7 +56,7 @@ def finish(running: Running) -> Any:
 def status(c: consul.Consul) -> None:
     assert ":" in c.status.leader()
     assert c.status.leader() in c.status.peers()
-    assert len(c.status.peers()) == len(c.agent.members())
+    assert len(c.status.peers()) == sum(member["Tags"]["role"] == "consul" for member in c.agent.members())
 
 
 def catalog(c: consul.Consul) -> None:
@@ -105,7 +105,7 @@ def catalog_blocking(c: consul.Consul) -> None:
 
 def agent_services(c: consul.Consul) -> None:
     me = c.agent.self()
-    assert me["Config"]["Datacenter"] == "dc1" and me["Config"]["Server"] is True
+    assert me["Config"]["Datacenter"] == "dc1" and me["Config"]["Server"] is (me["Member"]["Tags"]["role"] == "consul")
     assert [member["Name"] for member in c.agent.members()].count(me["Config"]["NodeName"]) == 1
     check = consul.Check.ttl("30s")
     assert c.agent.service.register("api", service_id="api-1", address="10.9.0.1", port=8080, tags=["a", "b"], meta={"k": "v"},

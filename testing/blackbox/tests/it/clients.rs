@@ -8,10 +8,12 @@ use blackbox::cluster::three_on_loopback;
 use blackbox::server::Launch;
 use blackbox::tools::{installed, present, printed};
 
-/// Runs a program against a server in memory, one on disk, and one that does not lead. It must reach its last line.
+/// Runs a program against a server in memory, one that does not lead, and a server and its two client agents. It must reach its last line.
 fn walk(program: impl Fn() -> Command) -> Result<()> {
     let [_leader, follower, _other] = three_on_loopback()?;
-    for server in [Launch::dev().start()?, Launch::durable().start()?, follower] {
+    let others = [Launch::dev()].into_iter().chain((0..3).map(Launch::in_trio));
+    for server in [Ok(follower)].into_iter().chain(others.map(|launch| launch.start())) {
+        let server = server?;
         let mut command = program();
         command.arg(server.http.ip().to_string()).arg(server.http.port().to_string());
         let output = printed(command)?;

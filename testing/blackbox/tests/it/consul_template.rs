@@ -47,6 +47,9 @@ impl Template {
     fn comes_to(&self, what: &str, expected: &str) -> Result<()> {
         let come = until(what, SOON, || {
             let seen = std::fs::read_to_string(&self.written)?;
+            // The other members of a server with two agents.
+            let seen = seen.split_inclusive('\n').filter(|line| !line.starts_with("node other"));
+            let seen: String = seen.collect();
             ensure!(seen == expected, "\n{seen}instead of\n{expected}");
             Ok(())
         });
@@ -150,8 +153,9 @@ fn a_template_follows_an_agent_in_memory() -> Result<()> {
 }
 
 #[test]
-fn a_template_follows_a_durable_server() -> Result<()> {
-    follow("a_template_follows_a_durable_server", Launch::durable())
+fn a_template_follows_a_durable_server_and_its_agents() -> Result<()> {
+    let test = "a_template_follows_a_durable_server";
+    (0..3).try_for_each(|place| follow(test, Launch::in_trio(place)))
 }
 
 #[test]

@@ -37,5 +37,11 @@ fn consuls_go_client_uses_an_agent_in_memory() -> Result<()> {
 
 #[test]
 fn consuls_go_client_uses_a_durable_server() -> Result<()> {
-    walk("consuls_go_client_uses_a_durable_server", Launch::durable())
+    walk("consuls_go_client_uses_a_durable_server", Launch::in_trio(0))
+}
+
+#[test]
+fn consuls_go_client_uses_each_client_agent() -> Result<()> {
+    let test = "consuls_go_client_uses_each_client_agent";
+    (1..3).try_for_each(|place| walk(test, Launch::in_trio(place)))
 }

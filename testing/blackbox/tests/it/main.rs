@@ -20,6 +20,7 @@ mod agent_api;
 mod agent_checks;
 mod agent_operations;
 mod agent_process;
+mod agents;
 mod bad_dns;
 mod bad_http;
 mod blocking;

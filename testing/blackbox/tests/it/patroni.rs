@@ -53,7 +53,10 @@ fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Resul
 fn patroni_keeps_its_leader_when_that_of_three_servers_dies() -> Result<()> {
     let test = "patroni_keeps_its_leader_when_that_of_three_servers_dies";
     let Some(host) = Host::find(test)? else { return Ok(()) };
-    let [leader, one, other] = three_on_loopback()?;
+    let [leader, one, _third] = three_on_loopback()?;
+    // One member uses a server, and the other a client agent.
+    let other =
+        Launch::client().args(&["-node", "c1", "-join", &one.gossip.to_string()]).start()?;
     let mut pair = Pair {
         members: [host.member("orders1", one.http)?, host.member("orders2", other.http)?],
         server: Some(one),

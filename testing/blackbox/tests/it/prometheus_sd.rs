@@ -182,8 +182,9 @@ fn prometheus_follows_an_agent_in_memory() -> Result<()> {
 }
 
 #[test]
-fn prometheus_follows_a_durable_server() -> Result<()> {
-    follow("prometheus_follows_a_durable_server", Launch::durable())
+fn prometheus_follows_a_durable_server_and_its_agents() -> Result<()> {
+    let test = "prometheus_follows_a_durable_server";
+    (0..3).try_for_each(|place| follow(test, Launch::in_trio(place)))
 }
 
 #[test]

@@ -16,12 +16,20 @@ const START: Duration = Duration::from_secs(120);
 
 #[test]
 fn a_spring_boot_application_sees_a_changed_property() -> Result<()> {
-    let test = "a_spring_boot_application_sees_a_changed_property";
+    sees_changes("a_spring_boot_application_sees_a_changed_property", &Launch::in_trio(0))
+}
+
+#[test]
+fn a_spring_boot_application_sees_it_through_a_client_agent() -> Result<()> {
+    sees_changes("a_spring_boot_application_sees_it_through_a_client_agent", &Launch::in_trio(2))
+}
+
+fn sees_changes(test: &str, launch: &Launch) -> Result<()> {
     if !present(test, &["java", "javac"]) {
         return Ok(());
     }
     let Some(libraries) = blackbox::tools::installed(test, "java") else { return Ok(()) };
-    let server = Launch::dev().start()?;
+    let server = launch.start()?;
     let mut http = server.client();
     http.put_ok("/v1/kv/config/shore/greeting", "ahoy")?;
 

@@ -1,6 +1,6 @@
 //! Replays recorded stories: the responses of a real Consul must be ours too.
 
-use blackbox::stories::{on_purpose, recorded};
+use blackbox::stories::{Asked, on_purpose, recorded};
 
 macro_rules! stories {
     ($($name:ident = $story:literal)*) => {
@@ -8,8 +8,18 @@ macro_rules! stories {
             if !blackbox::tools::present($story, &["python3"]) {
                 return Ok(());
             }
-            blackbox::stories::replay($story)
+            blackbox::stories::replay($story, Asked::Server)
         })*
+
+        /// The same questions to a client agent.
+        mod on_a_client {
+            $(#[test] fn $name() -> anyhow::Result<()> {
+                if !blackbox::tools::present($story, &["python3"]) {
+                    return Ok(());
+                }
+                blackbox::stories::replay($story, super::Asked::Client)
+            })*
+        }
 
         #[test]
         fn every_recorded_story_is_replayed() {

@@ -21,16 +21,26 @@ func agentTells(w *walker) {
 	self := must(w.Agent().Self())
 	config, member := self["Config"], self["Member"]
 	name := must(w.Agent().NodeName())
-	equal("itself", []any{config["Datacenter"], config["NodeName"], config["Server"], member["Name"], member["Addr"]},
-		[]any{"dc1", name, true, name, "127.0.0.1"})
+	host, _, _ := strings.Cut(w.address, ":")
+	equal("itself", []any{config["Datacenter"], config["NodeName"], member["Name"], member["Addr"]}, []any{"dc1", name, name, host})
 	holds("a version", fmt.Sprint(config["Version"]) != "")
-	for _, wan := range []bool{false, true} {
-		members := must(w.Agent().Members(wan))
-		equal("members", len(members), 1)
-		holds("its name", strings.HasPrefix(members[0].Name, name))
-		equal("alive", []any{members[0].Status, members[0].IsConsulServer()}, []any{1, true})
+	members, servers := must(w.Agent().Members(false)), 0
+	for _, one := range members {
+		equal("alive", one.Status, 1)
+		if one.IsConsulServer() {
+			servers++
+		}
+		if one.Name == name {
+			equal("its role", one.IsConsulServer(), config["Server"] == true)
+		}
 	}
-	equal("all segments", len(must(w.Agent().MembersOpts(consul.MembersOpts{Segment: consul.AllSegments}))), 1)
+	equal("servers", servers, 1)
+	if wan := must(w.Agent().Members(true)); config["Server"] == true {
+		equal("between datacenters", []any{len(wan), wan[0].Name, wan[0].Status}, []any{1, name + ".dc1", 1})
+	} else {
+		equal("between datacenters", len(wan), 0)
+	}
+	equal("all segments", len(must(w.Agent().MembersOpts(consul.MembersOpts{Segment: consul.AllSegments}))), len(members))
 	holds("a host", len(must(w.Agent().Host())) > 0)
 	holds("its version", must(w.Agent().Version())["HumanVersion"] != nil)
 	ok(w.Agent().Reload())

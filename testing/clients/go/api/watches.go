@@ -91,7 +91,10 @@ func plansFollowLists(w *walker) {
 		return fmt.Sprint(data.(map[string][]string)["listed"])
 	})
 	defer stopServices()
-	nodes, stopNodes := plan(w, map[string]any{"type": "nodes"}, func(data any) string { return fmt.Sprint(len(data.([]*consul.Node))) })
+	members := len(must(w.Agent().Members(false)))
+	nodes, stopNodes := plan(w, map[string]any{"type": "nodes"}, func(data any) string {
+		return fmt.Sprint(len(data.([]*consul.Node)) - members)
+	})
 	defer stopNodes()
 	checks, stopChecks := plan(w, map[string]any{"type": "checks", "state": "warning"}, func(data any) string {
 		return fmt.Sprint(len(data.([]*consul.HealthCheck)))
@@ -101,11 +104,11 @@ func plansFollowLists(w *walker) {
 		Service: &consul.AgentService{Service: "listed", Tags: []string{"l"}},
 		Check:   &consul.AgentCheck{Node: "planned", CheckID: "c", Name: "c", Status: "warning"}}, nil))
 	comes("services", services, "[l]")
-	comes("nodes", nodes, "2")
+	comes("nodes", nodes, "1")
 	comes("checks", checks, "1")
 	must(w.Catalog().Deregister(&consul.CatalogDeregistration{Node: "planned"}, nil))
 	comes("no service", services, "[]")
-	comes("no node", nodes, "1")
+	comes("no node", nodes, "0")
 	comes("no check", checks, "0")
 }
 

@@ -1,0 +1,91 @@
+//! Client agents: processes without a log that hold what they are asked for.
+
+mod faults;
+mod holding;
+mod lives;
+mod outages;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::server::{Launch, Server};
+use serde_json::{Value, json};
+
+/// Gossip that notices a failure within a few seconds, and has time for a busy machine.
+const QUICK_GOSSIP: &str = r#"gossip_lan { probe_interval = "500ms" probe_timeout = "250ms" }"#;
+
+/// A server that others find at the same ports after a restart.
+fn server() -> Result<(Launch, Server)> {
+    let launch = Launch::durable().args(&["-node", "s1", "-hcl", QUICK_GOSSIP]);
+    let server = launch.start()?;
+    let ports = [server.server, server.gossip].map(|address| address.port().to_string());
+    Ok((launch.args(&["-server-port", &ports[0], "-serf-lan-port", &ports[1]]), server))
+}
+
+/// A client agent that has no address to join.
+fn lone_client(name: &str) -> Launch {
+    Launch::client().args(&["-node", name, "-hcl", QUICK_GOSSIP])
+}
+
+/// A client agent that joins a member.
+fn client(name: &str, member: &Server) -> Launch {
+    lone_client(name).args(&["-retry-join", &member.gossip.to_string()])
+}
+
+/// Starts a client agent and waits until the catalog has it as alive.
+fn started(launch: &Launch) -> Result<Server> {
+    let agent = launch.listen()?;
+    let name = agent.client().get_json("/v1/agent/self")?["Config"]["NodeName"].take();
+    let name = name.as_str().context("no name")?;
+    let alive = has_liveness(&agent, name, Some("passing"));
+    alive.with_context(|| agent.process.output())?;
+    Ok(agent)
+}
+
+/// Waits until a node's liveness check has this status; `None` until there is no such check.
+fn has_liveness(at: &Server, node: &str, status: Option<&str>) -> Result<()> {
+    eventually(&format!("{node} to be {status:?}"), || {
+        let checks = at.client().get_json(&format!("/v1/health/node/{node}"))?;
+        let mut all = checks.as_array().into_iter().flatten();
+        let found = all.find(|check| check["CheckID"] == "serfHealth");
+        ensure!(found.and_then(|check| check["Status"].as_str()) == status, "{checks}");
+        Ok(())
+    })
+}
+
+/// Registers an instance with an agent.
+fn register(at: &Server, service: &str, address: &str) -> Result<()> {
+    let definition =
+        json!({ "ID": format!("{service}-{address}"), "Name": service, "Address": address });
+    at.client().put_ok("/v1/agent/service/register", definition.to_string()).map(drop)
+}
+
+/// Waits until DNS has these addresses for a service.
+fn resolves(at: &Server, service: &str, addresses: &[&str]) -> Result<()> {
+    eventually(&format!("{service} at {addresses:?}"), || {
+        let dug = at.dig(&format!("{service}.service.consul"))?;
+        ensure!(dug.status != "SERVFAIL" && dug.data() == addresses, "{dug:?}");
+        Ok(())
+    })
+}
+
+/// The nodes of a service's instances.
+fn nodes_of(at: &Server, service: &str) -> Result<Value> {
+    let rows = at.client().get_json(&format!("/v1/catalog/service/{service}"))?;
+    Ok(rows.as_array().into_iter().flatten().map(|row| row["Node"].clone()).collect())
+}
+
+/// Waits until a service's instances are on these nodes.
+fn is_on(at: &Server, service: &str, nodes: &[&str]) -> Result<()> {
+    eventually(&format!("{service} on {nodes:?}"), || {
+        let found = nodes_of(at, service)?;
+        ensure!(found == json!(nodes), "{found}");
+        Ok(())
+    })
+}
+
+/// The value of a metric, with its labels.
+fn metric(at: &Server, name: &str) -> Result<u64> {
+    let text = at.client().get("/v1/agent/metrics?format=prometheus")?.text();
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    Ok(value.with_context(|| format!("no {name} in\n{text}"))?.parse()?)
+}

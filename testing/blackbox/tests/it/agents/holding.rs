@@ -1,0 +1,144 @@
+//! What an agent holds, and how it follows the changes.
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
+use blackbox::server::Server;
+use blackbox::tools::present;
+use serde_json::json;
+
+use super::{client, is_on, metric, register, resolves, server, started};
+
+const INSTANCES: &str = r#"rutter_catalog_rows{table="instances"}"#;
+
+fn holds_instances(agent: &Server, count: u64) -> Result<()> {
+    eventually(&format!("{count} instances"), || {
+        let held = metric(agent, INSTANCES)?;
+        ensure!(held == count, "{held}");
+        Ok(())
+    })
+}
+
+#[test]
+fn an_agent_holds_what_it_is_asked_for_until_nobody_asks() -> Result<()> {
+    if !present("an_agent_holds_what_it_is_asked_for", &["dig"]) {
+        return Ok(());
+    }
+    let (_, server) = server()?;
+    for (service, address) in [("web", "10.0.0.1"), ("web", "10.0.0.2"), ("db", "10.0.0.3")] {
+        register(&server, service, address)?;
+    }
+    let agent = started(&client("c1", &server))?;
+    let forgetful = started(&client("c2", &server).args(&["-hcl", r#"replica_idle_time = "1s""#]))?;
+    let full = started(&client("c3", &server).args(&["-hcl", r#"replica = "full""#]))?;
+    holds_instances(&full, 4)?;
+    ensure!(metric(&agent, INSTANCES)? == 0);
+    resolves(&agent, "web", &["10.0.0.1", "10.0.0.2"])?;
+    ensure!(metric(&agent, INSTANCES)? == 2);
+
+    // Only the rows of the new instance and the service's indexes are sent, and nothing of other services.
+    let received = || metric(&agent, "rutter_replica_rows_received_total");
+    let before = received()?;
+    register(&server, "db", "10.0.0.4")?;
+    register(&server, "web", "10.0.0.5")?;
+    resolves(&agent, "web", &["10.0.0.1", "10.0.0.2", "10.0.0.5"])?;
+    ensure!((1..=4).contains(&(received()? - before)), "{before}, then {}", received()?);
+
+    // A blocking query keeps its service, however long it waits.
+    let index = forgetful.client().get("/v1/health/service/db")?.index()?;
+    resolves(&forgetful, "web", &["10.0.0.1", "10.0.0.2", "10.0.0.5"])?;
+    std::thread::scope(|scope| {
+        let path = format!("/v1/health/service/db?index={index}&wait=60s");
+        let mut http = forgetful.client();
+        let waiting = scope.spawn(move || http.get_json(&path));
+        holds_instances(&forgetful, 2)?;
+        register(&agent, "db", "10.0.0.6")?;
+        let rows = waiting.join().expect("it does not panic")?;
+        ensure!(rows[2].is_object(), "{rows}");
+        Ok(())
+    })?;
+    holds_instances(&forgetful, 0)?;
+    resolves(&forgetful, "db", &["10.0.0.3", "10.0.0.4", "10.0.0.6"])
+}
+
+#[test]
+fn a_default_read_on_one_agent_has_what_another_has_written() -> Result<()> {
+    let (_, server) = server()?;
+    let agents = [started(&client("c1", &server))?, started(&client("c2", &server))?];
+    let [mut writer, mut reader] = agents.each_ref().map(Server::client);
+    for round in 0..50 {
+        writer.put_ok("/v1/kv/count", round.to_string())?;
+        let (other, own) = (reader.get("/v1/kv/count?raw")?, writer.get("/v1/kv/count?raw&stale")?);
+        ensure!([other.text(), own.text()] == [round.to_string(), round.to_string()]);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_prefix_that_is_larger_than_a_message_arrives_whole() -> Result<()> {
+    let (_, server) = server()?;
+    let mut http = server.client();
+    let value = |number: u8| vec![b'a' + number; 500 << 10];
+    for number in 0..20 {
+        http.put_ok(&format!("/v1/kv/large/{number}"), value(number))?;
+    }
+    let agent = started(&client("c1", &server))?;
+    let mut http = agent.client();
+    let keys = eventually("the keys", || http.get_json("/v1/kv/large/?keys"))?;
+    ensure!(keys.as_array().is_some_and(|keys| keys.len() == 20), "{keys}");
+    server.kill()?;
+    for number in [0, 9, 19] {
+        let read = http.get(&format!("/v1/kv/large/{number}?raw&stale"))?;
+        ensure!(read.text().as_bytes() == value(number), "key {number}");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_commands_of_an_operator_work_on_an_agent() -> Result<()> {
+    let (_, server) = server()?;
+    let agent = started(&client("c1", &server))?;
+    register(&server, "web", "10.0.0.1")?;
+    let cli = Cli::of(agent.http);
+    for (words, expected) in [
+        (&["members"][..], "client"),
+        (&["info"], "known_servers = 1"),
+        (&["operator", "raft", "list-peers"], "leader"),
+        (&["catalog", "services"], "web"),
+        (&["why", "web"], "registered"),
+    ] {
+        let output = cli.output(words)?;
+        ensure!(output.contains(expected), "{words:?}: {output}");
+    }
+    let why = |at: &Server| at.client().get_json("/v1/rutter/why/web");
+    ensure!(why(&agent)?["Instances"] == why(&server)?["Instances"], "{}", why(&agent)?);
+    let peers = agent.client().get_json("/v1/status/peers")?;
+    ensure!(peers == json!([server.server.to_string()]), "{peers}");
+    agent.client().put_ok("/v1/rutter/drain/web@s1", "")?;
+    ensure!(server.client().get_json("/v1/health/service/web?passing")? == json!([]));
+    Ok(())
+}
+
+#[test]
+fn a_source_of_an_agent_registers_on_many_hosts() -> Result<()> {
+    let (_, server) = server()?;
+    let launch = client("c1", &server);
+    let files = launch.dir().join("services");
+    std::fs::create_dir(&files)?;
+    let service = |host: u8| json!({ "id": format!("far-{host}"), "name": "far", "address": format!("10.9.0.{host}") });
+    std::fs::write(
+        files.join("far.json"),
+        json!({ "services": Vec::from_iter((1..=9).map(service)) }).to_string(),
+    )?;
+    let block = format!("source \"file\" \"main\" {{ path = {:?} }}", files.display().to_string());
+    let agent =
+        started(&launch.clone().args(&["-hcl", &block, "-hcl", "leave_on_terminate = false"]))?;
+    eventually("nine instances", || {
+        let rows = server.client().get_json("/v1/catalog/service/far")?;
+        ensure!(rows[8].is_object(), "{rows}");
+        Ok(())
+    })?;
+    agent.stop()?;
+    let _without_the_source = started(&launch)?;
+    is_on(&server, "far", &[])
+}

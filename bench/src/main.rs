@@ -6,6 +6,7 @@
 //!
 //! Run by `cargo xtask bench [NAME]`; `bench/RESULTS.md` has the current figures.
 
+mod agents;
 mod checks;
 mod churn;
 mod cloud_map;
@@ -75,6 +76,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
+    Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
 ];

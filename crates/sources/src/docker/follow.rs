@@ -45,7 +45,7 @@ enum Response {
     /// The names of the running containers by id.
     Listed(Result<BTreeMap<String, String>, DockerError>),
     /// A container by id; `None` if it does not exist.
-    Inspected(String, Result<Option<Container>, DockerError>),
+    Inspected(String, Box<Result<Option<Container>, DockerError>>),
 }
 
 /// The work that is left while one stream of events lasts.
@@ -109,7 +109,7 @@ impl Containers {
             while let Some(id) = work.next_inspection() {
                 requests.push(Box::pin(async move {
                     let inspected = self.inspect(&id).await;
-                    Response::Inspected(id, inspected)
+                    Response::Inspected(id, Box::new(inspected))
                 }));
             }
             if work.unread.take_if(|unread| unread.is_empty()).is_some() {
@@ -187,7 +187,7 @@ impl Work {
     /// Takes a response. Returns whether a container has changed.
     fn take(&mut self, response: Response, known: &mut Known) -> Result<bool, DockerError> {
         let (id, inspected) = match response {
-            Response::Inspected(id, inspected) => (id, inspected),
+            Response::Inspected(id, inspected) => (id, *inspected),
             Response::Listed(names) => {
                 self.names = names?;
                 let all: BTreeSet<String> = self.names.keys().chain(known.ids()).cloned().collect();

@@ -1,5 +1,5 @@
 //! Parsers for small languages, compatible with Go and Consul: durations, booleans, numbers, JSON,
-//! HCL and filter expressions.
+//! HCL, filter expressions and the templates of prepared queries.
 //!
 //! Clients match on Consul's error texts, which are those of Go's standard library. So these
 //! parsers accept the same input and return the same errors. They contain no code of Go.
@@ -8,6 +8,7 @@ pub mod base64;
 pub mod duration;
 pub mod filter;
 pub mod hcl;
+pub mod interpolation;
 pub mod json;
 pub mod number;
 mod quote;

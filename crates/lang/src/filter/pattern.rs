@@ -20,7 +20,17 @@ pub(super) const MAX_NESTING: u32 = MAX_GROUPS as u32 * 2;
 
 /// Converts a pattern of Go. The error text is Go's.
 pub(super) fn translate(pattern: &str) -> Result<String, String> {
-    let mut reader = Reader { all: pattern, rest: pattern, out: String::new(), groups: 0 };
+    convert(pattern, "(?:")
+}
+
+/// The same, but groups capture if they do in Go.
+pub(super) fn translate_with_groups(pattern: &str) -> Result<String, String> {
+    convert(pattern, "(")
+}
+
+fn convert(pattern: &str, capturing: &'static str) -> Result<String, String> {
+    let mut reader =
+        Reader { all: pattern, rest: pattern, out: String::new(), groups: 0, capturing };
     reader.read().map(|()| reader.out)
 }
 
@@ -34,6 +44,8 @@ struct Reader<'p> {
     rest: &'p str,
     out: String,
     groups: usize,
+    /// What a capturing group begins with in the result.
+    capturing: &'static str,
 }
 
 impl<'p> Reader<'p> {
@@ -133,7 +145,7 @@ impl<'p> Reader<'p> {
         let here = self.rest;
         let Some(inner) = here.strip_prefix("(?") else {
             self.rest = &here[1..];
-            return self.opened("(?:");
+            return self.opened(self.capturing);
         };
         if let Some(named) = inner.strip_prefix("P<").or_else(|| inner.strip_prefix('<')) {
             let Some((name, rest)) = named.split_once('>') else {
@@ -145,7 +157,7 @@ impl<'p> Reader<'p> {
                 return Err(complaint("invalid named capture", capture));
             }
             self.rest = rest;
-            return self.opened("(?:");
+            return self.opened(self.capturing);
         }
         let stop = inner.find(|c: char| !"imsU-".contains(c));
         let flags = &inner[..stop.unwrap_or(inner.len())];

@@ -82,6 +82,10 @@ rights! {
     event_read,
     /// Whether the token may send user events of this name.
     event_write,
+    /// Whether the token may read prepared queries of this name.
+    query_read,
+    /// Whether the token may write prepared queries of this name.
+    query_write,
 }
 
 impl Authorizer {
@@ -92,6 +96,11 @@ impl Authorizer {
             Acl::DenyAnonymous => !token.is_anonymous(),
         };
         Authorizer { tenant: Tenant::DEFAULT, allow }
+    }
+
+    /// Whether the token may manage tokens, and so may see those of others.
+    pub fn acl_write(&self) -> bool {
+        self.allow
     }
 
     /// The tenant whose tables the token gives access to.

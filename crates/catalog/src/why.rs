@@ -12,6 +12,7 @@
 //! | 3 | health of the node, then of the instance | [`Cause::NodeCheck`], [`Cause::Check`] |
 //! | 4 | the phase that its source reports | [`Cause::Phase`] |
 //! | 5 | the requested tag or named port | [`Cause::Tag`], [`Cause::Port`] |
+//! | 5 | the other conditions of a prepared query | [`Cause::Unselected`] |
 //! | 6 | the requested record type | [`Cause::Address`], [`Cause::NodeAddress`], [`Cause::HostName`] |
 //!
 //! The first four are evaluated when a row changes, the others for each request.

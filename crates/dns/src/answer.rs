@@ -7,6 +7,7 @@
 //! | a service | `service` |
 //! | any name in a zone with a scope, such as a Cloud Map namespace | `scoped` |
 //! | a node, an address | `node` |
+//! | a prepared query | `query` |
 //! | a reverse look-up | `reverse` |
 //!
 //! A query that cannot be answered from the table is a [`Detour`]: the slow path obtains the rows and calls
@@ -16,6 +17,7 @@ mod authority;
 mod detour;
 mod hosts;
 mod node;
+mod query;
 mod reason;
 mod reverse;
 mod scoped;
@@ -131,6 +133,7 @@ pub(crate) fn packet(
             Outcome::Detour(DetourReason::NotHeld)
         }
         Err(Detour::Datacenter(_)) => Outcome::Detour(DetourReason::Datacenter),
+        Err(Detour::Query(_)) => Outcome::Detour(DetourReason::Query),
         Err(Detour::Foreign) => Outcome::Detour(DetourReason::Foreign),
         Err(Detour::Hosts) => Outcome::Detour(DetourReason::HostName),
     }
@@ -364,6 +367,7 @@ impl<'a> Answer<'a, '_, '_> {
                 true => self.no_data(Absence::OnlyBelow),
                 false => self.no_such_name(Absence::NoSuchForm),
             }),
+            Lookup::Query { query, datacenter } => self.query(query, datacenter),
             Lookup::NameServer => self.name_server(),
             Lookup::Address(address) => Ok(self.address(address)),
             Lookup::NoRecords => Ok(self.no_data(Absence::NoVirtualAddress)),

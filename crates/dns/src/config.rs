@@ -17,6 +17,8 @@ pub struct Config {
     pub alt_domain: Option<String>,
     /// The name of this datacenter, which is a label in targets; default `dc1`.
     pub datacenter: String,
+    /// The name of this node, which `_agent` stands for in prepared queries; empty by default.
+    pub node: String,
     /// How long resolvers may cache records of nodes; default 0 s. A longer TTL delays changes.
     pub node_ttl: Duration,
     /// The same for services, by name, `prefix*` or `*`; empty by default, which means 0 s.
@@ -121,6 +123,7 @@ impl Default for Config {
             domain: "consul.".to_owned(),
             alt_domain: None,
             datacenter: "dc1".to_owned(),
+            node: String::new(),
             node_ttl: Duration::ZERO,
             service_ttl: BTreeMap::new(),
             only_passing: false,

@@ -24,7 +24,7 @@ mod tags;
 mod view;
 
 pub(crate) use chunk::{Chunk, Draft, RecordKinds, Row, Target};
-pub(crate) use encoder::Encoder;
+pub(crate) use encoder::{Encoder, QUERY_KEY, QueryFacts, QueryRequest};
 pub(crate) use names::Pointer;
 pub(crate) use node::{Addresses, NodeFacts, labels};
 pub(crate) use ports::{port_drafts, port_of};

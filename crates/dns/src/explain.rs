@@ -2,7 +2,7 @@
 //! code that encodes its rows.
 
 use crate::answer::{self, Channel, Context, Detour, Reply, Why};
-use crate::encoded::{CONSUL, Chunk, Draft, EncodedView, Encoder, port_of};
+use crate::encoded::{CONSUL, Chunk, Draft, EncodedView, Encoder, QueryRequest, port_of};
 use crate::listing::parse;
 use crate::live::Live;
 use crate::naming::{Lookup, Selection};
@@ -11,7 +11,7 @@ use crate::pick::{Scratch, Want};
 use crate::recurse::Hosts;
 use crate::zone::{Viewer, ZoneMatch};
 use catalog::why::{Absence, Cause, Causes, Family};
-use catalog::{InstanceKey, View};
+use catalog::{InstanceKey, Offer, View};
 use dnswire::{Name, Question, rtype};
 use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
 use seams::{
@@ -65,6 +65,7 @@ impl Names for Live {
             Lookup::Node { node, datacenter } => {
                 Meaning::Node { node: text(node), datacenter: datacenter.map(text) }
             }
+            Lookup::Query { query, .. } => Meaning::Query(text(query)),
             _ => Meaning::Other,
         })
     }
@@ -91,7 +92,14 @@ impl Names for Live {
             }
             _ => (CONSUL, Lookup::NoSuchName),
         };
+        let request = |query: &[u8]| {
+            let name = String::from_utf8_lossy(query).into_owned();
+            QueryRequest { name, client: asked.client, edns: question.edns }
+        };
         let encoded = match lookup {
+            Lookup::Query { query, .. } => encoder
+                .one_query(view, &current, &request(query))
+                .map_or_else(|_| Arc::clone(&current), Arc::new),
             // The target of a host name is in other rows.
             Lookup::Rows { key, .. } if asked.passing => encoder
                 .one_service(view, scheme, &String::from_utf8_lossy(key))
@@ -114,6 +122,9 @@ impl Names for Live {
                 let mut service = OfService::new(view, encoder, (scheme, key), tag);
                 service.fall_back_by_type(asked.qtype);
                 service.instances(asked.qtype, asked.on)
+            }
+            Lookup::Query { query, .. } if reply.why != Why::Empty(Absence::NoSuchDatacenter) => {
+                of_query(view, (encoder, &current), &request(query), asked.qtype)
             }
             _ => Vec::new(),
         };
@@ -233,6 +244,36 @@ fn forwarded(options: &Options, question: &Question<'_>) -> NameAnswer {
 fn hidden(code: &'static str, reason: Option<String>) -> NameAnswer {
     let absence = Some(Absence::PrivateZone);
     NameAnswer { code, records: 0, reason, absence, instances: Vec::new() }
+}
+
+/// Every instance of a prepared query's service, with all reasons why the response does not have it.
+fn of_query(
+    view: &View,
+    (encoder, encoded): (&Encoder, &EncodedView),
+    request: &QueryRequest,
+    qtype: u16,
+) -> Vec<(NodeName, InstanceId, Causes)> {
+    let Ok(Ok((result, _))) = encoder.execute(view, request) else { return Vec::new() };
+    let want = Want::of(qtype, CONSUL);
+    let rows = |offer, health| encoder.rows_of(view, encoded, offer, Ok(health));
+    let has_records = LazyCell::new(|| {
+        let mut served = result.served.iter();
+        served.any(|(offer, health)| Chunk::new(rows(*offer, *health)).wanted(want) != 0)
+    });
+    let served = result.served.iter().map(|(offer, health)| {
+        let mut causes = Causes::default();
+        let cause = match want {
+            Want::Nothing => Some(Cause::Address(family(want, qtype))),
+            _ => cause_of_records(rows(*offer, *health), want, || *has_records),
+        };
+        cause.into_iter().for_each(|cause| causes.push(cause));
+        (*offer, causes)
+    });
+    let mut all: Vec<_> = served.chain(result.withheld.iter().cloned()).collect();
+    all.sort_by_cached_key(|(of, _)| (of.instance.node.fold(), of.instance.id.fold()));
+    let named =
+        |(of, causes): (Offer<'_>, _)| (of.node.name.clone(), of.instance.id.clone(), causes);
+    all.into_iter().map(named).collect()
 }
 
 /// The queried instances of a service.

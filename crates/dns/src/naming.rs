@@ -127,6 +127,13 @@ pub enum Lookup<'n> {
         /// The datacenter, if the name has one.
         datacenter: Option<&'n [u8]>,
     },
+    /// A prepared query.
+    Query {
+        /// Its name or id.
+        query: &'n [u8],
+        /// The datacenter, if the name has one.
+        datacenter: Option<&'n [u8]>,
+    },
     /// The address whose hex digits are the first label, as in `7f000001.addr.consul`.
     Address(IpAddr),
     /// An existing name without records.

@@ -142,6 +142,18 @@ impl Scratch {
         &mut self.random
     }
 
+    /// Calls `work`, in which [`Scratch::pick`] returns rows in their own order if `is_sorted`.
+    pub fn keeping_order<T>(&mut self, is_sorted: bool, work: impl FnOnce(&mut Scratch) -> T) -> T {
+        if !is_sorted {
+            return work(self);
+        }
+        // From the state 0 all numbers are 0, so no step of the shuffle swaps. The hot path needs no branch.
+        let random = std::mem::take(&mut self.random);
+        let result = work(self);
+        self.random = random;
+        result
+    }
+
     /// A random number below `bound` (xorshift64*, scaled; the bias is below 2^-32).
     pub fn below(&mut self, bound: u32) -> u32 {
         self.random ^= self.random >> 12;

@@ -5,7 +5,7 @@
 //! recursors have to resolve are resolved here, too.
 
 use crate::answer::{self, Channel, Context, Detour, DetourReason, Outcome, Reply, Why};
-use crate::encoded::{EncodedView, Encoder};
+use crate::encoded::{EncodedView, Encoder, QueryRequest};
 use crate::live::Settings;
 use crate::meters::{Count, Tally};
 use crate::options::Options;
@@ -89,6 +89,8 @@ enum Missing {
     Node(String),
     /// The names of an address.
     Address(IpAddr),
+    /// The result of a prepared query.
+    Query(QueryRequest),
     /// The rows of another datacenter.
     Datacenter(usize),
     /// The response of a recursor.
@@ -272,11 +274,17 @@ impl Slow {
             let Buffers { scratch, out } = buffers;
             let random = obtained.random.unwrap_or(*scratch.random());
             *scratch.random() = random;
-            match answer::question_into(context, question, out, scratch) {
+            let is_sorted = encoded.query.as_ref().is_some_and(|query| query.is_sorted);
+            let respond = |scratch: &mut _| answer::question_into(context, question, out, scratch);
+            match scratch.keeping_order(is_sorted, respond) {
                 Ok(reply) => Ok((reply, out[..reply.length].to_vec())),
                 Err(Detour::Service(scheme, key)) => Err(Missing::Service(scheme, name(key))),
                 Err(Detour::Node(node)) => Err(Missing::Node(name(node))),
                 Err(Detour::Address(ip)) => Err(Missing::Address(ip)),
+                Err(Detour::Query(query)) => {
+                    let (name, client, edns) = (name(query), Some(client), question.edns);
+                    Err(Missing::Query(QueryRequest { name, client, edns }))
+                }
                 Err(Detour::Datacenter(other)) => Err(Missing::Datacenter(other)),
                 Err(Detour::Foreign) => Err(Missing::Response),
                 Err(Detour::Hosts) => {
@@ -310,6 +318,7 @@ impl Slow {
         let add = |view: &View| {
             let mut encoded = copy();
             match &missing {
+                Missing::Query(request) => return encoder.one_query(view, &encoded, request),
                 // The table follows the view.
                 _ if encoded.is_complete => {}
                 Missing::Service(scheme, key) => {

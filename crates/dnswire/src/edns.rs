@@ -87,6 +87,14 @@ impl Edns {
         Some((edns, 11 + length))
     }
 
+    /// The same for a response that is valid only for the client's subnet: its scope is the whole prefix.
+    pub fn scoped(mut self) -> Edns {
+        if let Some(subnet) = &mut self.subnet {
+            subnet.bytes[3] = subnet.bytes[2];
+        }
+        self
+    }
+
     /// Length of the response's OPT record, without an extended error.
     pub fn answer_length(&self) -> usize {
         11 + self.subnet.map_or(0, |subnet| 4 + usize::from(subnet.length))
@@ -109,6 +117,15 @@ impl Subnet {
         // Scope 0: the response is the same for all subnets.
         subnet.bytes[3] = 0;
         Some(subnet)
+    }
+
+    /// The first address of the subnet.
+    pub fn address(&self) -> std::net::IpAddr {
+        let [_, family, _, _, address @ ..] = self.bytes;
+        match (family, address) {
+            (1, [a, b, c, d, ..]) => [a, b, c, d].into(),
+            _ => address.into(),
+        }
     }
 
     /// The option's data, as echoed.

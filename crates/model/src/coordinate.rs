@@ -65,6 +65,21 @@ impl Coordinate {
     }
 }
 
+impl NodeCoordinate {
+    /// The round-trip time between two nodes, given all coordinates of each; `None` if they have none in
+    /// a common segment. A node with a single coordinate decides the segment, otherwise it is the default.
+    pub fn distance(one: &[&NodeCoordinate], other: &[&NodeCoordinate]) -> Option<Duration> {
+        let segment = match (one, other) {
+            (_, [only]) | ([only], _) => only.segment.as_str(),
+            _ => "",
+        };
+        let find = |rows: &[&NodeCoordinate]| {
+            rows.iter().find(|row| row.segment == segment).map(|row| row.coordinate)
+        };
+        Some(find(one)?.distance_to(&find(other)?))
+    }
+}
+
 impl Default for Coordinate {
     fn default() -> Coordinate {
         Coordinate::ORIGIN

@@ -190,6 +190,8 @@ pub enum Meaning {
         /// The datacenter in the name; `None` if it has none.
         datacenter: Option<String>,
     },
+    /// A prepared query, with its name or id.
+    Query(String),
     /// A reverse name, below `in-addr.arpa` or `ip6.arpa`.
     Reverse,
     /// Anything else: an address, a name of another scheme than Consul's, or an unknown name.

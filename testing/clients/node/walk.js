@@ -256,6 +256,18 @@ async function events(c) {
 }
 
 /** @param {Client} c */
+async function queries(c) {
+  const { ID: query } = await c.query.create({ name: "find", service: { service: "api" }, dns: { ttl: "5s" } });
+  assert.strictEqual((await c.query.get(query)).DNS.TTL, "5s");
+  assert.strictEqual((await c.query.execute("find")).Service, "api");
+  await c.query.update({ query, name: "find", service: { service: "api", tags: ["no such tag"] } });
+  assert.deepStrictEqual((await c.query.get(query)).Service.Tags, ["no such tag"]);
+  assert.deepStrictEqual((await c.query.execute(query)).Nodes, []);
+  await c.query.destroy(query);
+  assert.deepStrictEqual(await c.query.list(), []);
+}
+
+/** @param {Client} c */
 async function goodbye(c) {
   await c.agent.service.deregister("api-1");
   assert.deepStrictEqual(await c.health.service("api"), []);
@@ -268,7 +280,7 @@ async function main() {
   const c = new Consul({ host, port: Number(port) });
   const chapters = [
     status, catalog, agent, checks, checksThatRun, maintenance, watching, health,
-    kv, sessionsAndLocks, transactions, events, goodbye,
+    kv, sessionsAndLocks, transactions, events, queries, goodbye,
   ];
   for (const chapter of chapters) {
     await chapter(c, host, port);

@@ -283,6 +283,16 @@ def coordinates(c: consul.Consul) -> None:
     assert isinstance(c.coordinate.nodes()[1], list)
 
 
+def queries(c: consul.Consul) -> None:
+    query = c.query.create(service="api", name="find", onlypassing=False)["ID"]
+    assert [row["Name"] for row in c.query.list()] == ["find"]
+    assert [row["Service"]["ID"] for row in c.query.execute("find", limit=1)["Nodes"]] == ["api-1"]
+    assert c.query.update(query, service="api", name="find", tags=["no such tag"])
+    assert c.query.explain("find")["Query"]["Service"]["Tags"] == ["no such tag"]
+    assert c.query.execute("find")["Nodes"] == []
+    assert c.query.delete(query) and c.query.list() == []
+
+
 def goodbye(c: consul.Consul) -> None:
     assert c.agent.service.deregister("api-1") and "api-1" not in c.agent.services()
     assert c.health.service("api")[1] == []
@@ -294,7 +304,7 @@ def goodbye(c: consul.Consul) -> None:
 def main() -> None:
     c = consul.Consul(host=sys.argv[1], port=int(sys.argv[2]))
     chapters = [status, catalog, catalog_blocking, agent_services, agent_checks, checks_that_run, maintenance, health,
-                kv, sessions_and_locks, transactions, events, coordinates, goodbye]
+                kv, sessions_and_locks, transactions, events, coordinates, queries, goodbye]
     for chapter in chapters:
         chapter(c)
         print(chapter.__name__, "ok", flush=True)

@@ -8,8 +8,9 @@ use super::rows::{Rows, pairs, replace};
 use crate::keys::NodeKey;
 use crate::state::{State, Tx};
 use crate::{Held, Indexed, Interest, View, Watch};
-use model::{Folded, Index, NodeCoordinate, Tenant, Text};
+use model::{Folded, Index, NodeCoordinate, NodeName, Tenant, Text};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A node and a network segment.
 type Key = (NodeKey, Text);
@@ -55,6 +56,26 @@ impl View {
         self.holds(|| Interest::Coordinates(node.tenant))?;
         let value = self.state().coordinates_of(node).collect();
         Ok(Indexed { value, index: self.tables().coordinates.max(Index(1)) })
+    }
+
+    /// Sorts rows by the round-trip time from a node to theirs; those without a coordinate come last.
+    /// Equal ones keep their order, so nothing changes if `from` has no coordinate.
+    pub fn sort_by_distance<T>(
+        &self,
+        tenant: Tenant,
+        from: &NodeName,
+        rows: &mut [T],
+        node: impl Fn(&T) -> &NodeName,
+    ) -> Held<()> {
+        let own = self.coordinates_of(&NodeKey::new(tenant, from))?.value;
+        if !own.is_empty() {
+            rows.sort_by_cached_key(|row| {
+                let key = NodeKey::new(tenant, node(row));
+                let others: Vec<_> = self.state().coordinates_of(&key).collect();
+                NodeCoordinate::distance(&own, &others).unwrap_or(Duration::MAX)
+            });
+        }
+        Ok(())
     }
 }
 

@@ -57,11 +57,15 @@ pub enum Absence {
     NoAliasTarget,
     /// The name is in a private zone, and the client in none of its networks.
     PrivateZone,
+    /// No prepared query has the name or id, and no template matches it.
+    NoSuchQuery,
+    /// The name is the id of a template, or the template cannot be filled in with it.
+    UnusableTemplate,
 }
 
 impl Absence {
     /// All variants.
-    pub const ALL: [Absence; 26] = [
+    pub const ALL: [Absence; 28] = [
         Absence::NoSuchService,
         Absence::NoSuchTag,
         Absence::NoSuchPort,
@@ -88,6 +92,8 @@ impl Absence {
         Absence::NotReady,
         Absence::NoAliasTarget,
         Absence::PrivateZone,
+        Absence::NoSuchQuery,
+        Absence::UnusableTemplate,
     ];
 
     /// The text for people: a clause in ASCII, without a full stop.
@@ -118,6 +124,8 @@ impl Absence {
             Absence::Unreachable => "the catalog was not reached in time",
             Absence::NotReady => "no source has read the cluster yet",
             Absence::NoAliasTarget => "no such address was found for the target of its alias",
+            Absence::NoSuchQuery => "no prepared query has this name",
+            Absence::UnusableTemplate => "its query is a template that cannot use this name",
             Absence::PrivateZone => "its zone is private, and the client is in none of its VPCs",
         }
     }
@@ -150,6 +158,8 @@ impl Absence {
             Absence::Unreachable => "unreachable",
             Absence::NotReady => "not_ready",
             Absence::NoAliasTarget => "no_alias_target",
+            Absence::NoSuchQuery => "no_such_query",
+            Absence::UnusableTemplate => "unusable_template",
             Absence::PrivateZone => "private_zone",
         }
     }

@@ -35,6 +35,8 @@ pub enum Cause {
     },
     /// It has no port of the requested name.
     Port(Text),
+    /// It does not meet a condition that only prepared queries have; with its description.
+    Unselected(Text),
     /// It has no address for the requested record type.
     Address(Family),
     /// It is reached at its node, whose address is this host name, and nobody knows an address of that.
@@ -113,6 +115,7 @@ impl Cause {
             Cause::Phase(_) => "phase",
             Cause::Tag { .. } => "tag",
             Cause::Port(_) => "port",
+            Cause::Unselected(_) => "query",
             Cause::Address(_) => "address",
             Cause::NodeAddress(_) => "node_address",
             Cause::HostName(_) => "host_name",
@@ -150,6 +153,7 @@ impl Cause {
                 Remedy::Tag { asked: asked.clone(), meant: meant.clone() }
             }
             Cause::Port(asked) => Remedy::Port(asked.clone()),
+            Cause::Unselected(_) => Remedy::Query,
             Cause::Address(family) => Remedy::Address(*family),
             Cause::NodeAddress(host) => Remedy::Resolve(host.clone()),
             Cause::HostName(_) => Remedy::HostName,
@@ -178,6 +182,7 @@ impl fmt::Display for Cause {
             Cause::Phase(phase) => write!(f, "its source says it is {}", word(*phase)),
             Cause::Tag { asked, .. } => write!(f, "it has no tag {asked:?}"),
             Cause::Port(asked) => write!(f, "it has no port named {asked:?}"),
+            Cause::Unselected(why) => f.write_str(why),
             Cause::Address(family) => write!(f, "it has no {}", family.as_str()),
             Cause::NodeAddress(host) => {
                 write!(f, "no address for its host {host}")

@@ -7,7 +7,7 @@
 use super::{Cause, Terms, has_tag, is_maintenance};
 use crate::drain::is_drain;
 use crate::{Health, View};
-use model::{Check, Instance, NodeName, Phase, Row, Tenant};
+use model::{Check, Instance, NodeName, Phase, Row, Tenant, Text};
 use std::cell::{Ref, RefCell};
 use std::sync::Arc;
 
@@ -72,19 +72,22 @@ struct Group {
 }
 
 impl Group {
-    /// The causes for checks that are worse than `worst`, the critical ones first.
+    /// The causes for checks that are worse than the judge accepts, the critical ones first.
     fn of<'v>(
         checks: impl Iterator<Item = &'v Arc<Row<Check>>>,
-        worst: Health,
+        judge: &Judge<'_>,
         of_node: bool,
     ) -> Group {
         let mut group = Group::default();
         // Warnings are added after all critical checks.
         let mut warnings = [Causes::default(), Causes::default()];
         for check in checks {
+            if judge.ignored.contains(check.id.text()) {
+                continue;
+            }
             let health = Health::of(check);
             group.worst = group.worst.max(Some(health));
-            if health <= worst {
+            if health <= judge.terms.worst {
                 continue;
             }
             let is_maintenance = is_maintenance(check) || is_drain(check);
@@ -108,6 +111,8 @@ pub struct Judge<'v> {
     terms: Terms,
     view: &'v View,
     tenant: Tenant,
+    /// The ids of checks that do not count.
+    ignored: &'v [Text],
     /// The node of the last instance, and the causes from its checks.
     node: RefCell<Option<(NodeName, Group)>>,
 }
@@ -115,7 +120,12 @@ pub struct Judge<'v> {
 impl<'v> Judge<'v> {
     /// Reads nothing yet.
     pub fn new(terms: Terms, view: &'v View, tenant: Tenant) -> Judge<'v> {
-        Judge { terms, view, tenant, node: RefCell::new(None) }
+        Judge { terms, view, tenant, ignored: &[], node: RefCell::new(None) }
+    }
+
+    /// The same judge, for which the checks with exactly these ids do not count.
+    pub fn ignoring(self, ignored: &'v [Text]) -> Judge<'v> {
+        Judge { ignored, ..self }
     }
 
     /// The health of an instance that is served; the first cause for one that is withheld.
@@ -164,7 +174,7 @@ impl<'v> Judge<'v> {
         if !is_known {
             let node = instance.node.as_str();
             let checks = self.view.state().checks_of_instance(self.tenant, node, "");
-            let group = Group::of(checks, self.terms.worst, true);
+            let group = Group::of(checks, self, true);
             self.node.replace(Some((instance.node.clone(), group)));
         }
         Ref::map(self.node.borrow(), |node| {
@@ -174,6 +184,6 @@ impl<'v> Judge<'v> {
     }
 
     fn own(&self, instance: &Instance) -> Group {
-        Group::of(self.view.own_checks(self.tenant, instance), self.terms.worst, false)
+        Group::of(self.view.own_checks(self.tenant, instance), self, false)
     }
 }

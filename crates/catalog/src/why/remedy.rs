@@ -43,6 +43,8 @@ pub enum Remedy {
     },
     /// Register the instance with a port of this name.
     Port(Text),
+    /// Change the prepared query, or the registration so that the query selects it.
+    Query,
     /// Register the instance with an address of this family, or query another record type.
     Address(Family),
     /// Give this host name an address, wherever the source looks it up.

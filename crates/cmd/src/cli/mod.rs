@@ -9,6 +9,7 @@ mod catalog;
 pub mod child;
 pub mod client;
 mod completion;
+mod config;
 mod converge;
 mod dev;
 mod drain;
@@ -35,6 +36,7 @@ mod operator;
 mod output;
 mod register_ecs_task;
 mod reload;
+mod rtt;
 mod services;
 mod sinks;
 mod sources;
@@ -77,6 +79,8 @@ enum Command {
     Catalog(catalog::Catalog),
     /// Print a shell completion script
     Completion(completion::Completion),
+    /// Store, read and delete config entries, which have no effect
+    Config(config::Config),
     /// Wait until DNS and all sinks have applied the catalog
     Converge(converge::Converge),
     /// Run one or more servers with a sample service, without configuration
@@ -118,6 +122,8 @@ enum Command {
     RegisterEcsTask(register_ecs_task::RegisterEcsTask),
     /// Make the agent reload its configuration
     Reload(reload::Reload),
+    /// Estimate the round-trip time between two nodes
+    Rtt(rtt::Rtt),
     /// Register or deregister services with the local agent
     Services(services::Services),
     /// List the sinks that update other programs from the catalog, with their errors
@@ -141,6 +147,7 @@ impl Command {
             Command::Dev(flags) => dev::run(flags).map_err(Into::into),
             Command::Catalog(command) => command.run(),
             Command::Completion(command) => command.run(tree(invoked_as), invoked_as),
+            Command::Config(command) => command.run(),
             Command::Converge(command) => command.run(),
             Command::Drain(command) => command.run(),
             Command::Event(command) => command.run(),
@@ -160,6 +167,7 @@ impl Command {
             Command::Operator(command) => command.run(),
             Command::RegisterEcsTask(command) => command.run(),
             Command::Reload(command) => command.run(),
+            Command::Rtt(command) => command.run(),
             Command::Services(command) => command.run(),
             Command::Sinks(command) => command.run(),
             Command::Sources(command) => command.run(),

@@ -113,7 +113,7 @@ impl Why {
 fn is_served(found: &Value) -> bool {
     let protocols = found["Doors"].as_array().into_iter().flatten();
     match found["Kind"].as_str() {
-        Some("service") => {
+        Some(kind) if kind == "service" || kind == "name" && !found["Instances"][0].is_null() => {
             protocols.into_iter().any(|protocol| protocol["Served"].as_u64() > Some(0))
         }
         _ => found["Absence"].is_null(),

@@ -227,7 +227,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         coordinates: !raw.disable_coordinates.unwrap_or(false),
         checks: checks(&raw)?,
         ports,
-        dns: dns_config(&raw, &datacenter)?,
+        dns: dns::Config { node: name.clone(), ..dns_config(&raw, &datacenter)? },
         data: raw.data_dir.filter(|_| !dev),
         pid_file: raw.pid_file.filter(|file| !file.as_os_str().is_empty()),
         primary_datacenter: raw.primary_datacenter.unwrap_or_else(|| datacenter.clone()),
@@ -449,6 +449,7 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
         domain: raw.domain.clone().filter(|domain| !domain.is_empty()).unwrap_or(usual.domain),
         alt_domain,
         datacenter: datacenter.to_owned(),
+        node: usual.node,
         node_ttl: typed
             .node_ttl
             .as_ref()

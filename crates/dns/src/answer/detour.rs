@@ -13,6 +13,8 @@ pub(crate) enum Detour<'n> {
     Node(Cow<'n, [u8]>),
     /// The names of the address are not held here.
     Address(IpAddr),
+    /// The prepared query with this name or id has to be executed.
+    Query(Cow<'n, [u8]>),
     /// The name is in another datacenter: the index in `Options::others`.
     Datacenter(usize),
     /// The name is for the recursors.
@@ -27,6 +29,7 @@ impl Detour<'_> {
             Detour::Service(scheme, key) => Detour::Service(scheme, key.into_owned().into()),
             Detour::Node(node) => Detour::Node(node.into_owned().into()),
             Detour::Address(ip) => Detour::Address(ip),
+            Detour::Query(query) => Detour::Query(query.into_owned().into()),
             Detour::Datacenter(other) => Detour::Datacenter(other),
             Detour::Foreign => Detour::Foreign,
             Detour::Hosts => Detour::Hosts,
@@ -51,11 +54,13 @@ pub enum DetourReason {
     Foreign,
     /// The address of an instance or node is a host name that recursors have to resolve.
     HostName,
+    /// The name is that of a prepared query.
+    Query,
 }
 
 impl DetourReason {
     /// All values, in order.
-    pub const ALL: [DetourReason; 7] = [
+    pub const ALL: [DetourReason; 8] = [
         DetourReason::Compressed,
         DetourReason::Extras,
         DetourReason::NotAscii,
@@ -63,6 +68,7 @@ impl DetourReason {
         DetourReason::Datacenter,
         DetourReason::Foreign,
         DetourReason::HostName,
+        DetourReason::Query,
     ];
 
     /// The value of the metric's `reason` label.
@@ -75,6 +81,7 @@ impl DetourReason {
             DetourReason::Datacenter => "datacenter",
             DetourReason::Foreign => "foreign",
             DetourReason::HostName => "host_name",
+            DetourReason::Query => "query",
         }
     }
 }

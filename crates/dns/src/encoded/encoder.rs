@@ -3,6 +3,9 @@
 mod follow;
 mod held;
 mod listing;
+mod query;
+
+pub(crate) use query::{QUERY_KEY, QueryFacts, QueryRequest};
 
 use super::service::ServiceDraft;
 use super::view::{CONSUL, EncodedView, SchemeRows};

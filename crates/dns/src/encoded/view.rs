@@ -4,7 +4,7 @@ mod pointers;
 
 use super::names::{Pointer, Reverse};
 use super::parents::Parents;
-use super::{NodeFacts, ServiceRow};
+use super::{NodeFacts, QueryFacts, ServiceRow};
 use crate::zone::Zones;
 use foldhash::quality::RandomState;
 use imbl::shared_ptr::DefaultSharedPtr;
@@ -37,6 +37,8 @@ pub(crate) struct EncodedView {
     pub index: Index,
     /// The datacenter of the rows, lower-cased.
     pub datacenter: Box<[u8]>,
+    /// The prepared query whose result was added for one response; never set in the table.
+    pub query: Option<Arc<QueryFacts>>,
     hasher: RandomState,
 }
 
@@ -137,6 +139,7 @@ impl EncodedView {
             has_all_nodes: false,
             held_address: None,
             index: Index(0),
+            query: None,
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),
         }

@@ -1,4 +1,5 @@
-//! Consul's names: `[tag.]web.service[.dc]`, `n1.node[.dc]`, `_web._tcp.service[.dc]`, `HEX.addr`.
+//! Consul's names: `[tag.]web.service[.dc]`, `n1.node[.dc]`, `_web._tcp.service[.dc]`, `HEX.addr`,
+//! `NAME.query[.dc]`.
 //!
 //! Labels are read from the right, as in Consul. The last label that names a type is decisive: the datacenter
 //! follows it, and the entity precedes it. If there is no entity, or only a datacenter, the name is an empty
@@ -26,7 +27,8 @@ pub(crate) fn parse(name: &Name, before: usize, qtype: u16) -> Lookup<'_> {
             b"node" => node(name, at, datacenter()),
             b"addr" => address(name, at),
             b"virtual" => Lookup::NoRecords,
-            b"connect" | b"ingress" | b"query" => Lookup::NoSuchName,
+            b"query" => query(name, at, datacenter()),
+            b"connect" | b"ingress" => Lookup::NoSuchName,
             // SRV queries may omit the `service` label.
             [b'_', ..] => match service(name, at + 1, datacenter()) {
                 Lookup::Rows { key, tag, datacenter } if qtype != rtype::SRV => {
@@ -101,6 +103,17 @@ fn node<'n>(name: &'n Name, parts: usize, datacenter: Datacenter<'n>) -> Lookup<
         (Ok(datacenter), 1..) => Lookup::Node { node: name.joined(0, parts), datacenter },
         _ => Lookup::NoSuchName,
     }
+}
+
+/// In the form of RFC 2782, `_NAME._PROTOCOL`, the protocol is ignored.
+#[cold]
+fn query<'n>(name: &'n Name, parts: usize, datacenter: Datacenter<'n>) -> Lookup<'n> {
+    let Ok(datacenter) = datacenter.name() else { return Lookup::NoSuchName };
+    let query = match name.joined(0, parts - 1) {
+        [b'_', query @ ..] if name.label(parts - 1).starts_with(b"_") => query,
+        _ => name.joined(0, parts),
+    };
+    Lookup::Query { query, datacenter }
 }
 
 /// Labels after `addr` are ignored.
@@ -246,9 +259,19 @@ mod tests {
     }
 
     #[test]
+    fn the_name_of_a_prepared_query_may_have_dots() {
+        let query = |query, datacenter| Lookup::Query { query, datacenter };
+        check("Find.query", rtype::A, query(b"find", None));
+        check("a.service.query.dc2", rtype::A, query(b"a.service", Some(b"dc2")));
+        check("_a.b._udp.query", rtype::SRV, query(b"a.b", None));
+        check("_a.query", rtype::SRV, query(b"_a", None));
+        check("a.query.x.y", rtype::A, Lookup::NoSuchName);
+    }
+
+    #[test]
     fn mesh_names_are_known_and_empty() {
         check("web.virtual", rtype::A, Lookup::NoRecords);
-        for nothing in ["web.connect", "web.ingress", "q.query"] {
+        for nothing in ["web.connect", "web.ingress"] {
             check(nothing, rtype::A, Lookup::NoSuchName);
         }
     }

@@ -329,6 +329,27 @@ fn unusual_messages_are_answered_on_the_slow_path() {
 }
 
 #[test]
+fn the_rows_of_a_prepared_query_are_obtained_if_they_are_not_held() {
+    let catalog = FakeCatalog::new(catalog::Acl::Off);
+    let config = Config::default();
+    let world = World { table: dns::table(&config), catalog, config };
+    world.lines("node n1 10.0.0.1 | node n2 127.0.0.1 | web a n1:80 | web b n2:80");
+    let service =
+        model::ServiceQuery { service: "web".into(), near: "_ip".into(), ..Default::default() };
+    let stored = model::PreparedQuery { name: "find".into(), service, ..Default::default() };
+    world.write(vec![catalog::Command::CreateQuery(Box::new(stored))]);
+    world.catalog.hold_nothing();
+    world.table.publish(&world.catalog.view(), &catalog::Touched::everything());
+    let readers = own(&world);
+    let running = serve(world, readers);
+    let answer = running.udp(&query("find.query.consul", "A")).expect("an answer");
+    assert_eq!([0, 1].map(|at| &answer["answer"][at]["rdata"]), ["127.0.0.1", "10.0.0.1"]);
+    // The queries, the service, the nodes and the coordinates.
+    assert_eq!(running.world.catalog.held_on_demand(), 4);
+    assert_eq!(running.server().counters().detoured(DetourReason::Query, Transport::Udp), 1);
+}
+
+#[test]
 fn rows_that_are_not_held_are_obtained_and_returned() {
     let catalog = FakeCatalog::new(catalog::Acl::Off);
     let config = Config::default();

@@ -57,7 +57,7 @@ const ADDRESS_REMOVED: &str = "an address is removed for the reason";
 /// Clients with EDNS get the reason for an empty or incomplete response (RFC 8914). All else is compared.
 const HAS_REASON: &str = "the reason is returned";
 
-/// Stories about features that we do not have yet.
+/// Stories that need the slow path. The black-box test replays them.
 const UNSUPPORTED: &[&str] = &["06-prepared-queries", "14-recursors"];
 
 #[test]

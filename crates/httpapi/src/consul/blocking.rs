@@ -74,7 +74,8 @@ impl ReadFormat for ReadKind {
             }
         };
         let contact = options.contact(reader);
-        let mut answer = with_meta(answer, found.index, contact, self.uses_streaming(options));
+        let mut answer =
+            with_meta(answer, found.index, contact, self.uses_streaming(call, options));
         if matches!(self, ReadKind::Catalog | ReadKind::Cached | ReadKind::Streamed) {
             answer = answer.with(CONSISTENCY, HeaderValue::from_static(consistency_name(options)));
         }
@@ -89,14 +90,14 @@ impl ReadFormat for ReadKind {
     }
 
     /// An error. For most reads it has an index, because clients expect one, but no leader.
-    fn failed(&self, _: &Call, options: &ReadOptions, problem: &Problem) -> Answer {
+    fn failed(&self, call: &Call, options: &ReadOptions, problem: &Problem) -> Answer {
         let answer = error::answer(problem);
         let has_meta = !matches!(self, ReadKind::Streamed | ReadKind::Kv);
         match problem {
             Problem::Bad(_) | Problem::Disabled(_) => answer,
             _ if has_meta => {
                 let contact = (false, Duration::ZERO);
-                with_meta(answer, Index(1), contact, self.uses_streaming(options))
+                with_meta(answer, Index(1), contact, self.uses_streaming(call, options))
             }
             _ => answer,
         }
@@ -105,8 +106,10 @@ impl ReadFormat for ReadKind {
 
 impl ReadKind {
     /// Whether Consul would use its streaming backend for this request.
-    fn uses_streaming(self, options: &ReadOptions) -> bool {
-        self == ReadKind::Streamed && (options.index > 0 || options.cached)
+    fn uses_streaming(self, call: &Call, options: &ReadOptions) -> bool {
+        self == ReadKind::Streamed
+            && (options.index > 0 || options.cached)
+            && call.query.given("near").is_none()
     }
 }
 

@@ -4,8 +4,8 @@
 
 use super::filter::{self, InstanceOnNode, InstanceRow, Search};
 use super::mesh::{ServiceInstances, mesh_instances};
-use super::params;
 use super::shapes::{NodeService, NodeShape, ServiceNode};
+use super::{near, params};
 use crate::answer::{Answer, append, json};
 use crate::call::Call;
 use crate::long::{self, Rows, member};
@@ -49,6 +49,7 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let filtered = rows.len() < count;
     let name = datacenter(input).to_owned();
     filter::retain(&mut rows, search.as_ref(), |search, row| search.keeps(&NodeShape(row, &name)))?;
+    near::sort(input, &mut rows, |row| &row.name)?;
     let render = move |row: &Arc<Row<Node>>, out: &mut Vec<u8>| append(out, &NodeShape(row, &name));
     let body = long::body(input.call, Rows::list(rows, render));
     let watches = vec![Watch::Nodes(input.tenant())];
@@ -58,7 +59,7 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
 /// The index of `GET nodes`.
 pub fn nodes_index(input: &ReadInput) -> Result<Index, Stop> {
     let tables = input.view.tables();
-    Ok(tables.nodes.max(tables.services).max(Index(1)))
+    Ok(near::cached_index(input, tables.nodes.max(tables.services).max(Index(1))))
 }
 
 /// The index of `GET services`.
@@ -184,13 +185,14 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let offers = input.view.service(&key)?;
     let index = input.view.service_mark(&key)?.instances;
     let found = ServiceInstances { offers, watches: vec![Watch::Service(key)], index };
-    Ok(instances(input, search.as_ref(), found)?)
+    instances(input, search.as_ref(), found)
 }
 
 /// The index of `GET service/:name`.
 pub fn service_index(input: &ReadInput) -> Result<Index, Stop> {
     let name = ServiceName::new(input.name("service name")?);
-    Ok(input.view.service_mark(&ServiceKey::new(input.tenant(), &name))?.instances)
+    let mark = input.view.service_mark(&ServiceKey::new(input.tenant(), &name))?;
+    Ok(near::cached_index(input, mark.instances))
 }
 
 /// The instances that match the query and that the caller may read.
@@ -198,7 +200,7 @@ fn instances(
     input: &ReadInput,
     search: Option<&Search<'_>>,
     found: ServiceInstances,
-) -> Result<ReadOutput, Problem> {
+) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
     let wanted = InstanceFilter::of(input, false);
     let matching: Vec<_> =
@@ -209,6 +211,7 @@ fn instances(
         let node = NodeShape(offer.node, datacenter(input));
         search.keeps(&InstanceOnNode { node, instance: InstanceRow::new(offer.instance) })
     })?;
+    near::sort(input, &mut readable, |offer| &offer.node.name)?;
     let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
     let datacenter = datacenter(input).to_owned();
     let render = move |(node, instance): &Located, out: &mut Vec<u8>| {
@@ -222,7 +225,7 @@ fn instances(
 pub fn connect(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let key = ServiceKey::new(input.tenant(), &ServiceName::new(input.name("service name")?));
     let search = filter::of(input.call, &filter::INSTANCE_ON_NODE)?;
-    Ok(instances(input, search.as_ref(), mesh_instances(input, &key, |mark| mark.instances)?)?)
+    instances(input, search.as_ref(), mesh_instances(input, &key, |mark| mark.instances)?)
 }
 
 /// `GET gateway-services/:gateway`: empty, because the services of a gateway cannot be configured.

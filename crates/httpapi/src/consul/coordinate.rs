@@ -1,24 +1,20 @@
-//! `/v1/coordinate/`: network coordinates are not measured yet, so no node has any.
+//! `/v1/coordinate/`: the network coordinates of nodes.
 //!
-//! An update is validated as in Consul and discarded. The coordinate of a single node would be useless,
-//! because distances need two.
+//! Consul collects updates and writes them every five seconds. Here an update is written before its response.
 //!
 //! Source: Consul, "Coordinate HTTP API"; story 29.
 
-use super::catalog::empty_list;
 use super::json::{FieldPath, each_member, members};
 use super::members::coordinate;
-use crate::answer::{Answer, Content};
+use crate::answer::{Answer, append};
 use crate::call::Call;
+use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
-use crate::read::{ReadInput, ReadOutput};
-use http::StatusCode;
+use crate::read::{Body, ReadInput, ReadOutput};
+use catalog::{Command, Indexed, NodeKey, Watch};
 use lang::json::Json;
-use model::{Index, Text};
+use model::{Coordinate, NodeCoordinate, NodeName, Text};
 use serde_json::json;
-
-/// The number of dimensions of a coordinate.
-const DIMENSIONS: usize = 8;
 
 fn enabled(call: &Call) -> Result<(), Problem> {
     match call.context.settings.coordinates {
@@ -41,38 +37,83 @@ pub async fn datacenters(call: Call) -> Result<Answer, Problem> {
     }])))
 }
 
-/// `GET nodes`: always empty.
+/// `GET nodes`.
 pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
     enabled(input.call)?;
-    Ok(empty_list(Index(1), Vec::new()))
+    let Indexed { value: all, index } = input.view.coordinates(input.tenant())?;
+    let (rows, hidden): (Vec<_>, Vec<_>) =
+        all.into_iter().cloned().partition(|row| input.auth.node_read(row.node.as_str()));
+    let body = list(input, rows).unwrap_or(Body::Json("[]".into()));
+    let watches = vec![Watch::Coordinates(input.tenant())];
+    Ok(ReadOutput { body, index, watches, filtered: !hidden.is_empty() })
 }
 
-/// `GET node/:node`: never found.
-pub async fn node(call: Call) -> Result<Answer, Problem> {
-    enabled(&call)?;
-    call.access()?;
-    Ok(Answer::new(StatusCode::NOT_FOUND, Content::Nothing))
+/// `GET node/:node`, with the name as it was requested.
+pub fn node(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    enabled(input.call)?;
+    let node = NodeName::new(input.call.name());
+    Problem::unless(input.auth.node_read(node.as_str()), "node:read", node.as_str())?;
+    let found = input.view.coordinates_of(&NodeKey::new(input.tenant(), &node))?;
+    let rows =
+        found.value.into_iter().map(|row| NodeCoordinate { node: node.clone(), ..row.clone() });
+    let body = list(input, rows.collect()).unwrap_or(Body::Absent);
+    let watches = vec![Watch::Coordinates(input.tenant())];
+    Ok(ReadOutput { body, index: found.index, watches, filtered: false })
 }
 
-/// `PUT update`: validated and discarded.
+/// The rows in the segment that `?segment` names, or in all; `None` if there are none.
+fn list(input: &ReadInput, mut rows: Vec<NodeCoordinate>) -> Option<Body> {
+    if let Some(segment) = input.call.query.first("segment") {
+        rows.retain(|row| row.segment == segment);
+    }
+    let render = |row: &NodeCoordinate, out: &mut Vec<u8>| {
+        let coordinate = coordinate_shape(&row.coordinate);
+        append(
+            out,
+            &json!({ "Node": row.node.as_str(), "Segment": row.segment, "Coord": coordinate }),
+        );
+    };
+    (!rows.is_empty()).then(|| long::body(input.call, Rows::list(rows, render)))
+}
+
+/// A coordinate as Consul's JSON, in which whole numbers have no fraction.
+pub fn coordinate_shape(coordinate: &Coordinate) -> serde_json::Value {
+    let number = |value: f64| match value as i64 {
+        whole if whole as f64 == value => json!(whole),
+        _ => json!(value),
+    };
+    json!({
+        "Vec": coordinate.vec.map(number),
+        "Error": number(coordinate.error),
+        "Adjustment": number(coordinate.adjustment),
+        "Height": number(coordinate.height),
+    })
+}
+
+/// `PUT update`. The coordinate of an unknown node is ignored.
 pub async fn update(mut call: Call) -> Result<Answer, Problem> {
     enabled(&call)?;
-    let update = Update::read(&call.json().await?)?;
+    let Update { node, segment, vec, error, adjustment, height } =
+        Update::read(&call.json().await?)?;
     let access = call.access()?;
-    if update.dimensions != DIMENSIONS {
-        return Err(Problem::invalid("incompatible coordinate"));
-    }
-    let node = update.node.as_str();
+    let vec = vec.try_into().map_err(|_| Problem::invalid("incompatible coordinate"))?;
     let authorizer = access.reader.view().authorizer(&call.token);
-    Problem::unless(authorizer.node_write(node), "node:write", node)?;
+    Problem::unless(authorizer.node_write(&node), "node:write", &node)?;
+    let coordinate = Coordinate { vec, error, adjustment, height };
+    let row = NodeCoordinate { node: NodeName::new(node), segment, coordinate };
+    call.write(&access, &authorizer, vec![Command::PutCoordinates(vec![row])], "").await?;
     Ok(Answer::empty())
 }
 
-/// The validated parts of an update.
+/// An update as it was sent.
 #[derive(Default)]
 struct Update {
     node: Text,
-    dimensions: usize,
+    segment: Text,
+    vec: Vec<f64>,
+    error: f64,
+    adjustment: f64,
+    height: f64,
 }
 
 impl Update {
@@ -83,7 +124,7 @@ impl Update {
             match key {
                 "node" => path.text("Node", value, &mut update.node)?,
                 "datacenter" => path.text("Datacenter", value, &mut Text::default())?,
-                "segment" => path.text("Segment", value, &mut Text::default())?,
+                "segment" => path.text("Segment", value, &mut update.segment)?,
                 "token" => path.text("Token", value, &mut Text::default())?,
                 "coord" => {
                     let wanted = "coordinate.Coordinate";
@@ -103,14 +144,14 @@ impl Update {
             match key {
                 "vec" => {
                     let numbers = path.items("Vec", value, "[]float64")?.unwrap_or_default();
-                    for number in numbers {
-                        path.real("Vec", number)?;
+                    self.vec = vec![0.0; numbers.len()];
+                    for (number, out) in numbers.iter().zip(&mut self.vec) {
+                        path.real("Vec", number, out)?;
                     }
-                    self.dimensions = numbers.len();
                 }
-                "error" => path.real("Error", value)?,
-                "adjustment" => path.real("Adjustment", value)?,
-                "height" => path.real("Height", value)?,
+                "error" => path.real("Error", value, &mut self.error)?,
+                "adjustment" => path.real("Adjustment", value, &mut self.adjustment)?,
+                "height" => path.real("Height", value, &mut self.height)?,
                 _ => return Ok(false),
             }
             Ok(true)

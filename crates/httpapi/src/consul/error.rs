@@ -151,6 +151,22 @@ fn register_error(error: &RegisterError) -> (StatusCode, String) {
     }
 }
 
+/// Consul's text for an id that is not a UUID.
+pub fn invalid_uuid(text: &str) -> String {
+    match text.len() {
+        36 if text.matches('-').count() > 4 => {
+            format!("UUID should have maximum of 4 \"-\"; got {}", text.matches('-').count())
+        }
+        36 => match text.chars().find(|c| *c != '-' && !c.is_ascii_hexdigit()) {
+            Some(c) => {
+                format!("Invalid UUID: encoding/hex: invalid byte: U+{:04X} '{c}'", c as u32)
+            }
+            None => "Invalid UUID".to_owned(),
+        },
+        _ => "UUID must be 36 characters".to_owned(),
+    }
+}
+
 /// Consul's text for a write that the catalog rejected.
 pub fn refusal_text(refusal: &Refusal) -> String {
     match refusal {

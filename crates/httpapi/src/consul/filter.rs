@@ -6,8 +6,10 @@
 //!
 //! Source: Consul, "API: filtering" and the selectors of each endpoint; stories 16, 23, 24 and 26.
 
+mod config;
 mod search;
 
+pub use config::{INTENTION, JsonRow, SERVICE_DEFAULTS};
 pub use search::{Search, retain, search_error};
 
 use super::shapes::NodeShape;

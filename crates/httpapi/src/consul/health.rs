@@ -5,8 +5,8 @@
 use super::catalog::{InstanceFilter, Located, datacenter, empty_list, matching_nodes, may_read};
 use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
 use super::mesh::{ServiceInstances, mesh_instances};
-use super::params;
 use super::shapes::{CheckShape, NodeService, NodeShape};
+use super::{near, params};
 use crate::answer::append;
 use crate::cache::AnyRow;
 use crate::call::Shared;
@@ -32,12 +32,12 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let offers = input.view.service(&key)?;
     let index = input.view.service_mark(&key)?.health;
     let found = ServiceInstances { offers, watches: vec![Watch::Service(key)], index };
-    Ok(instances(input, search.as_ref(), passing, found)?)
+    instances(input, search.as_ref(), passing, found)
 }
 
 /// The index of `GET service/:name`.
 pub fn service_index(input: &ReadInput) -> Result<Index, Stop> {
-    Ok(input.view.service_mark(&service_key(input)?)?.health)
+    Ok(near::cached_index(input, input.view.service_mark(&service_key(input)?)?.health))
 }
 
 /// The instances that match the query and that the caller may read, with their checks.
@@ -46,7 +46,7 @@ fn instances(
     search: Option<&Search<'_>>,
     passing: bool,
     found: ServiceInstances,
-) -> Result<ReadOutput, Problem> {
+) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
     let (wanted, tenant) = (InstanceFilter::of(input, passing), input.tenant());
     let matching: Vec<_> =
@@ -59,6 +59,7 @@ fn instances(
         let instance = InstanceRow::new(offer.instance);
         search.keeps(&InstanceWithChecks { node, instance, checks })
     })?;
+    near::sort(input, &mut readable, |offer| &offer.node.name)?;
     let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
     let body = rendered(input, rows.collect());
     Ok(ReadOutput { filtered, body, index, watches })
@@ -89,7 +90,7 @@ fn rendered(input: &ReadInput, rows: Vec<Located>) -> Body {
 }
 
 /// A check of another row for the same task, as a check of this one: clients find a check's instance by its id.
-fn adopted(check: &Row<Check>, instance: &Instance) -> Row<Check> {
+pub fn adopted(check: &Row<Check>, instance: &Instance) -> Row<Check> {
     let mut check = check.clone();
     check.claim.instance = instance.id.clone();
     check
@@ -115,7 +116,7 @@ pub fn connect(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let key = service_key(input)?;
     let search = filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
     let found = mesh_instances(input, &key, |mark| mark.health)?;
-    Ok(instances(input, search.as_ref(), passing, found)?)
+    instances(input, search.as_ref(), passing, found)
 }
 
 /// `GET ingress/:service`: empty, because the services of a gateway cannot be configured.
@@ -146,7 +147,8 @@ fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<
         }
     }
     filter::retain(&mut rows, search.as_ref(), |search, row| search.keeps(&CheckRow(row)))?;
-    let index = checks_index(input)?;
+    near::sort(input, &mut rows, |row| &row.node)?;
+    let index = input.view.tables().checks.max(Index(1));
     let render = |row: &Arc<Row<Check>>, out: &mut Vec<u8>| append(out, &CheckShape::of(row));
     let body = long::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput { body, index, watches, filtered })
@@ -154,7 +156,7 @@ fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<
 
 /// The index of reads of checks.
 pub fn checks_index(input: &ReadInput) -> Result<Index, Stop> {
-    Ok(input.view.tables().checks.max(Index(1)))
+    Ok(near::cached_index(input, input.view.tables().checks.max(Index(1))))
 }
 
 /// `GET node/:node`: the checks of the node and of its instances.

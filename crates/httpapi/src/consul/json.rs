@@ -88,7 +88,9 @@ impl FieldPath {
 
     fn wrong(&self, name: &str, value: &Json, wanted: &str) -> Problem {
         let kind = match value {
-            Json::Number(text) if matches!(wanted, "int" | "uint64") => format!("number {text}"),
+            Json::Number(text) if matches!(wanted, "int" | "uint64" | "float64") => {
+                format!("number {text}")
+            }
             other => other.kind().to_owned(),
         };
         let FieldPath { object, path } = self;
@@ -159,12 +161,17 @@ impl FieldPath {
         Ok(())
     }
 
-    /// Any number. It is only validated.
-    pub fn real(&self, name: &str, value: &Json) -> Done {
+    /// Any number.
+    pub fn real(&self, name: &str, value: &Json, out: &mut f64) -> Done {
         match value {
-            Json::Number(_) | Json::Null => Ok(()),
-            other => Err(self.wrong(name, other, "float64")),
+            Json::Number(text) => {
+                let number = text.parse().ok().filter(|number: &f64| number.is_finite());
+                *out = number.ok_or_else(|| self.wrong(name, value, "float64"))?;
+            }
+            Json::Null => {}
+            other => return Err(self.wrong(name, other, "float64")),
         }
+        Ok(())
     }
 
     /// A list of texts. `null` in the list is an empty text.

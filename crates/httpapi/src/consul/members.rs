@@ -3,6 +3,7 @@
 //! Many clients begin with this request. Patroni, Vault, Prometheus and Nomad each use different fields.
 //! Source: Consul, "Agent HTTP API"
 
+use super::coordinate::coordinate_shape;
 use super::filter::{self, MemberRow};
 use super::shapes::Pairs;
 use crate::answer::Answer;
@@ -68,10 +69,7 @@ fn no_proxies() -> Value {
 
 /// The coordinate of this node, which is newer than its row in the catalog.
 pub fn coordinate(context: &Context) -> Value {
-    let own = context.pool.as_ref().map(|pool| pool.coordinate()).unwrap_or_default();
-    let number = |value: f64| if value == 0.0 { json!(0) } else { json!(value) };
-    let (vec, adjustment) = (own.vec.map(number), number(own.adjustment));
-    json!({ "Vec": vec, "Error": own.error, "Adjustment": adjustment, "Height": own.height })
+    coordinate_shape(&context.pool.as_ref().map(|pool| pool.coordinate()).unwrap_or_default())
 }
 
 /// This node, as it is listed without gossip.

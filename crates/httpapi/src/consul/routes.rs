@@ -3,9 +3,9 @@
 use super::blocking::ReadKind;
 use super::params::Enterprise::{self, Both, Partition, Unread};
 use super::{
-    absent, acl, agent, autopilot, catalog, coordinate, event, hashed, health, host, kv,
-    local_health, maintenance, members, metrics, operations, operator, register, session, status,
-    txn, ui,
+    absent, acl, agent, autopilot, catalog, config, coordinate, event, hashed, health, host,
+    intentions, kv, local_health, maintenance, members, metrics, operations, operator, query,
+    register, session, status, txn, ui,
 };
 use crate::admission::Class;
 use crate::problem::Stop;
@@ -106,9 +106,16 @@ pub static ROUTES: &[Route] = &[
     route("/v1/catalog/gateway-services/", Both, Read, &[(Get, read(CATALOG, catalog::gateway_services))]),
     route("/v1/catalog/node/", Both, Read, &[(Get, read(CATALOG, catalog::node))]),
     route("/v1/catalog/node-services/", Both, Read, &[(Get, read(CATALOG, catalog::node_services))]),
+    route("/v1/config", Both, Write, &[(Put, act!(config::put))]),
+    route("/v1/config/", Both, Read, &[(Get, Handler::Read(config::READ)), (Delete, act!(config::delete))]),
+    route("/v1/connect/intentions", Both, Read, &[(Get, read(PLAIN, intentions::list)), (Post, act!(intentions::write::create))]),
+    route("/v1/connect/intentions/", Unread, Read, &[(Get, act!(intentions::by_id)), (Put, act!(intentions::write::update)), (Delete, act!(intentions::write::delete))]),
+    route("/v1/connect/intentions/check", Both, Read, &[(Get, act!(intentions::check))]),
+    route("/v1/connect/intentions/exact", Both, Read, &[(Get, act!(intentions::exact)), (Put, act!(intentions::write::put_exact)), (Delete, act!(intentions::write::delete_exact))]),
+    route("/v1/connect/intentions/match", Both, Read, &[(Get, Handler::Read(intentions::MATCH))]),
     route("/v1/coordinate/datacenters", Unread, Read, &[(Get, act!(coordinate::datacenters))]),
     route("/v1/coordinate/nodes", Partition, Bulk, &[(Get, read(PLAIN, coordinate::nodes))]),
-    route("/v1/coordinate/node/", Partition, Read, &[(Get, act!(coordinate::node))]),
+    route("/v1/coordinate/node/", Partition, Read, &[(Get, read(PLAIN, coordinate::node))]),
     route("/v1/coordinate/update", Partition, Write, &[(Put, act!(coordinate::update))]),
     route("/v1/event/fire/", Partition, Write, &[(Put, act!(event::fire))]),
     route("/v1/event/list", Partition, Bulk, &[(Get, wait!(event::list))]),
@@ -130,6 +137,8 @@ pub static ROUTES: &[Route] = &[
     route("/v1/operator/autopilot/state", Unread, Read, &[(Get, act!(autopilot::state))]),
     route("/v1/operator/keyring", Unread, Read, &[(Get, KEYRING), (Post, KEYRING), (Put, KEYRING), (Delete, KEYRING)]),
     route("/v1/operator/usage", Unread, Bulk, &[(Get, read(CATALOG, operator::usage))]),
+    route("/v1/query", Partition, Read, &[(Get, read(CATALOG, query::list)), (Post, act!(query::create))]),
+    route("/v1/query/", Partition, Read, &[(Options, act!(query::methods)), (Get, Handler::Read(query::READ)), (Put, act!(query::update)), (Delete, act!(query::delete))]),
     route("/v1/session/create", Both, Write, &[(Put, act!(session::create))]),
     route("/v1/session/destroy/", Both, Write, &[(Put, act!(session::destroy))]),
     route("/v1/session/renew/", Both, Heartbeat, &[(Put, act!(session::renew))]),
@@ -173,13 +182,6 @@ pub static ROUTES: &[Route] = &[
     route("/v1/connect/ca/roots", Unread, Read, &[(Get, NO_MESH)]),
     // Features that are not supported yet. Reads return an empty result where that is correct, all else is
     // rejected.
-    route("/v1/config", Unread, Write, &[(Put, UNSUPPORTED)]),
-    route("/v1/config/", Both, Read, &[(Get, read(PLAIN, absent::config)), (Delete, UNSUPPORTED)]),
-    route("/v1/connect/intentions", Both, Read, &[(Get, read(PLAIN, absent::none)), (Post, UNSUPPORTED)]),
-    route("/v1/connect/intentions/", Unread, Read, &[(Get, UNSUPPORTED), (Put, UNSUPPORTED), (Delete, UNSUPPORTED)]),
-    route("/v1/connect/intentions/check", Unread, Read, &[(Get, UNSUPPORTED)]),
-    route("/v1/connect/intentions/exact", Unread, Read, &[(Get, UNSUPPORTED), (Put, UNSUPPORTED), (Delete, UNSUPPORTED)]),
-    route("/v1/connect/intentions/match", Unread, Read, &[(Get, UNSUPPORTED)]),
     route("/v1/discovery-chain/", Unread, Read, &[(Get, UNSUPPORTED), (Post, UNSUPPORTED)]),
     route("/v1/exported-services", Partition, Read, &[(Get, read(PLAIN, absent::none))]),
     route("/v1/internal/federation-state/", Unread, Read, &[(Get, UNSUPPORTED)]),
@@ -196,7 +198,5 @@ pub static ROUTES: &[Route] = &[
     route("/v1/peering/establish", Unread, Write, &[(Post, UNSUPPORTED)]),
     route("/v1/peering/token", Unread, Write, &[(Post, UNSUPPORTED)]),
     route("/v1/peerings", Partition, Read, &[(Get, read(PLAIN, absent::none))]),
-    route("/v1/query", Partition, Read, &[(Get, read(CATALOG, absent::none)), (Post, UNSUPPORTED)]),
-    route("/v1/query/", Partition, Read, &[(Options, act!(absent::query_methods)), (Get, act!(absent::query)), (Put, UNSUPPORTED), (Delete, UNSUPPORTED)]),
     route("/v1/snapshot", Unread, Read, &[(Get, UNSUPPORTED), (Put, UNSUPPORTED)]),
 ];

@@ -17,6 +17,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use validation::{is_unspecified, validate, validate_weights, validation_error};
 
+pub use validation::node_meta_error;
+
 /// Parses a member that both endpoints accept. Returns whether the key is known.
 fn member(
     instance: &mut Instance,

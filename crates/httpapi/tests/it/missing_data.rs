@@ -2,7 +2,7 @@
 
 use crate::support::start;
 
-const READS: [&str; 16] = [
+const READS: &[&str] = &[
     "/v1/catalog/nodes",
     "/v1/catalog/services",
     "/v1/catalog/services?node-meta=rack:1",
@@ -18,6 +18,14 @@ const READS: [&str; 16] = [
     "/v1/kv/?recurse",
     "/v1/kv/none",
     "/v1/session/list",
+    "/v1/query",
+    "/v1/query/q/execute?near=_ip",
+    "/v1/query/q/explain",
+    "/v1/config/mesh/mesh",
+    "/v1/connect/intentions",
+    "/v1/connect/intentions/check?source=a&destination=b",
+    "/v1/coordinate/nodes",
+    "/v1/health/service/web?near=n2",
     "/v1/catalog/service/web?stale",
 ];
 
@@ -28,6 +36,8 @@ async fn missing_data_is_obtained_without_a_visible_difference() {
     face.must("/v1/catalog/register", node).await;
     face.must("/v1/kv/a", "1").await;
     face.must("/v1/session/create", r#"{"NodeChecks":[]}"#).await;
+    face.ask("POST", "/v1/query", "", r#"{"Name":"q","Service":{"Service":"web"}}"#).await;
+    face.must("/v1/config", r#"{"Kind":"mesh"}"#).await;
     let mut whole = Vec::new();
     for path in READS {
         whole.push(face.get(path).await.body);

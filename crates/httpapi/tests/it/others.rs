@@ -64,8 +64,6 @@ async fn unsupported_endpoints_return_an_error_or_an_empty_list() {
     let face = start();
     let later = |path: &str| format!("{path} is not supported by this version");
     for (method, path) in [
-        ("POST", "/v1/query"),
-        ("PUT", "/v1/config"),
         ("GET", "/v1/snapshot"),
         ("PUT", "/v1/snapshot"),
         ("GET", "/v1/discovery-chain/web"),
@@ -136,7 +134,7 @@ async fn agent_self_has_consuls_keys_and_xds_unless_disabled() {
 }
 
 #[tokio::test]
-async fn coordinates_are_validated_and_discarded_or_disabled() {
+async fn coordinates_are_validated_and_stored_or_disabled() {
     let face = start();
     let path = "/v1/coordinate/update";
     let good = r#"{"node":"n1","Coord":{"Vec":[0,0,0,0,0,0,0,0.5],"Height":1e-5}}"#;
@@ -145,8 +143,11 @@ async fn coordinates_are_validated_and_discarded_or_disabled() {
     check(&face, ("PUT", path, short), (500, "incompatible coordinate")).await;
     let wrong = "Request decode failed: json: unknown field \"X\"";
     check(&face, ("PUT", path, r#"{"X":1}"#), (400, wrong)).await;
-    let reply = face.get("/v1/coordinate/nodes").await;
-    assert_eq!((reply.body.as_str(), reply.index()), ("[]", 1));
+    face.must(path, &good.replace("n1", "unknown")).await;
+    let stored = r#"[{"Node":"n1","Segment":"","Coord":{"Vec":[0,0,0,0,0,0,0,0.5],"Error":0,"Adjustment":0,"Height":0.00001}}]"#;
+    check(&face, ("GET", "/v1/coordinate/nodes", ""), (200, stored)).await;
+    check(&face, ("GET", "/v1/coordinate/node/n1?segment=", ""), (200, stored)).await;
+    check(&face, ("GET", "/v1/coordinate/node/n1?segment=a", ""), (404, "")).await;
     let face = start_with(Acl::Off, |context| context.settings.coordinates = false);
     for path in ["/v1/coordinate/nodes", "/v1/coordinate/datacenters", "/v1/coordinate/node/n1"] {
         let reply = face.get(path).await;

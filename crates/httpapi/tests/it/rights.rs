@@ -2,7 +2,7 @@
 
 use crate::support::{Face, Reply, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
-use model::{Check, Instance, KvKey, Session, Status, empty_tags};
+use model::{Check, ConfigEntry, Instance, KvKey, PreparedQuery, Session, Status, empty_tags};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -31,6 +31,9 @@ fn deny_all() -> Face {
         instance: "w1".into(),
         ..Check::default()
     };
+    let body =
+        format!(r#"{{"Name":"web","Sources":[{{"Name":"a","LegacyID":"{SESSION}"}}]}}"#).into();
+    let intentions = ConfigEntry { kind: "service-intentions".into(), name: "web".into(), body };
     face.catalog.write(vec![
         Command::KvPut(write),
         Command::PutInstance(Box::new(instance)),
@@ -40,6 +43,12 @@ fn deny_all() -> Face {
             node: "n1".into(),
             ..Session::default()
         })),
+        Command::CreateQuery(Box::new(PreparedQuery {
+            id: SESSION,
+            name: "q".into(),
+            ..PreparedQuery::default()
+        })),
+        Command::PutConfigEntry(Box::new(intentions), None),
     ]);
     face
 }
@@ -50,6 +59,12 @@ fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/kv/" => "k",
         "/v1/session/destroy/" | "/v1/session/renew/" | "/v1/session/info/" => {
             return (format!("{pattern}{SESSION}"), "");
+        }
+        "/v1/query/" => return (format!("{pattern}{SESSION}"), ""),
+        "/v1/connect/intentions/" => return (format!("{pattern}{SESSION}"), "{}"),
+        p if p.starts_with("/v1/connect/intentions") => {
+            let body = r#"{"SourceName":"a","DestinationName":"web","Action":"deny"}"#;
+            return (format!("{pattern}?source=a&destination=web&by=source&name=a"), body);
         }
         "/v1/health/state/" => "any",
         p if p.contains("/check/") => "c1",
@@ -69,7 +84,9 @@ fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/operator/keyring" => r#"{"Key":"eA=="}"#,
         "/v1/operator/raft/peer" => return (format!("{pattern}?id=x"), ""),
         "/v1/internal/ui/exported-services" => return (format!("{pattern}?peer=x"), ""),
-        "/v1/config/" => return (format!("{pattern}mesh"), ""),
+        "/v1/config/" => return (format!("{pattern}service-intentions/web"), ""),
+        "/v1/config" => r#"{"Kind":"mesh"}"#,
+        "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
         "/v1/rutter/drain/" => return (format!("{pattern}{name}@n1"), ""),
         _ => "",
     };
@@ -82,11 +99,10 @@ fn sample(pattern: &str) -> (String, &'static str) {
 }
 
 /// Endpoints without access control, because they return nothing that needs protection.
-const OPEN: [&str; 6] = [
+const OPEN: [&str; 5] = [
     "/v1/status/leader",
     "/v1/status/peers",
     "/v1/catalog/datacenters",
-    "/v1/coordinate/node/",
     "/v1/agent/token/",
     // It requires the secret of its source instead of a token.
     "/v1/sources/ecs/",
@@ -102,7 +118,8 @@ fn is_absent(reply: &Reply) -> bool {
 fn returns_nothing(reply: &Reply) -> bool {
     let empty = matches!(reply.body.as_str(), "[]" | "{}" | "null" | "")
         || reply.body == r#"{"Node":null,"Services":null}"#
-        || reply.body == "Query not found"
+        || reply.body == r#"{"a":[]}"#
+        || reply.body == "Intention not found"
         || reply.body.ends_with(r#""Coordinates":[]}]"#);
     match reply.status {
         401 | 500 | 501 => is_absent(reply),
@@ -120,7 +137,8 @@ fn returns_nothing(reply: &Reply) -> bool {
 async fn without_rights_every_endpoint_rejects_or_returns_nothing() {
     let face = deny_all();
     for (pattern, method) in httpapi::endpoints() {
-        if OPEN.contains(&pattern) {
+        // `OPTIONS` returns only the methods.
+        if OPEN.contains(&pattern) || method == "OPTIONS" {
             continue;
         }
         let (path, body) = sample(pattern);

@@ -179,7 +179,6 @@ fn an_unknown_command_exits_with_127_and_help_with_0() -> Result<()> {
 #[test]
 fn commands_of_absent_features_are_unknown() -> Result<()> {
     let absent = [
-        "rtt",
         "exec",
         "keyring",
         "snapshot",
@@ -187,7 +186,6 @@ fn commands_of_absent_features_are_unknown() -> Result<()> {
         "acl",
         "login",
         "logout",
-        "config",
         "connect",
         "intention",
         "peering",

@@ -77,6 +77,7 @@ mod older_data;
 mod patroni;
 mod power_failures;
 mod prometheus_sd;
+mod queries;
 mod read_your_writes;
 mod resolver;
 mod route53;

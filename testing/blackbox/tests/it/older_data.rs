@@ -139,3 +139,9 @@ fn data_of_format_7_is_served_unchanged_by_cloud_map() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn data_of_format_8_is_served_unchanged_with_its_queries_config_entries_and_coordinates()
+-> Result<()> {
+    check(8).map(drop)
+}

@@ -77,7 +77,7 @@ fn open(file: &str) -> Result<File, String> {
 }
 
 /// Reads the data that an argument names: `@FILE`, `-` for stdin, or the argument itself.
-fn read_data(argument: &str) -> Result<Vec<u8>, String> {
+pub(super) fn read_data(argument: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     if let Some(file) = argument.strip_prefix('@') {
         let read = open(file)?.read_to_end(&mut bytes);

@@ -35,7 +35,7 @@ pub fn validate_basics(given: &ServiceDefinition) -> Result<(), Problem> {
         validate_weights(instance.weights)?;
     }
     for (key, value) in instance.meta.iter().flatten() {
-        if let Some(why) = meta_error(key, value) {
+        if let Some(why) = meta_error(key, value, false) {
             return Err(Problem::Bad(format!(
                 "Invalid Service Meta: Couldn't load metadata pair ('{key}', '{value}'): {why}"
             )));
@@ -147,7 +147,7 @@ pub fn validate_weights(weights: Weights) -> Result<(), Problem> {
     Err(Problem::Bad(format!("Invalid Weights: {error}")))
 }
 
-fn meta_error(key: &str, value: &str) -> Option<&'static str> {
+fn meta_error(key: &str, value: &str, may_be_internal: bool) -> Option<&'static str> {
     let known = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     if key.is_empty() {
         Some("Key cannot be blank")
@@ -155,13 +155,24 @@ fn meta_error(key: &str, value: &str) -> Option<&'static str> {
         Some("Key contains invalid characters")
     } else if key.len() > 128 {
         Some("Key is too long (limit: 128 characters)")
-    } else if key.starts_with("consul-") {
+    } else if key.starts_with("consul-") && !may_be_internal {
         Some("Key prefix 'consul-' is reserved for internal use")
     } else if value.len() > 512 {
         Some("Value is too long (limit: 512 characters)")
     } else {
         None
     }
+}
+
+/// Why no node can have this metadata, if that is so.
+pub fn node_meta_error(meta: &model::TextMap) -> Option<String> {
+    if meta.len() > 64 {
+        return Some("Node metadata cannot contain more than 64 key/value pairs".to_owned());
+    }
+    meta.iter().find_map(|(key, value)| {
+        let why = meta_error(key, value, true)?;
+        Some(format!("Couldn't load metadata pair ('{key}', '{value}'): {why}"))
+    })
 }
 
 /// Whether an address is unspecified, such as `0.0.0.0`, so that clients cannot connect to it.

@@ -43,6 +43,7 @@ pub fn text(remedy: &Remedy) -> String {
         }
         Remedy::Tag { asked, meant: None } => format!("register it with the tag {asked:?}"),
         Remedy::Port(asked) => format!("register it with a port named {asked:?}"),
+        Remedy::Query => "change the prepared query, or register it so that it matches".to_owned(),
         Remedy::Address(Family::Service) => {
             "query A or AAAA; names of SRV records begin with _".to_owned()
         }

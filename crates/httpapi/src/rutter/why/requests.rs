@@ -70,6 +70,7 @@ pub fn requests(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Vec<
         | Remedy::Source
         // Only the owner knows the port's number.
         | Remedy::Port(_)
+        | Remedy::Query
         | Remedy::Address(_)
         | Remedy::Resolve(_)
         | Remedy::HostName => return Vec::new(),

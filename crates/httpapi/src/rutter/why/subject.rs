@@ -4,7 +4,8 @@ use super::ServiceQuery;
 use super::options::Options;
 use crate::problem::{Problem, Stop};
 use crate::read::ReadInput;
-use catalog::{NodeKey, ServiceKey};
+use catalog::query::{self, Caller};
+use catalog::{Held, NodeKey, ServiceKey};
 use lang::quote;
 use model::{Folded, NodeName, ServiceName};
 use seams::{Meaning, Names};
@@ -54,10 +55,28 @@ pub fn of(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
                 let text = "Invalid tag or node: the name is neither a service's nor a node's";
                 return Err(Problem::bad(text).into());
             }
+            if let Meaning::Query(query) = &other {
+                hold_rows_of(input, query)?;
+            }
             let default_type = if other == Meaning::Reverse { "PTR" } else { "ANY" };
             Ok(Subject::Name { name: options.name.clone(), default_type })
         }
     }
+}
+
+/// Fails until this node holds the rows of a prepared query. DNS does not obtain rows for an explanation.
+fn hold_rows_of(input: &ReadInput, name: &str) -> Held<()> {
+    let Ok(found) = query::resolve(input.view, input.tenant(), name)? else { return Ok(()) };
+    let caller = Caller {
+        token: &input.call.token,
+        agent: input.call.context.identity.node_name.as_str(),
+        address: Some(input.call.request.peer.ip()),
+        near: "",
+        connect: false,
+        limit: 0,
+        random: 0,
+    };
+    found.execute(&caller).map(drop)
 }
 
 /// Resolves a name that is not a DNS name.

@@ -1,0 +1,137 @@
+//! `GET /v1/query/:name/execute` and `explain`. Their index is always 1, as in Consul.
+
+use super::not_found;
+use super::shape::shape;
+use crate::answer::{append, json};
+use crate::call::Call;
+use crate::consul::catalog::datacenter;
+use crate::consul::health::adopted;
+use crate::consul::params::consistency_name;
+use crate::consul::shapes::{BareCheck, BareService, NodeShape};
+use crate::problem::{Problem, Stop};
+use crate::read::{Body, ReadInput, ReadOptions, ReadOutput};
+use bytes::Bytes;
+use catalog::Offer;
+use catalog::query::{self, Caller, Resolved, Unresolved};
+use lang::number;
+use model::Index;
+use seams::Reader;
+use serde_json::json as value;
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+/// `?limit`; without a positive one there is none.
+pub fn limit(call: &Call) -> Result<usize, Problem> {
+    let limit = call.query.given("limit").map(number::parse_int).transpose().map_err(|error| {
+        Problem::Invalid(format!(
+            "Bad limit: {}",
+            error.to_string().replacen("ParseInt", "Atoi", 1)
+        ))
+    })?;
+    Ok(limit
+        .and_then(|limit| limit.try_into().ok())
+        .filter(|limit| *limit > 0)
+        .unwrap_or(usize::MAX))
+}
+
+/// `?connect`, which needs a value.
+pub fn connect(call: &Call) -> Result<bool, Problem> {
+    let connect = call.query.given("connect").map_or(Ok(false), number::parse_bool);
+    connect.map_err(|error| Problem::Invalid(format!("Error parsing 'connect' value: {error}")))
+}
+
+/// The address of the client for `near=_ip`: the first in `X-Forwarded-For`, or that of the connection.
+fn client_address(call: &Call) -> IpAddr {
+    let header = call.request.head.headers.get("x-forwarded-for");
+    let listed = header.and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let first = listed.split(',').next().and_then(|address| address.trim().parse().ok());
+    first.unwrap_or(call.request.peer.ip())
+}
+
+fn resolve<'v>(input: &ReadInput<'v>, name: &str) -> Result<Resolved<'v>, Stop> {
+    query::resolve(input.view, input.tenant(), name)?.map_err(|error| match error {
+        Unresolved::NotFound => not_found().into(),
+        other => Problem::Invalid(other.to_string()).into(),
+    })
+}
+
+/// The body is raw until [`add_meta`] completes it. So it is never shared between requests either, which would
+/// give them the same order.
+fn output(body: Bytes, filtered: bool) -> ReadOutput {
+    ReadOutput { body: Body::Raw(body), index: Index(1), watches: Vec::new(), filtered }
+}
+
+/// The instances that a query returns.
+pub fn execute(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
+    let (call, found) = (input.call, resolve(input, name)?);
+    let result = found.execute(&Caller {
+        token: &call.token,
+        agent: call.context.identity.node_name.as_str(),
+        address: Some(client_address(call)),
+        near: call.query.given("near").unwrap_or_default(),
+        connect: connect(call)?,
+        limit: limit(call)?,
+        random: fastrand::u64(..),
+    })?;
+    let mut out = b"{\"Service\":".to_vec();
+    append(&mut out, &found.service.service);
+    out.extend_from_slice(b",\"Nodes\":[");
+    for (number, (offer, _)) in result.served.iter().enumerate() {
+        if number > 0 {
+            out.push(b',');
+        }
+        append_instance(input, offer, &mut out);
+    }
+    let peer = result.failovers.last().unwrap_or(&found.service.peer);
+    let rest = json(&value!({
+        "DNS": { "TTL": found.row.dns_ttl },
+        "Datacenter": if peer.is_empty() { datacenter(input) } else { "" },
+        "PeerName": peer,
+        "Failovers": result.failovers.len(),
+    }));
+    out.extend_from_slice(b"],");
+    out.extend_from_slice(&rest[1..]);
+    Ok(output(out.into(), result.filtered))
+}
+
+/// Appends an instance with its node and checks. Unlike in `health/service`, empty lists are `null`.
+fn append_instance(input: &ReadInput, offer: &Offer<'_>, out: &mut Vec<u8>) {
+    let checks = input.view.checks_for(input.tenant(), offer.instance).map(|check| {
+        let is_own = check.instance.is_empty() || check.instance == offer.instance.id;
+        if is_own { Cow::Borrowed(&**check) } else { Cow::Owned(adopted(check, offer.instance)) }
+    });
+    let checks: Vec<_> = checks.collect();
+    let shapes: Vec<_> = checks.iter().map(|check| BareCheck(check)).collect();
+    out.extend_from_slice(b"{\"Node\":");
+    append(out, &NodeShape(offer.node, datacenter(input)));
+    out.extend_from_slice(b",\"Service\":");
+    append(out, &BareService(offer.instance));
+    out.extend_from_slice(b",\"Checks\":");
+    append(out, &Some(shapes).filter(|shapes| !shapes.is_empty()));
+    out.push(b'}');
+}
+
+/// The query that a name stands for, after a template was filled in.
+pub fn explain(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
+    let Resolved { row, service, .. } = resolve(input, name)?;
+    let may_read =
+        if row.is_named() { input.auth.query_read(&row.name) } else { input.auth.acl_write() };
+    Problem::unless(may_read, "query:read", &row.name)?;
+    Ok(output(json(&value!({ "Query": shape(row, &service, input.auth) })), false))
+}
+
+/// Adds the fields that repeat the headers to the object in the body.
+pub fn add_meta(call: &Call, options: &ReadOptions, found: &mut ReadOutput, reader: &dyn Reader) {
+    let Body::Raw(body) = &found.body else { return };
+    let (has_leader, contact) = options.contact(reader);
+    let meta = json(&value!({
+        "Index": found.index.0,
+        "LastContact": u64::try_from(contact.as_nanos()).unwrap_or(u64::MAX),
+        "KnownLeader": has_leader,
+        "ConsistencyLevel": consistency_name(options),
+        "NotModified": false,
+        "Backend": 0,
+        "ResultsFilteredByACLs": found.filtered && !call.token.is_anonymous(),
+    }));
+    found.body = Body::Json([&body[..body.len() - 1], b",", &meta[1..]].concat().into());
+}

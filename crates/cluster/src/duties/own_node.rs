@@ -28,13 +28,15 @@ pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Se
         let liveness = liveness.map(|row| (row.created, row.status == Status::Passing));
         let row = view.node(&key).ok().and_then(|row| row.value);
         let is_complete = row.is_some_and(|row| row.claim == *own);
+        // The leader decides which of two machines has a name.
+        let is_of_other = row.is_some_and(|row| row.id.is_some() && row.id != own.id);
         drop(view);
         let now = OwnNode {
             registered: liveness.filter(|_| is_complete).map(|(created, _)| created),
             is_alive: liveness.is_some_and(|(_, is_passing)| is_passing),
         };
         state.send_if_modified(|before| std::mem::replace(before, now) != now);
-        let is_done = is_complete || liveness.is_none() || write(access, own).await;
+        let is_done = is_complete || is_of_other || liveness.is_none() || write(access, own).await;
         // An error means that the time is over.
         let _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()).await;
     }

@@ -48,9 +48,11 @@ pub const MESOS_DNS: &str = "mesos_dns";
 /// The block with the APIs of AWS: `cloud_map { … }`.
 pub const CLOUD_MAP: &str = "cloud_map";
 
-/// All blocks. Their adapters interpret them. `watches` is Consul's, and is read in the same way.
-pub const BLOCKS: &[&str] =
-    &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, super::watches::KEY];
+/// Consul's list of watches, which is read as our blocks are.
+pub const WATCHES: &str = "watches";
+
+/// All blocks. Their adapters interpret them.
+pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, WATCHES];
 
 #[cfg(test)]
 mod tests {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use url::Url;
 
 /// The key in files.
-pub const KEY: &str = "watches";
+pub const KEY: &str = super::own::WATCHES;
 
 /// The most watches of one agent, each of which may run a program.
 const WATCHES_MAX: usize = 1024;

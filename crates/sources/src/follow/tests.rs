@@ -245,7 +245,7 @@ async fn instances_of_this_node_need_only_its_rows_and_those_of_their_owner() {
     let registration = Registration { instance, checks: vec![check] };
     let instances = vec![Listed { host: Text::EMPTY, registration }];
     let node = catalog::Interest::Node(NodeKey::new(Tenant::DEFAULT, &"n1".into()));
-    let held = Arc::new([node, catalog::Interest::Owner(Tenant::DEFAULT, owner)].into());
+    let held = [node, catalog::Interest::Owner(Tenant::DEFAULT, owner)].into_iter().collect();
     let holdings = catalog::Holdings::Only(held);
 
     for set in [Set { instances, ..Set::default() }, Set::default()] {

@@ -125,10 +125,9 @@ fn a_daemon_that_hangs_or_restarts_loses_nothing_and_touches_no_other_host() -> 
         run(&other, "ends", 8081)?;
         let first = agent(r#"interval = "1s" timeout = "2s""#).start()?;
         let join = format!("-retry-join={}", first.gossip);
-        let second = agent(&format!("host = {:?}", other.address()));
-        let second = second
-            .args(&["-node=n2", "-bind=192.168.59.2", "-bootstrap-expect=0", &join])
-            .listen()?;
+        let block = format!("source \"docker\" \"local\" {{ host = {:?} }}", other.address());
+        let flags = ["-node=n2", "-bind=192.168.59.2", &join, "-hcl", &block];
+        let second = Launch::client().args(&flags).listen()?;
         let all = [
             "ends on n1 at 192.168.59.1:8081",
             "stays on n1 at 192.168.59.1:8082",

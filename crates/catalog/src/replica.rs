@@ -30,7 +30,7 @@ pub use follow::Replica;
 pub struct Position {
     /// The index of the last entry; 0 before the first changes.
     pub index: Index,
-    /// The last entry that changed rows. With its time, it tells this log from one that was restored from an older
+    /// The last entry that changed rows. With its time, it distinguishes this log from one that was restored from an older
     /// state and has continued differently.
     pub changed: Index,
     /// The time of that entry; 0 if the history no longer had it.

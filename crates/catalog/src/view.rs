@@ -441,7 +441,7 @@ impl View {
     pub fn kv_nearest(&self, prefix: &KvRowKey) -> Held<KvRowKey> {
         self.holds(|| Interest::Kv(prefix.clone()))?;
         Ok(match &self.holdings {
-            // The agent does not have the other keys; its server tells it when one that is near changes.
+            // The agent does not have the other keys; its server reports when one that is near changes.
             Holdings::Only(held) if held.contains(&Interest::Kv(prefix.clone())) => prefix.clone(),
             _ => self.state.common_prefix(prefix),
         })

@@ -45,9 +45,9 @@ pub struct ClientOptions {
     pub join: Join,
     /// Whether it joins the members of its last run also after it has left them.
     pub rejoins: bool,
-    /// The rows that it holds although nobody asks for them.
+    /// The rows that it holds although nobody requests them.
     pub pinned: Interests,
-    /// Other rows are released when nobody has asked for them for this time, or for up to twice as long.
+    /// Other rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
 }
 

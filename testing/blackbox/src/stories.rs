@@ -72,7 +72,7 @@ const REPLAYS: usize = 3;
 
 /// What the story's node is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Asked {
+pub enum Role {
     /// A server, as it was recorded.
     Server,
     /// A client agent of another server.
@@ -110,16 +110,13 @@ pub fn recorded() -> Result<Vec<String>> {
 
 /// Replays one story with a new server. Only the steps listed in `pending.txt` may differ, and each of them must.
 /// On a client agent, those in `on-client.txt` may differ too.
-pub fn replay(story: &str, asked: Asked) -> Result<()> {
+pub fn replay(story: &str, role: Role) -> Result<()> {
     let alone = !all_are_wanted();
-    let mut replay = if alone {
-        replay_once(story, asked, None)?
-    } else {
-        replay_with_the_others(story, asked)?
-    };
+    let mut replay =
+        if alone { replay_once(story, role, None)? } else { replay_with_the_others(story, role)? };
     let listed = |file| Pending::of(story, &std::fs::read_to_string(fixtures().join(file))?);
     let mut pending = listed("pending.txt")?;
-    if asked == Asked::Client {
+    if role == Role::Client {
         pending.optional = listed("on-client.txt")?.steps;
         pending.steps.extend(&pending.optional);
     }
@@ -128,7 +125,7 @@ pub fn replay(story: &str, asked: Asked) -> Result<()> {
             break;
         }
         println!("{story} was replayed too slowly and is repeated:\n{}", replay.text);
-        replay = replay_once(story, asked, (again == REPLAYS).then(room_in_memory).flatten())?;
+        replay = replay_once(story, role, (again == REPLAYS).then(room_in_memory).flatten())?;
     }
     pending.judge(story, &replay.text)
 }
@@ -149,11 +146,11 @@ fn room_in_memory() -> Option<&'static Path> {
 }
 
 /// Runs `replay.py` for one story, with the server's files in this directory or in the usual temporary one.
-fn replay_once(story: &str, asked: Asked, directory: Option<&Path>) -> Result<Replay> {
+fn replay_once(story: &str, role: Role, directory: Option<&Path>) -> Result<Replay> {
     let mut command = Command::new("python3");
     command.envs(directory.map(|directory| ("TMPDIR", directory)));
     command.arg(fixtures().join("replay.py")).arg("--times");
-    command.args((asked == Asked::Client).then_some("--client")).arg("--spawn");
+    command.args((role == Role::Client).then_some("--client")).arg("--spawn");
     command.arg(format!("{} agent -config-file {{config}}", rutter().display()));
     command.arg(fixtures().join(format!("{story}.json")));
     let output = command.output().context("python3")?;
@@ -191,9 +188,9 @@ struct Replays {
     changed: Condvar,
 }
 
-fn replay_with_the_others(story: &str, asked: Asked) -> Result<Replay> {
+fn replay_with_the_others(story: &str, role: Role) -> Result<Replay> {
     static ALL: [OnceLock<Arc<Replays>>; 2] = [const { OnceLock::new() }; 2];
-    let replays = ALL[asked as usize].get_or_init(|| replay_all(asked));
+    let replays = ALL[role as usize].get_or_init(|| replay_all(role));
     let mut texts = replays.texts.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         match texts.remove(story) {
@@ -203,7 +200,7 @@ fn replay_with_the_others(story: &str, asked: Asked) -> Result<Replay> {
     }
 }
 
-fn replay_all(asked: Asked) -> Arc<Replays> {
+fn replay_all(role: Role) -> Arc<Replays> {
     let mut stories = recorded().expect("the fixtures are in the checkout");
     stories.sort_by_key(|story| waits(story));
     let (replays, stories) = (Arc::new(Replays::default()), Arc::new(Mutex::new(stories)));
@@ -212,7 +209,7 @@ fn replay_all(asked: Asked) -> Arc<Replays> {
         std::thread::spawn(move || {
             let next = || stories.lock().unwrap_or_else(PoisonError::into_inner).pop();
             while let Some(story) = next() {
-                let text = std::panic::catch_unwind(|| replay_once(&story, asked, None));
+                let text = std::panic::catch_unwind(|| replay_once(&story, role, None));
                 let text = text.unwrap_or_else(|_| Err(anyhow!("the replay panicked")));
                 replays.texts.lock().unwrap_or_else(PoisonError::into_inner).insert(story, text);
                 replays.changed.notify_all();

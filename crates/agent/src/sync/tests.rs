@@ -550,3 +550,37 @@ fn rows_of_another_reconciler_are_compared_again_soon_and_then_less_often() {
     syncer.retry_conflicts(true, now);
     assert_eq!(syncer.next_due(), Some(now + FIRST_RETRY));
 }
+
+/// Runs the pass that is due now, and returns when the next one is.
+fn next_full_pass(syncer: &mut Syncer, now: Moment) -> Duration {
+    assert!(syncer.begin(now).is_some_and(|pass| pass.scope.everything));
+    syncer.succeeded(now, &mut Jitter::new(1));
+    syncer.next_due().expect("no pass runs").since(now)
+}
+
+#[test]
+fn the_interval_grows_each_time_the_cluster_doubles() {
+    let (minute, now) = (Duration::from_secs(60), Moment::default());
+    for (members, minutes) in [(0, 1), (128, 1), (129, 2), (256, 2), (257, 3), (5000, 7)] {
+        let mut syncer = Syncer::new(now, minute);
+        syncer.surrounded(Surroundings { members, registered: None }, now);
+        assert_eq!(syncer.scaled_interval(), minute * minutes, "{members}");
+        let next = next_full_pass(&mut syncer, now);
+        assert!((minute * minutes..minute * minutes * 2).contains(&next), "{members}: {next:?}");
+    }
+}
+
+#[test]
+fn a_node_that_is_registered_anew_compares_everything_also_during_a_pass() {
+    let (minute, now) = (Duration::from_secs(60), Moment::default());
+    let registered = |index| Surroundings { members: 2, registered: Some(model::Index(index)) };
+    let mut syncer = Syncer::new(now, minute);
+    assert!(syncer.begin(now).is_some());
+    syncer.surrounded(registered(5), now);
+    syncer.succeeded(now, &mut Jitter::new(1));
+    assert!(next_full_pass(&mut syncer, now) >= minute);
+    syncer.surrounded(registered(5), now);
+    assert_eq!(syncer.begin(now), None);
+    syncer.surrounded(registered(9), now);
+    assert!(next_full_pass(&mut syncer, now) >= minute);
+}

@@ -110,7 +110,7 @@ fn follow(
     replica.apply(received, wanted)
 }
 
-/// The replica of an agent that asks for these interests now.
+/// The replica of an agent that requests these interests now.
 fn fresh(server: &View, interests: &Interests) -> Replica {
     let mut replica = Replica::default();
     follow(&mut replica, (server, None), &interests.iter().cloned().collect::<Vec<_>>());

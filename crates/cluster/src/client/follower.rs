@@ -203,7 +203,7 @@ impl Follower {
         Ok(reached)
     }
 
-    /// The next request, and the interests whose rows it asks for.
+    /// The next request, and the interests whose rows it requests.
     async fn request(&mut self, is_first: bool, round: &Round) -> (Follow, Vec<Interest>) {
         let mut holding = self.shared.holding.lock().await;
         // While the servers are away, nothing is forgotten.

@@ -1,7 +1,7 @@
 //! The rows that a client agent holds, and for how long.
 //!
 //! Readers do not record what they use, so that a DNS answer costs the same as on a server. Instead, a sweep hides
-//! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and asks for
+//! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and requests
 //! them, which shows them again without a server. What is still hidden at the next sweep is released.
 
 use crate::machine::Published;
@@ -83,7 +83,7 @@ impl Holding {
         self.publish_with(touched, wanted);
     }
 
-    /// Releases and returns the interests that nobody asked for since the last sweep, and hides the others.
+    /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.
     pub fn sweep(&mut self) -> Vec<Interest> {
         let held = self.replica.interests();
         let is_used = |one: &&Interest| self.shown.contains(one) || self.pinned.contains(one);
@@ -97,7 +97,7 @@ impl Holding {
         self.replica.release(&released);
         self.shown = kept;
         self.versions.1 += 1;
-        // Requests that wait are woken, and so ask for their rows again.
+        // Requests that wait are woken, and so request their rows again.
         self.publish(&Touched::everything());
         released
     }

@@ -1,4 +1,4 @@
-//! A client agent: a member of the datacenter without a log, which holds the rows that it is asked for (law 5).
+//! A client agent: a member of the datacenter without a log, which holds the rows that are requested from it (law 5).
 //!
 //! It offers the same [`CatalogAccess`] as a server, so that DNS, HTTP and the checks run on it unchanged.
 //!
@@ -164,7 +164,7 @@ impl Client {
         self.surroundings.clone()
     }
 
-    /// Adds interests that are held although nobody asks for them.
+    /// Adds interests that are held although nobody requests them.
     pub fn pin(&self, interests: Interests) {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {

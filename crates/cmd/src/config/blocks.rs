@@ -21,7 +21,7 @@ pub struct Own {
     pub disk_reserve_bytes: u64,
     /// Whether a client agent holds the whole catalog.
     pub is_full_replica: bool,
-    /// After how long a client agent releases rows that nobody asks for.
+    /// After how long a client agent releases rows that nobody requests.
     pub replica_idle_time: Duration,
     /// The sources defined by `source` blocks.
     pub sources: Vec<sources::Configured>,
@@ -38,7 +38,7 @@ pub struct Own {
 }
 
 impl Own {
-    /// The rows that a client agent holds although nobody has asked for them, because these settings need them.
+    /// The rows that a client agent holds although nobody has requested them, because these settings need them.
     pub fn pinned(&self) -> Interests {
         let has_ecs = self.sources.iter().any(|source| source.plug.kind == "ecs");
         let wanted = [
@@ -118,13 +118,8 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let conflicts = sinks::conflicts(&sinks).into_iter();
     complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     let disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    let replica = settings.text(&own::REPLICA).to_ascii_lowercase();
-    if !["partial", "full"].contains(&replica.as_str()) {
-        let place = place(typed, own::REPLICA.name);
-        complaints.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
-    }
-    let (is_full_replica, replica_idle_time) =
-        (replica == "full", settings.duration(&own::REPLICA_IDLE_TIME));
+    let is_full_replica = is_full_replica(&settings, typed, &mut complaints);
+    let replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
     let own = Own {
         disk_reserve_bytes,
         is_full_replica,
@@ -137,6 +132,16 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
         watches,
     };
     (own, complaints)
+}
+
+/// Reads the key `replica`.
+fn is_full_replica(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> bool {
+    let replica = settings.text(&own::REPLICA).to_ascii_lowercase();
+    if !["partial", "full"].contains(&replica.as_str()) {
+        let place = place(typed, own::REPLICA.name);
+        complaints.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
+    }
+    replica == "full"
 }
 
 /// Reads the blocks of sources or sinks under a key, and returns what is wrong with them. A block replaces an earlier one

@@ -17,14 +17,14 @@ pub const DISK_RESERVE_BYTES: Key = Key::whole(
 /// Which rows a client agent holds.
 pub const REPLICA: Key = Key::text_or(
     "replica",
-    "what a client agent holds: `partial`, the rows that it is asked for, or `full`, the whole catalog, which needs as much memory as on a server",
+    "what a client agent holds: `partial`, the rows that are requested from it, or `full`, the whole catalog, which needs as much memory as on a server",
     "partial",
 );
 
 /// When a client agent releases rows.
 pub const REPLICA_IDLE_TIME: Key = Key::duration(
     "replica_idle_time",
-    "a client agent releases rows that nobody has asked for during this time, or at most twice as long; less saves memory and traffic, more keeps more answers for an outage",
+    "a client agent releases rows that nobody has requested during this time, or at most twice as long; less saves memory and traffic, more keeps more answers for an outage",
     Duration::from_secs(3600),
     Duration::from_secs(1),
     Duration::from_secs(365 * 24 * 3600),

@@ -45,10 +45,7 @@ impl<'a> Answer<'a, '_, '_> {
         let (service, selected) = self.select(service, tag, want);
         self.candidates = selected.wanted;
         if selected.served == 0 {
-            // A client agent has an empty row for a service that it knows not to exist.
-            if !encoded.is_complete
-                && encoded.rows(scheme).service(key).is_some_and(|row| row.chunks.is_empty())
-            {
+            if self.is_known_absent(scheme, key) {
                 return self.no_such_service(scheme, key);
             }
             self.explain_empty(service, tag, want);
@@ -97,6 +94,13 @@ impl<'a> Answer<'a, '_, '_> {
             }
         }
         Ok(self.finish(rcode::NOERROR, true))
+    }
+
+    /// Whether a client agent knows that a key has no rows: it has an empty row for it.
+    fn is_known_absent(&self, scheme: usize, key: &[u8]) -> bool {
+        let encoded = self.context.encoded;
+        !encoded.is_complete
+            && encoded.rows(scheme).service(key).is_some_and(|row| row.chunks.is_empty())
     }
 
     /// The reason for an empty response if no instance has the wanted records.

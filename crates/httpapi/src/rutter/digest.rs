@@ -21,7 +21,10 @@ struct DigestShape {
 pub fn digest(input: &ReadInput) -> Result<ReadOutput, Stop> {
     Problem::unless(input.auth.operator_read(), "operator:read", "")?;
     if !input.call.context.identity.server {
-        return Err(Problem::bad("this is a client agent, which has no log; ask a server").into());
+        return Err(Problem::bad(
+            "this is a client agent, which has no log; send the request to a server",
+        )
+        .into());
     }
     let index = input.view.index();
     let digest = format!("{:032x}", input.view.digest());

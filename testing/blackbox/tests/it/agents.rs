@@ -1,4 +1,4 @@
-//! Client agents: processes without a log that hold what they are asked for.
+//! Client agents: processes without a log that hold what is requested from them.
 
 mod faults;
 mod holding;

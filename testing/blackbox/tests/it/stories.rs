@@ -1,6 +1,6 @@
 //! Replays recorded stories: the responses of a real Consul must be ours too.
 
-use blackbox::stories::{Asked, on_purpose, recorded};
+use blackbox::stories::{Role, on_purpose, recorded};
 
 macro_rules! stories {
     ($($name:ident = $story:literal)*) => {
@@ -8,7 +8,7 @@ macro_rules! stories {
             if !blackbox::tools::present($story, &["python3"]) {
                 return Ok(());
             }
-            blackbox::stories::replay($story, Asked::Server)
+            blackbox::stories::replay($story, Role::Server)
         })*
 
         /// The same questions to a client agent.
@@ -17,7 +17,7 @@ macro_rules! stories {
                 if !blackbox::tools::present($story, &["python3"]) {
                     return Ok(());
                 }
-                blackbox::stories::replay($story, super::Asked::Client)
+                blackbox::stories::replay($story, super::Role::Client)
             })*
         }
 

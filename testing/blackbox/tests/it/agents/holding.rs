@@ -20,8 +20,8 @@ fn holds_instances(agent: &Server, count: u64) -> Result<()> {
 }
 
 #[test]
-fn an_agent_holds_what_it_is_asked_for_until_nobody_asks() -> Result<()> {
-    if !present("an_agent_holds_what_it_is_asked_for", &["dig"]) {
+fn an_agent_holds_what_is_requested_until_nobody_needs_it() -> Result<()> {
+    if !present("an_agent_holds_what_is_requested", &["dig"]) {
         return Ok(());
     }
     let (_, server) = server()?;

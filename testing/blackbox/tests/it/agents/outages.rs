@@ -55,7 +55,7 @@ fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() ->
     server.kill()?;
     serves_the_last_known(&agent)?;
     register(&agent, "late", "10.0.0.3")?;
-    // What needs a leader fails, and what was never asked for is not taken for absent.
+    // What needs a leader fails, and what was never requested is not taken for absent.
     ensure!(agent.client().get("/v1/kv/motto")?.expect_status(500)?.text() == "No cluster leader");
     ensure!(
         agent.client().put("/v1/kv/motto", "back")?.expect_status(500)?.text().contains("leader")

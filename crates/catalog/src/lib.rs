@@ -57,5 +57,5 @@ pub use transaction::{
     AnyRow, Cause, Condition, Expectation, Failure, MOST_SHOWN, Operation, RowName, Selection,
     Shown,
 };
-pub use view::{Health, Indexed, KvRows, Offer, OwnedRows, View};
+pub use view::{AtAddress, Health, Indexed, KvRows, Offer, OwnedRows, View};
 pub use watch::{Touched, Watch};

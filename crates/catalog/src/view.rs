@@ -29,6 +29,9 @@ pub struct View {
 /// Keys with their values, in byte order.
 pub type KvRows<'v> = Vec<(&'v KvKey, &'v Arc<Row<KvEntry>>)>;
 
+/// The nodes with an address, and the instances with it.
+pub type AtAddress<'v> = (Vec<&'v Arc<Row<Node>>>, Vec<Offer<'v>>);
+
 /// A result with the index of its last change, which is never 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Indexed<T> {
@@ -181,11 +184,7 @@ impl View {
     }
 
     /// The nodes with this address, and the instances with it with their nodes. Reads all rows of the view.
-    pub fn at_address(
-        &self,
-        tenant: Tenant,
-        ip: IpAddr,
-    ) -> Held<(Vec<&Arc<Row<Node>>>, Vec<Offer<'_>>)> {
+    pub fn at_address(&self, tenant: Tenant, ip: IpAddr) -> Held<AtAddress<'_>> {
         self.holds(|| Interest::Address(tenant, ip))?;
         let nodes = self.state.nodes.iter().filter(|(key, _)| key.tenant == tenant);
         let nodes = nodes.map(|(_, row)| row).filter(|row| row.address.parse() == Ok(ip));

@@ -573,7 +573,7 @@ fn the_interval_grows_each_time_the_cluster_doubles() {
 #[test]
 fn a_node_that_is_registered_anew_compares_everything_also_during_a_pass() {
     let (minute, now) = (Duration::from_secs(60), Moment::default());
-    let registered = |index| Surroundings { members: 2, registered: Some(model::Index(index)) };
+    let registered = |index| Surroundings { members: 2, registered: Some(Index(index)) };
     let mut syncer = Syncer::new(now, minute);
     assert!(syncer.begin(now).is_some());
     syncer.surrounded(registered(5), now);

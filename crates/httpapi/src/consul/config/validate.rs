@@ -23,7 +23,8 @@ const PROTOCOLS: [&str; 4] = ["tcp", "http", "http2", "grpc"];
 /// Returns an error with this text unless a condition holds.
 macro_rules! ensure {
     ($holds:expr, $($text:tt)*) => {
-        if !$holds {
+        let holds: bool = $holds;
+        if !holds {
             return Err(format!($($text)*));
         }
     };

@@ -43,6 +43,9 @@ pub struct Plan {
 /// Clients parse a date here. It is constant, so that builds are reproducible.
 const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 
+/// After this time, a client agent that has joined has run all that only its start needs.
+const SETTLED: Duration = Duration::from_secs(2);
+
 /// How long an orderly end may take before the process ends in any case.
 const END_LIMIT: Duration = Duration::from_secs(5);
 
@@ -339,6 +342,10 @@ fn complete(
         cluster.ready().await;
         info!("the catalog is complete");
         process.catalog_is_complete();
+        if cluster.client().is_some() {
+            tokio::time::sleep(SETTLED).await;
+            net::release_program_pages();
+        }
     });
     Some(AbortOnDropHandle::new(joining))
 }

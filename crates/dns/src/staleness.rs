@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// The longest time between two decisions, and so until responses state their age.
-const LONGEST_PERIOD: Duration = Duration::from_millis(500);
+const LONGEST_PERIOD: Duration = Duration::from_secs(1);
 
 /// The latest decision.
 #[derive(Debug, Default)]

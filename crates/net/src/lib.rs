@@ -11,9 +11,11 @@ mod listen;
 mod memory;
 mod network;
 pub mod peers;
+mod program_pages;
 pub mod tls;
 pub mod udp;
 
 pub use listen::{client, distinct, listen};
 pub use memory::Allocator;
 pub use network::{Network, NotANetwork};
+pub use program_pages::release_program_pages;

@@ -257,6 +257,9 @@ impl Follower {
             let mut holding = shared.holding.lock().await;
             holding.cluster = cluster;
             holding.apply(changes, &wanted);
+            if !wanted.is_empty() {
+                shared.fetched.notify_one();
+            }
             Ok(())
         };
         let applied = if is_large {
@@ -284,9 +287,10 @@ impl Follower {
                 self.shared.meters.servers.inc();
                 contact.server = Some(server.to_owned());
             }
+            let has_changed = is_new || contact.leader != response.leader;
             (contact.leader, contact.servers) = (response.leader, response.servers);
             (contact.age, contact.heard) = (Some(Duration::from_millis(response.age_ms)), now);
-            is_new
+            has_changed
         });
     }
 }

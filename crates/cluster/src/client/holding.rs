@@ -17,8 +17,8 @@ pub(super) struct Holding {
     pub replica: Replica,
     /// The cluster that the rows are from.
     pub cluster: Bytes,
-    /// How often interests were added, and how often rows were changed.
-    pub versions: (u64, u64),
+    /// Grows with each change of the rows or of the interests that needed them.
+    pub version: u64,
     /// The interests that were added without a server, which it has yet to learn.
     pub added: Vec<Interest>,
     acl: Acl,
@@ -30,8 +30,8 @@ pub(super) struct Holding {
 impl Holding {
     /// Publishes a view without rows.
     pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests) -> Holding {
-        let (replica, cluster, versions, added, shown) = Default::default();
-        let holding = Holding { replica, cluster, versions, added, acl, published, shown, pinned };
+        let (replica, cluster, version, added, shown) = Default::default();
+        let holding = Holding { replica, cluster, version, added, acl, published, shown, pinned };
         holding.publish(&Touched::everything());
         holding
     }
@@ -78,8 +78,7 @@ impl Holding {
     /// Applies the changes of a server, which have the rows of `wanted`, and shows these.
     pub fn apply(&mut self, changes: Changes, wanted: &[Interest]) {
         let touched = self.replica.apply(changes, wanted);
-        self.versions.0 += u64::from(!wanted.is_empty());
-        self.versions.1 += u64::from(!touched.is_empty());
+        self.version += u64::from(!wanted.is_empty() || !touched.is_empty());
         self.publish_with(touched, wanted);
     }
 
@@ -96,7 +95,7 @@ impl Holding {
         self.added.retain(|interest| self.shown.contains(interest));
         self.replica.release(&released);
         self.shown = kept;
-        self.versions.1 += 1;
+        self.version += 1;
         // Requests that wait are woken, and so request their rows again.
         self.publish(&Touched::everything());
         released

@@ -69,6 +69,7 @@ impl ClientMembers {
     /// Gossip itself tries failed members only now and then, and not at all after it has forgotten them.
     pub async fn reconnect(self: Arc<Self>, configured: Join, remembered: Vec<SocketAddr>) {
         let mut contact = self.shared.link.contact.subscribe();
+        let (mut changes, mut own) = (self.gossip.members(), self.shared.own.subscribe());
         let (mut pause, mut has_joined) = (FIRST_PAUSE, false);
         loop {
             let members = self.now();
@@ -78,23 +79,26 @@ impl ClientMembers {
             let is_known = self.shared.own.borrow().is_alive || contact.borrow().leader.is_none();
             if is_known && servers.iter().any(|member| member.status == Status::Alive) {
                 pause = FIRST_PAUSE;
-            } else {
-                let former = remembered.iter().take(MOST_REMEMBERED).filter(|_| servers.is_empty());
-                let known = servers.iter().map(|member| &member.address).chain(former);
-                let mut addresses: Vec<String> = known.map(SocketAddr::to_string).collect();
-                // Until then, the configured nodes are being tried anyway.
-                addresses.extend(configured.addresses.iter().filter(|_| has_joined).cloned());
-                let tried = attempt(&self.gossip, &Join { addresses, ..configured.clone() }).await;
-                debug!(
-                    nodes = tried.joined,
-                    reason = tried.problems.join("; "),
-                    "servers searched"
-                );
-                if !is_known && pause == LONGEST_PAUSE {
-                    warn!("the leader does not register this node; its log says why");
+                tokio::select! {
+                    changed = changes.changed() => if changed.is_err() { return },
+                    _ = own.changed() => {}
+                    _ = contact.changed() => {}
                 }
-                pause = (pause * 2).min(LONGEST_PAUSE);
+                // Not all agents join at once.
+                sleep(jittered(FIRST_PAUSE)).await;
+                continue;
             }
+            let former = remembered.iter().take(MOST_REMEMBERED).filter(|_| servers.is_empty());
+            let known = servers.iter().map(|member| &member.address).chain(former);
+            let mut addresses: Vec<String> = known.map(SocketAddr::to_string).collect();
+            // Until then, the configured nodes are being tried anyway.
+            addresses.extend(configured.addresses.iter().filter(|_| has_joined).cloned());
+            let tried = attempt(&self.gossip, &Join { addresses, ..configured.clone() }).await;
+            debug!(nodes = tried.joined, reason = tried.problems.join("; "), "servers searched");
+            if !is_known && pause == LONGEST_PAUSE {
+                warn!("the leader does not register this node; its log says why");
+            }
+            pause = (pause * 2).min(LONGEST_PAUSE);
             tokio::select! {
                 () = sleep(jittered(pause * 2).min(LONGEST_PAUSE)) => {}
                 // A server that responds again is joined soon, but not by all agents at once.

@@ -44,7 +44,7 @@ use saved::Saved;
 use seams::{BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
 use std::path::Path;
 use std::sync::Arc;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
 
@@ -69,6 +69,8 @@ struct Shared {
     node: Node,
     published: Arc<Published>,
     holding: tokio::sync::Mutex<Holding>,
+    /// Notified when the rows of new interests have arrived.
+    fetched: Notify,
     link: Link,
     /// What the catalog has of this node.
     own: watch::Sender<OwnNode>,
@@ -98,6 +100,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         node,
         published,
         holding: holding.into(),
+        fetched: Notify::new(),
         link: Link::new(peers, age),
         own: watch::Sender::default(),
         meters: meters::Meters::default(),

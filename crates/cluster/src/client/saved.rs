@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 /// How soon new interests are saved, and how soon changed rows.
@@ -39,8 +39,8 @@ struct Contents {
 /// The file of an agent.
 pub(super) struct Saved {
     path: PathBuf,
-    /// The [`Holding::versions`] in the file, and whether the last attempt to write it failed.
-    state: Mutex<((u64, u64), bool)>,
+    /// The [`Holding::version`] in the file, and whether the last attempt to write it failed.
+    state: Mutex<(u64, bool)>,
 }
 
 impl Saved {
@@ -55,7 +55,7 @@ impl Saved {
             warn!(path = %self.path.display(), error, "saved rows ignored; a server sends them again");
             return None;
         }
-        self.state.try_lock().expect("no task uses it yet").0 = holding.versions;
+        self.state.try_lock().expect("no task uses it yet").0 = holding.version;
         let age = modified.elapsed().unwrap_or_default();
         let index = holding.replica.position().index.0;
         info!(index, elapsed_s = age.as_secs(), "rows of the last run loaded");
@@ -64,17 +64,13 @@ impl Saved {
 
     /// Saves the rows after changes, for ever.
     pub async fn keep(self: Arc<Self>, shared: Arc<Shared>) {
-        let mut due = Instant::now() + PERIOD;
         loop {
-            sleep(SOON).await;
-            let interests = shared.holding.lock().await.versions.0;
-            let ((saved, _), has_failed) = *self.state.lock().await;
-            if Instant::now() >= due || interests != saved && !has_failed {
-                let began = Instant::now();
-                self.save(&shared).await;
-                sleep(began.elapsed() * REST).await;
-                due = Instant::now() + PERIOD;
+            if timeout(PERIOD, shared.fetched.notified()).await.is_ok() {
+                sleep(SOON).await;
             }
+            let began = Instant::now();
+            self.save(&shared).await;
+            sleep(began.elapsed() * REST).await;
         }
     }
 
@@ -82,8 +78,8 @@ impl Saved {
     pub async fn save(&self, shared: &Shared) {
         let mut state = self.state.lock().await;
         let holding = shared.holding.lock().await;
-        let (versions, cluster) = (holding.versions, holding.cluster.clone());
-        let changed = (versions != state.0).then(|| holding.replica.clone());
+        let (version, cluster) = (holding.version, holding.cluster.clone());
+        let changed = (version != state.0).then(|| holding.replica.clone());
         drop(holding);
         if cluster.is_empty() {
             return;
@@ -95,12 +91,12 @@ impl Saved {
             None => File::open(&path)?.set_modified(current_at),
         });
         *state = match written.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(()) => (versions, false),
+            Ok(()) => (version, false),
             Err(error) => {
                 if !state.1 {
                     warn!(path = %self.path.display(), %error, "rows not saved; a restart needs a server");
                 }
-                ((0, 0), true)
+                (0, true)
             }
         };
     }

@@ -220,9 +220,9 @@ fn forget_interface(peer: &mut Peer) {
 const MAPPED: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF];
 
 impl Socket {
-    /// Wraps a bound socket. Receiving times out regularly, so that the thread can be stopped.
+    /// Wraps a bound socket. Receiving times out now and then, for systems where [`Socket::stop`] wakes no thread.
     pub(super) fn new(socket: UdpSocket, address: SocketAddr) -> io::Result<Socket> {
-        socket.set_read_timeout(Some(Duration::from_millis(500)))?;
+        socket.set_read_timeout(Some(Duration::from_secs(3)))?;
         let socket = Socket { socket, any_address: address.ip().is_unspecified() };
         if socket.any_address {
             let (level, option) = match address {

@@ -22,12 +22,12 @@ const PROTOCOLS: [&str; 4] = ["tcp", "http", "http2", "grpc"];
 
 /// Returns an error with this text unless a condition holds.
 macro_rules! ensure {
-    ($holds:expr, $($text:tt)*) => {
+    ($holds:expr, $($text:tt)*) => {{
         let holds: bool = $holds;
         if !holds {
             return Err(format!($($text)*));
         }
-    };
+    }};
 }
 
 /// A text; empty if the field is not set.

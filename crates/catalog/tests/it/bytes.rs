@@ -185,7 +185,7 @@ fn a_transaction_in_a_transaction_is_refused() {
 fn errors_for_unknown_commands_and_newer_formats_say_what_to_do() {
     // Format 1, owner "http", a command whose only field is number 99.
     let unknown = [8, 1, 34, 4, b'h', b't', b't', b'p', 66, 3, 0x98, 0x06, 1];
-    let newer = [8, 8, 34, 4, b'h', b't', b't', b'p'];
+    let newer = [8, 100, 34, 4, b'h', b't', b't', b'p'];
     let none = [34, 4, b'h', b't', b't', b'p'];
     let text = |bytes: &[u8]| decode_entry(bytes).expect_err("refused").to_string();
     assert_eq!(
@@ -194,16 +194,19 @@ fn errors_for_unknown_commands_and_newer_formats_say_what_to_do() {
     );
     assert_eq!(
         text(&newer),
-        "log entry is in format 8 and this version reads up to 7: \
-         run the version that wrote it, or a newer one"
+        format!(
+            "log entry is in format 100 and this version reads up to {}: \
+             run the version that wrote it, or a newer one",
+            catalog::format::FORMAT
+        )
     );
     assert!(matches!(decode_entry(&none), Err(FormatError::Damaged { .. })));
     assert!(matches!(decode_outcome(&[8, 1]), Err(FormatError::Unknown { .. })));
-    assert!(matches!(decode_outcome(&newer), Err(FormatError::Newer { found: 8, .. })));
+    assert!(matches!(decode_outcome(&newer), Err(FormatError::Newer { found: 100, .. })));
     let mut snapshot = save(&View::default());
-    snapshot[8] = 9;
+    snapshot[8] = 101;
     assert!(matches!(
         load(&snapshot),
-        Err(SnapshotError::Format(FormatError::Newer { found: 9, .. }))
+        Err(SnapshotError::Format(FormatError::Newer { found: 101, .. }))
     ));
 }

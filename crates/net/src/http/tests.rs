@@ -447,9 +447,8 @@ async fn a_url_that_is_too_long_is_rejected_with_its_limit() {
 
 #[tokio::test]
 async fn connections_above_the_limit_get_a_status_and_retry_after() {
-    let few = Limits::default();
-    let of_client = Limits { connections_per_client: 1, ..few.clone() };
-    let of_all = Limits { connections: 1, ..few };
+    let of_client = Limits { connections_per_client: 1, ..Limits::default() };
+    let of_all = Limits { connections: 1, ..Limits::default() };
     for (limits, status, text, limit) in [
         (of_client, "429 Too Many Requests", TOO_MANY_OF_CLIENT, Limit::ConnectionsOfClient),
         (of_all, "503 Service Unavailable", TOO_MANY, Limit::Connections),

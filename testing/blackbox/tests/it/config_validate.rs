@@ -87,7 +87,7 @@ fn every_flag_of_consul_is_accepted() -> Result<()> {
     ensure!(own["Meta"]["rack"] == "7" && own["Member"]["Addr"] == "10.9.9.9", "{own}");
     ensure!(std::fs::read_to_string(&pid)? == server.process.pid().to_string(), "the pid file");
     let output = server.process.output();
-    ensure!(output.contains("rejoin_after_leave is accepted but has no effect"), "{output}");
+    ensure!(output.contains("raft_protocol is accepted but has no effect"), "{output}");
     ensure!(output.lines().any(|line| line.starts_with("{\"@level\"")), "{output}");
     server.stop()?;
     ensure!(!pid.exists(), "the pid file must be removed");

@@ -48,12 +48,19 @@ pub fn find(
         }
         validate(without).map_err(Failure::Other)
     };
+    let mut is_first_search = true;
     loop {
         let without: BTreeSet<Text> = refused.keys().cloned().collect();
         let Err(mut fault) = validate(&without)? else { return Ok(refused) };
         let named = std::mem::take(&mut fault.apps).into_iter();
         let named: Vec<_> = named.filter(|(app, _)| !without.contains(app)).collect();
         if named.is_empty() {
+            // Once an app was found by a search, the rest is known to be valid.
+            if std::mem::take(&mut is_first_search)
+                && let Err(shared) = validate(&(&without | &fault.all))?
+            {
+                return Err(Failure::Shared(shared.text));
+            }
             let (app, reason) = search(&fault.all, &without, fault.text, &mut validate)?;
             refused.insert(app, reason);
         } else {
@@ -76,12 +83,6 @@ fn search(
         let rest = suspects[count..].iter().map(|app| (*app).clone());
         validate(&without.iter().cloned().chain(rest).collect())
     };
-    // Once an app was found, the rest is known to be valid.
-    if without.is_empty()
-        && let Err(fault) = with_first(0)?
-    {
-        return Err(Failure::Shared(fault.text));
-    }
     while invalid - valid > 1 {
         let middle = valid.midpoint(invalid);
         match with_first(middle)? {
@@ -145,6 +146,8 @@ mod tests {
         let apps = BTreeSet::from([Text::from("/a"), Text::from("/b")]);
         let fault = Fault { text: "head".into(), all: apps, ..Fault::default() };
         assert_eq!(find(&mut |_| Ok(Err(fault.clone()))), Err(Failure::Shared("head".into())));
+        let named = Fault { apps: [("/a".into(), "app".into())].into(), ..fault };
+        assert_eq!(find(&mut |_| Ok(Err(named.clone()))), Err(Failure::Shared("head".into())));
         let missing = |_: &BTreeSet<Text>| Err("no program".to_owned());
         assert_eq!(find(&mut { missing }), Err(Failure::Other("no program".into())));
     }

@@ -6,6 +6,7 @@
 //! `cluster` and `agent` implement these traits, and the faces depend only on the traits. [`Lifecycle`] is what an
 //! operator can request from the process; `cmd` implements it.
 
+mod balanced;
 mod consumers;
 mod datacenters;
 pub mod fakes;
@@ -28,6 +29,7 @@ mod source;
 mod waiters;
 mod writer;
 
+pub use balanced::{BalancedApp, BalancedTask};
 pub use consumers::{Consumers, Position};
 pub use datacenters::{CatalogAccess, Datacenters};
 pub use leases::{Candidacy, Leases, NoLeases, RunsOn};

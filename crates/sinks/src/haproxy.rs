@@ -9,13 +9,13 @@
 //! | configuration → a valid file, a reload | `process` | no |
 //! | configuration → changes of the running HAProxy | `runtime` | no |
 //! | all of it, for each view | `sink` | no |
+//! | the same without a catalog, for the commands that replace Marathon-LB | `standalone` | no |
 
 mod app;
 mod apps;
 mod configuration;
 #[cfg(test)]
 mod fixtures;
-#[allow(dead_code, reason = "only a test reads the descriptions, to compare the manual with them")]
 mod labels;
 mod process;
 mod render;
@@ -26,6 +26,7 @@ mod rows;
 mod runtime;
 mod settings;
 mod sink;
+pub mod standalone;
 mod templates;
 
 use crate::Plug;

@@ -10,6 +10,7 @@ mod meters;
 mod plug;
 mod running;
 
+pub use haproxy::standalone;
 pub use meters::{Meters, Reload, ServerState, Way};
 pub use plug::{Configured, Plug, Tools, conflicts};
 pub use running::Running;

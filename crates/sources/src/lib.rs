@@ -26,9 +26,11 @@ mod turns;
 mod upstream;
 mod wanted;
 
+pub use marathon::{AppsConfigured, MarathonClient, MarathonEvents};
 pub use place::ThisNode;
 pub use plug::{Configured, Defined, Definitions, Plug, Scope, Tools};
 pub use running::Running;
+pub use upstream::Account;
 
 /// Every source.
 pub const SOURCES: &[Plug] = &[docker::PLUG, ecs::PLUG, file::PLUG, marathon::PLUG, mesos::PLUG];

@@ -5,8 +5,12 @@
 //!
 //! Pure are `sse` and `events` (the bytes of the stream and what each event means), `shapes`, `app`, `definition`,
 //! `ports` and `pods` (the JSON of all versions), `plan` and `known`.
+//!
+//! `client` and `balanced` read the same JSON for the commands that replace Marathon-LB, which have no catalog.
 
 mod app;
+mod balanced;
+mod client;
 mod definition;
 mod events;
 mod follow;
@@ -18,6 +22,9 @@ mod read;
 mod shapes;
 mod sse;
 mod stream;
+
+pub use balanced::Configured as AppsConfigured;
+pub use client::{MarathonClient, MarathonEvents};
 
 use crate::plug::{Plug, Scope, Tools};
 use crate::upstream::{self, KEYS, RESYNC, Upstream};

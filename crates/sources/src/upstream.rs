@@ -8,6 +8,7 @@ mod dcos;
 mod login;
 
 pub use backoff::Backoff;
+pub use login::Account;
 
 use http::StatusCode;
 use http::header::AUTHORIZATION;
@@ -159,6 +160,13 @@ impl Upstream {
         Upstream { servers: servers.into(), preferred: Arc::default(), access: Arc::new(access) }
     }
 
+    /// The servers with these URLs, for a command. Without a file of authorities, any certificate is accepted.
+    pub fn with_account(servers: &[Url], account: Account, ca_file: Option<PathBuf>) -> Upstream {
+        let (is_insecure, login) = (ca_file.is_none(), Login::with(account));
+        let access = Access { ca_file, is_insecure, client: OnceLock::new(), login };
+        Upstream { servers: servers.into(), preferred: Arc::default(), access: Arc::new(access) }
+    }
+
     /// Other servers with the same access.
     pub fn with_servers(&self, servers: &[Url]) -> Upstream {
         let (servers, access) = (servers.into(), Arc::clone(&self.access));
@@ -276,7 +284,7 @@ async fn status_error(mut response: Response) -> UpstreamError {
 
 /// The URL of a path on a server, whose own URL may have a path too: DC/OS serves Marathon below
 /// `/service/marathon`.
-fn at(server: &Url, path: &str) -> Result<Url, ClientError> {
+pub fn at(server: &Url, path: &str) -> Result<Url, ClientError> {
     let text = format!("{}{path}", server.as_str().trim_end_matches('/'));
     Url::parse(&text).map_err(|error| ClientError::Failed { url: text, why: error.to_string() })
 }

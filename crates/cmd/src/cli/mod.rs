@@ -13,6 +13,7 @@ mod config;
 mod converge;
 mod dev;
 mod drain;
+mod drop_in;
 mod entrypoint;
 mod event;
 mod failure;
@@ -191,6 +192,9 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     }
     let is_in_image = arguments.get(1).is_some_and(|argument| argument == entrypoint::WORD);
     let arguments = if is_in_image { entrypoint::command_line(arguments) } else { arguments };
+    if let Some(outcome) = drop_in::run(&invoked_as, &arguments) {
+        return end(outcome);
+    }
     if let Some(change) = completion::requested_change(&arguments) {
         return end(completion::change_startup_files(change, &invoked_as));
     }
@@ -215,7 +219,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
 /// All commands with their flags, under the name by which the program was invoked.
 fn tree(invoked_as: &str) -> clap::Command {
     let name = if invoked_as == "consul" { "consul" } else { "rutter" };
-    go_flags::with_go_rules(Arguments::command(), name).name(name).bin_name(name)
+    let tree = go_flags::with_go_rules(Arguments::command(), name).name(name).bin_name(name);
+    tree.subcommands(drop_in::commands().filter(|_| name == "rutter"))
 }
 
 fn end(outcome: Outcome) -> ExitCode {

@@ -11,6 +11,7 @@
 
 mod endpoints;
 mod groups;
+pub mod listed;
 mod standing;
 
 use super::app::{App, Condition, Definition, Kind, Task};
@@ -181,7 +182,7 @@ impl<'v> Draft<'v> {
         };
         let Draft { since, tasks, .. } = self;
         let app = App { id, definition: Arc::new(definition), since, tasks };
-        groups::Member { app, marathon: marathon.map(|app| &**app) }
+        groups::Member { app, marathon: marathon.map(|app| &**app), unhealthy: 0 }
     }
 }
 

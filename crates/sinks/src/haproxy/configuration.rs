@@ -15,6 +15,8 @@ pub struct Configuration {
     pub name: String,
     /// The most connections that fit the limit of open files. A change of it alone needs no reload.
     pub maxconn: usize,
+    /// Whether the first section gets no description and no `maxconn`, because it is a whole head.
+    pub has_whole_head: bool,
     /// The sections in their order. The first is `global`.
     pub sections: Vec<Arc<Section>>,
     /// The map files.
@@ -91,7 +93,7 @@ impl Configuration {
         let mut out = String::with_capacity(length + 100);
         for (index, section) in self.sections.iter().enumerate() {
             out.push_str(&section.text);
-            if index == 0 {
+            if index == 0 && !self.has_whole_head {
                 let name = super::templates::quote::join([self.name.as_str()]);
                 let _ = writeln!(out, "  description rutter {name} {}", self.structure());
                 let _ = writeln!(out, "  maxconn {}\n", self.maxconn);

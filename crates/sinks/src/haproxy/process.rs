@@ -13,10 +13,10 @@
 //! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
 //! disk is one that HAProxy accepts.
 
-mod bind_lines;
-mod candidate;
-mod certificates;
-mod culprits;
+pub mod bind_lines;
+pub mod candidate;
+pub mod certificates;
+pub mod culprits;
 mod deploy;
 mod file;
 mod listening;
@@ -24,15 +24,15 @@ mod master;
 mod pace;
 mod ports;
 mod program;
-mod reload;
+pub mod reload;
 mod renewal;
-mod run_directory;
-mod running;
+pub mod run_directory;
+pub mod running;
 pub mod status;
 #[cfg(test)]
 pub mod tests;
 pub mod user;
-mod validate;
+pub mod validate;
 
 use super::configuration::Configuration;
 use bind_lines::Unusable;

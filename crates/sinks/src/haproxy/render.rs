@@ -6,7 +6,7 @@
 mod backend;
 mod checks;
 mod grouped;
-mod head;
+pub mod head;
 mod hosts;
 mod limits;
 mod port;
@@ -40,7 +40,7 @@ pub struct Rendered {
 
 /// Renders the routes, which are sorted by app and port.
 pub fn render(routes: &[Route], options: &Options) -> Rendered {
-    let (templates, mut complaints) = Templates::new(&options.templates);
+    let (templates, mut complaints) = Templates::of(options);
     let mut refused = Vec::new();
     let mut shared = Shared::new(options, &templates);
     let mut users = String::new();
@@ -77,15 +77,15 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let (maxconn, too_low) = limits::maxconn(options, binds.len(), &sections);
     complaints.extend(too_low);
     let (maps, binds) = (Arc::new(maps), Arc::new(binds));
-    let configuration =
-        Configuration { name: options.name.clone(), maxconn, sections, maps, binds };
+    let (name, has_whole_head) = (options.name.clone(), options.is_standalone());
+    let configuration = Configuration { name, maxconn, has_whole_head, sections, maps, binds };
     Rendered { configuration, refused, complaints }
 }
 
 /// Renders the backends of these routes again and takes over the rest: the result of [`render`] if only the servers of
 /// these routes have changed since. `None` if HAProxy would need a reload.
 pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Option<Rendered> {
-    let (templates, mut complaints) = Templates::new(&options.templates);
+    let (templates, mut complaints) = Templates::of(options);
     let backend = |route: &Route| {
         let port = Port::new(route, options, &templates).ok()?;
         Some((route.backend.clone(), backend::section(&port, &port.values()).ok()?))

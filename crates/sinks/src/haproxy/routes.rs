@@ -101,7 +101,7 @@ impl Routed {
         let first = self.routes.partition_point(|route| route.app < now.id);
         let routes = self.routes[first..].iter().take_while(|route| route.app == now.id);
         let with_servers = |route: &Route| {
-            let route = Route { servers: servers::servers(now, route), ..route.clone() };
+            let route = Route { servers: servers::servers(now, route, options), ..route.clone() };
             (options.keep_empty || servers::is_served(&route)).then_some(route)
         };
         routes.map(with_servers).collect()
@@ -218,6 +218,7 @@ impl Router<'_> {
             self.complain(app, conflict, good.is_some());
             given = good?;
         }
+        self.complaints.extend(holders.shared(&app.id, &given.1));
         given.1.iter().for_each(|(claim, _)| holders.give(&app.id, claim));
         Some(given)
     }
@@ -248,7 +249,7 @@ impl Router<'_> {
             let before = routed.routes.len();
             let (app, planned) = (plan.app, plan.ports.len());
             routed.routes.extend(plan.ports.into_iter().filter_map(|port| {
-                let servers = servers::servers(app, &port.route);
+                let servers = servers::servers(app, &port.route, options);
                 let route = Route { servers, ..port.route };
                 (options.keep_empty || servers::is_served(&route)).then_some(route)
             }));

@@ -1,12 +1,11 @@
 //! The keys of the block. Those that Marathon-LB has as flags have the same meaning.
 
 mod check;
-#[cfg(test)]
-mod manual;
+pub mod manual;
 mod options;
 
 pub use check::check;
-pub use options::{Options, Runtime, Surroundings};
+pub use options::{Dialect, Options, Runtime, Surroundings};
 
 use lang::settings::{Key, Settings};
 use std::time::Duration;

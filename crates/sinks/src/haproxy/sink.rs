@@ -9,7 +9,7 @@
 //! | pages and connections, for others | `access`, `status` |
 
 mod access;
-mod build;
+pub mod build;
 mod edge;
 mod file;
 mod reason;
@@ -148,7 +148,7 @@ impl Block {
 }
 
 /// The files of a directory whose names begin with `HAPROXY_`.
-fn template_files(directory: &str) -> BTreeMap<String, String> {
+pub fn template_files(directory: &str) -> BTreeMap<String, String> {
     if directory.is_empty() {
         return BTreeMap::new();
     }

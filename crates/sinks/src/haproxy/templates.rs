@@ -12,6 +12,7 @@ pub use pattern::{Pattern, section};
 pub use table::{Scope, TEMPLATES, Template};
 pub use value::{Placeholder, Value, Values, Words};
 
+use super::settings::Options;
 use lang::spelling;
 use seams::Complaint;
 use std::collections::BTreeMap;
@@ -54,6 +55,18 @@ pub struct Templates {
 impl Templates {
     /// Parses the replacements. One that cannot be used is reported, and the built-in text is used.
     pub fn new(replacements: &BTreeMap<String, String>) -> (Templates, Vec<Complaint>) {
+        Templates::parse(replacements, false)
+    }
+
+    /// The templates of a configuration. Where rutter does not supervise HAProxy, any head is accepted.
+    pub fn of(options: &Options) -> (Templates, Vec<Complaint>) {
+        Templates::parse(&options.templates, options.is_standalone())
+    }
+
+    fn parse(
+        replacements: &BTreeMap<String, String>,
+        accepts_any_head: bool,
+    ) -> (Templates, Vec<Complaint>) {
         let mut complaints = Vec::new();
         let built_in = TEMPLATES.iter().map(|template| {
             let pattern = Pattern::parse(template.text, template.placeholders);
@@ -62,6 +75,9 @@ impl Templates {
         let mut templates = Templates { patterns: built_in.collect(), texts: BTreeMap::new() };
         for (name, text) in replacements {
             let parsed = match find(name) {
+                Some(_) if accepts_any_head && name == "HEAD" => {
+                    Pattern::parse(text, &[]).map(|pattern| ("HEAD", pattern))
+                }
                 Some(template) => parse(template, text).map(|pattern| (template.name, pattern)),
                 None => Err(unknown(name)),
             };
@@ -99,7 +115,8 @@ pub fn parse_label(name: &str, text: &str) -> Result<Pattern, String> {
     parse(template.ok_or_else(|| unknown(name))?, text)
 }
 
-fn find(name: &str) -> Option<&'static Template> {
+/// The template of this name.
+pub fn find(name: &str) -> Option<&'static Template> {
     TEMPLATES.iter().find(|template| template.name == name)
 }
 

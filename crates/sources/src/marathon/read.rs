@@ -10,7 +10,7 @@ use seams::Complaint;
 use serde::Deserialize;
 
 /// The largest response that is read. A task has about a kilobyte.
-const LARGEST_RESPONSE: usize = 256 << 20;
+pub const LARGEST_RESPONSE: usize = 256 << 20;
 
 /// The parts of apps that are only returned on request.
 const EMBED: &str = "embed=apps.tasks&embed=apps.readiness";

@@ -29,7 +29,8 @@ pub enum News {
 pub async fn follow(upstream: Upstream, news: Sender<News>) {
     let mut backoff = Backoff::default();
     loop {
-        let why = match open(&upstream).await {
+        let limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
+        let why = match open(&upstream, PATH, limits).await {
             Ok(response) => receive(response, &news, &mut backoff).await,
             Err(error) => Complaint::from(error).detail,
         };
@@ -45,8 +46,13 @@ pub async fn follow(upstream: Upstream, news: Sender<News>) {
 ///
 /// Since 1.7, the other servers redirect to it. Before, they forward the stream and delay events in a buffer. A leader
 /// that is not configured gets no credentials.
-async fn open(upstream: &Upstream) -> Result<Response, UpstreamError> {
-    let response = match upstream.send(PATH, request).await {
+pub async fn open(
+    upstream: &Upstream,
+    path: &str,
+    limits: Limits,
+) -> Result<Response, UpstreamError> {
+    let request = |url| Request { limits, ..request(url) };
+    let response = match upstream.send(path, request).await {
         Err(UpstreamError::Client(error)) => match error.elsewhere() {
             Some(leader) => {
                 return upstream.without_login(leader.clone()).send_to(request(leader)).await;
@@ -63,7 +69,7 @@ async fn open(upstream: &Upstream) -> Result<Response, UpstreamError> {
         return Ok(response);
     };
     match upstream.only(leader).await {
-        Some(leader) => leader.send(PATH, request).await,
+        Some(leader) => leader.send(path, request).await,
         None => Ok(response),
     }
 }
@@ -71,7 +77,6 @@ async fn open(upstream: &Upstream) -> Result<Response, UpstreamError> {
 fn request(url: Url) -> Request {
     let mut request = Request::get(url);
     request.headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
-    request.limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
     request
 }
 

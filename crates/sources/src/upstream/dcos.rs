@@ -67,8 +67,13 @@ struct Expiry {
 pub async fn log_in(client: &Client, file: &Path) -> Result<Token, String> {
     let shown = file.display();
     let bytes = std::fs::read(file).map_err(|error| format!("{shown}: {error}"))?;
+    log_in_as(client, &bytes, &shown.to_string()).await
+}
+
+/// Logs in with the account in this JSON, which errors call `shown`.
+pub async fn log_in_as(client: &Client, json: &[u8], shown: &str) -> Result<Token, String> {
     // The parser's message is not shown, because it may quote the private key.
-    let account: Account = serde_json::from_slice(&bytes).map_err(|error| {
+    let account: Account = serde_json::from_slice(json).map_err(|error| {
         let fields = "uid, private_key and login_endpoint";
         format!("{shown}:{}: this is no JSON object with {fields}", error.line())
     })?;

@@ -15,8 +15,18 @@ pub struct Login {
     credentials: Mutex<Option<Credentials>>,
 }
 
-enum Method {
+/// Credentials that a command was given.
+pub enum Account {
+    /// None.
     None,
+    /// `USER:PASSWORD`, for HTTP basic authentication.
+    Basic(String),
+    /// The JSON of a DC/OS service account.
+    Dcos(String),
+}
+
+enum Method {
+    Given(Account),
     Basic { user: String, password_file: PathBuf },
     Dcos { credentials_file: PathBuf },
 }
@@ -38,9 +48,14 @@ impl Login {
         let method = match (password_file, credentials_file) {
             (Some(password_file), _) => Method::Basic { user, password_file },
             (None, Some(credentials_file)) => Method::Dcos { credentials_file },
-            (None, None) => Method::None,
+            (None, None) => Method::Given(Account::None),
         };
         Login { method, credentials: Mutex::default() }
+    }
+
+    /// A login with credentials that are in no file.
+    pub fn with(account: Account) -> Login {
+        Login { method: Method::Given(account), credentials: Mutex::default() }
     }
 
     /// The value of the header `Authorization`; logs in first if necessary. The error names the file or server.
@@ -50,12 +65,20 @@ impl Login {
         if let Some(known) = known.filter(is_valid) {
             return Ok(Some(known.header));
         }
+        let of_token = |token: dcos::Token| {
+            (format!("token={}", token.text), Some(Instant::now() + token.valid_for))
+        };
         let (text, until) = match &self.method {
-            Method::None => return Ok(None),
+            Method::Given(Account::None) => return Ok(None),
+            Method::Given(Account::Basic(both)) => {
+                (format!("Basic {}", STANDARD.encode(both)), None)
+            }
+            Method::Given(Account::Dcos(json)) => {
+                of_token(dcos::log_in_as(client, json.as_bytes(), "the service account").await?)
+            }
             Method::Basic { user, password_file } => (basic(user, password_file)?, None),
             Method::Dcos { credentials_file } => {
-                let token = dcos::log_in(client, credentials_file).await?;
-                (format!("token={}", token.text), Some(Instant::now() + token.valid_for))
+                of_token(dcos::log_in(client, credentials_file).await?)
             }
         };
         let mut header = HeaderValue::try_from(text).map_err(|_| {

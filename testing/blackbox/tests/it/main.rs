@@ -48,6 +48,7 @@ mod distributed_app;
 mod dns_names;
 mod docker;
 mod draining;
+mod drop_in;
 mod ecs;
 mod ecs_sidecar;
 mod edge;

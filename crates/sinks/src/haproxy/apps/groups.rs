@@ -17,6 +17,8 @@ pub struct Member<'v> {
     pub app: App,
     /// `None` for a service.
     pub marathon: Option<&'v model::App>,
+    /// How many of its tasks get traffic although they are unhealthy. They replace no old ones.
+    pub unhealthy: usize,
 }
 
 impl Member<'_> {
@@ -83,7 +85,7 @@ fn replace<'v>(mut old: Member<'v>, mut new: Member<'v>) -> Member<'v> {
         Some(_) => new.label(TARGET).and_then(|it| it.trim().parse().ok()).unwrap_or(usize::MAX),
     };
     let is_ready = |task: &&Task| task.condition == Condition::Ready;
-    let ready = new.app.tasks.iter().filter(is_ready).count();
+    let ready = new.app.tasks.iter().filter(is_ready).count().saturating_sub(new.unhealthy);
     let drained = ready.min((ready + old.wanted()).saturating_sub(target));
     let tasks = &mut old.app.tasks;
     // Always the same tasks.

@@ -23,6 +23,13 @@ pub struct BadCertificate {
 }
 
 impl BadCertificate {
+    /// One without a copy, which HAProxy has rejected with this message.
+    pub fn new(path: &str, message: &str) -> BadCertificate {
+        let modified = modified(path);
+        let reason = if modified.is_some() { message } else { "it does not exist" };
+        BadCertificate { reason: reason.to_owned(), copy: None, modified }
+    }
+
     /// Whether it is another one now, which may be good.
     pub fn has_changed(&self, path: &str) -> bool {
         modified(path) != self.modified

@@ -15,11 +15,12 @@ pub fn section(port: &Port<'_>, values: &Values<'_>) -> Result<Section, String> 
         http_rules(port, values, &mut text)?;
     }
     allowed_networks(port, values, &mut text)?;
-    let mut has_cookies = false;
     if route.is_http {
         redirect_root(port, values, &mut text)?;
-        has_cookies = route.is_sticky && cookies(port, values, &mut text)?;
     }
+    // Marathon-LB writes cookies in mode tcp too, where they apply if a template changes the mode.
+    let is_sticky = route.is_sticky && (route.is_http || port.options.is_standalone());
+    let has_cookies = is_sticky && cookies(port, values, &mut text)?;
     health_check(port, values, &mut text)?;
     let servers = Servers::new(port, values, has_cookies)?;
     let backend = Backend {

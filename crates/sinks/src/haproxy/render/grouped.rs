@@ -6,7 +6,7 @@
 use super::head::use_defaults_for_tcp;
 use super::hosts::Rules;
 use super::port::{Port, cleaned};
-use super::shared::{certificates, map_lookup, push_rules, write};
+use super::shared::{certificates, push_rules, write};
 use crate::haproxy::configuration::hex;
 use crate::haproxy::settings::Options;
 use crate::haproxy::templates::{Placeholder, Templates, Value, Values};
@@ -28,7 +28,7 @@ struct Group {
 }
 
 impl Groups {
-    /// Adds a port with its rules for each host; without rules its hosts are in the map file.
+    /// Adds a port with its rules for each host.
     pub fn add(&mut self, port: &Port<'_>, rules: Vec<Rules>) {
         let route = port.route;
         let mut rules = rules.into_iter();
@@ -68,9 +68,6 @@ impl Groups {
             let mut text = write(templates, "HTTPS_GROUPED_VHOST_FRONTEND_HEAD", &values);
             group.rules.sort_by_key(|(weight, _)| std::cmp::Reverse(*weight));
             push_rules(&mut text, group.rules.iter().map(|(_, rules)| rules));
-            if options.haproxy_map {
-                text.push_str(&map_lookup(options, templates, "MAP_HTTPS_FRONTEND_ACL"));
-            }
             text.push_str(&write(templates, "HTTPS_GROUPED_VHOST_BACKEND_HEAD", &values));
             texts.push(text);
         }

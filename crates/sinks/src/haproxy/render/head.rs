@@ -16,6 +16,9 @@ defaults http from all
 /// The sections before those of apps. The first is `global`, to which the configuration adds its own description.
 pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
     let head = templates.replacement("HEAD");
+    if options.is_standalone() {
+        return vec![Section { text: head.unwrap_or_default().to_owned(), backend: None }];
+    }
     let has_user = head.is_some_and(defines_user);
     let mut text = match head {
         Some(head) => without_own_keys(head),
@@ -87,7 +90,7 @@ fn defines_user(head: &str) -> bool {
 }
 
 /// The options of `HAPROXY_GLOBAL_DEFAULT_OPTIONS`, sorted and without duplicates.
-fn default_options(templates: &Templates) -> String {
+pub fn default_options(templates: &Templates) -> String {
     let options = write(templates, "GLOBAL_DEFAULT_OPTIONS", &Values::default());
     let mut options: Vec<&str> =
         options.split(',').map(str::trim).filter(|option| !option.is_empty()).collect();

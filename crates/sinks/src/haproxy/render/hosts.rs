@@ -23,8 +23,10 @@ pub struct PortRules {
     /// Rules for port 443: for each host if hosts are grouped, otherwise one element.
     pub https: Vec<Rules>,
     pub app: Rules,
-    /// Whether the hosts are in the map file.
-    pub maps_hosts: bool,
+    /// Whether port 80 finds the hosts in the map file.
+    pub maps_http: bool,
+    /// Whether port 443 does.
+    pub maps_https: bool,
     /// Whether the app is in the map file.
     pub maps_app: bool,
 }
@@ -78,10 +80,10 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
     let http = http_templates(port);
     let is_plain = port.path.is_none() && port.frontend_auth().is_none();
     if is_plain
-        && !port.route.redirects_to_https
+        && !port.redirects_hosts()
         && uses_map(&[http, &["MAP_HTTP_FRONTEND_ACL", "MAP_HTTP_FRONTEND_ACL_ONLY"]].concat())
     {
-        rules.maps_hosts = true;
+        rules.maps_http = true;
     } else {
         let mut text = String::new();
         for name in http {
@@ -89,8 +91,10 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
         }
         rules.http = Rules::new(text);
     }
-    if is_plain && uses_map(&["HTTPS_FRONTEND_ACL", "MAP_HTTPS_FRONTEND_ACL"]) {
-        rules.maps_hosts = true;
+    // With the map, the frontend of one host would serve all others, without their certificates and options.
+    let is_shared = !port.options.group_https_by_vhost;
+    if is_plain && is_shared && uses_map(&["HTTPS_FRONTEND_ACL", "MAP_HTTPS_FRONTEND_ACL"]) {
+        rules.maps_https = true;
     } else {
         rules.https = https(port, &mut values)?;
     }
@@ -110,7 +114,7 @@ fn own(port: &Port<'_>, name: &'static str, in_map_mode: &str) -> &'static str {
 fn http_templates(port: &Port<'_>) -> &'static [&'static str] {
     let has_one = port.route.hosts.len() == 1;
     let has_auth = port.frontend_auth().is_some();
-    match (has_one, port.path.is_some(), has_auth, port.route.redirects_to_https) {
+    match (has_one, port.path.is_some(), has_auth, port.redirects_hosts()) {
         (true, false, false, false) => &[ACL],
         (true, false, true, false) => &["HTTP_FRONTEND_ACL_WITH_AUTH"],
         (true, false, _, true) => &[ACL, "BACKEND_REDIRECT_HTTP_TO_HTTPS"],

@@ -7,11 +7,13 @@ use super::hosts;
 use super::shared::Shared;
 use crate::haproxy::configuration::Section;
 use crate::haproxy::route::{Auth, Route};
-use crate::haproxy::settings::Options;
+use crate::haproxy::settings::{Dialect, Options};
 use crate::haproxy::templates::{
     self, Pattern, Placeholder, Templates, Value, Values, Words, quote,
 };
 use std::collections::BTreeMap;
+
+const REDIRECT: &str = "BACKEND_REDIRECT_HTTP_TO_HTTPS";
 
 /// A published port while it is rendered.
 pub struct Port<'a> {
@@ -98,8 +100,30 @@ impl<'a> Port<'a> {
         if !self.route.is_http {
             head::use_defaults_for_tcp(&mut out, self.templates);
         }
+        if self.route.redirects_to_https && !self.redirects_hosts() {
+            self.own_redirect(values, &mut out)?;
+        }
         self.write("FRONTEND_BACKEND_GLUE", values, &mut out)?;
         Ok(out)
+    }
+
+    /// Whether port 80 redirects requests for the hosts. servicerouter's template is for the app's own frontend.
+    pub fn redirects_hosts(&self) -> bool {
+        let is_own = self.options.dialect == Dialect::Servicerouter
+            && (self.route.hosts.is_empty() || self.templates.replacement(REDIRECT).is_some());
+        self.route.redirects_to_https && !is_own
+    }
+
+    /// servicerouter's redirect. A second `bind *:80` would get half of the connections for all hosts.
+    fn own_redirect(&self, values: &Values<'_>, out: &mut String) -> Result<(), String> {
+        if self.templates.replacement(REDIRECT).is_some() {
+            return self.write(REDIRECT, values, out);
+        }
+        if self.route.bind_address != "*" {
+            out.push_str(&format!("  bind {}:80\n", self.route.bind_address));
+        }
+        out.push_str("  redirect scheme https if !{ ssl_fc }\n");
+        Ok(())
     }
 
     /// Writes the template of this name: that of the label, if there is one.

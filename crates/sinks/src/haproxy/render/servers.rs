@@ -3,7 +3,7 @@
 use super::port::{Port, spaced};
 use crate::haproxy::configuration::{ServerLine, hex};
 use crate::haproxy::route::BackendServer;
-use crate::haproxy::settings::Runtime;
+use crate::haproxy::settings::{Dialect, Runtime};
 use crate::haproxy::templates::{Placeholder, Value, Values, quote};
 use sha1::{Digest, Sha1};
 use std::borrow::Cow;
@@ -55,7 +55,12 @@ impl<'a> Servers<'a> {
 
     /// The line of a server.
     pub fn line(&self, server: &BackendServer) -> Result<ServerLine, String> {
-        let cookie = if self.has_cookies { cookie(&server.name) } else { String::new() };
+        let cookie = match self.port.options.dialect {
+            _ if !self.has_cookies => String::new(),
+            Dialect::Sink => cookie(&server.name),
+            Dialect::MarathonLb => format!(" check{}", cookie(&server.name)),
+            Dialect::Servicerouter => format!(" check cookie {}", server.name),
+        };
         let BackendServer { name, host, address, check_port, .. } = server;
         Ok(ServerLine {
             name: name.clone(),
@@ -132,7 +137,8 @@ fn check_words(
 ) -> Result<String, String> {
     let Some(check) = &port.check else {
         // Without a check, clients would stay with a dead server for ever.
-        let is_needed = port.route.is_sticky && port.options.checks;
+        let is_needed =
+            port.route.is_sticky && port.options.checks && !port.options.is_standalone();
         return Ok(if is_needed { " check".to_owned() } else { String::new() });
     };
     let name = match port.route.is_http {

@@ -45,7 +45,7 @@ impl<'a> Shared<'a> {
     pub fn add(&mut self, port: &Port<'_>, mut rules: PortRules) {
         let route = port.route;
         self.last_app = Some(route.app.clone());
-        if rules.maps_hosts {
+        if rules.maps_http || rules.maps_https {
             self.hosts.extend(route.hosts.iter().map(|host| (host.clone(), route.backend.clone())));
         }
         if rules.maps_app {
@@ -104,7 +104,14 @@ impl<'a> Shared<'a> {
             text = text.replacen(bind.0, bind.1, 1);
         }
         push_rules(&mut text, rules);
-        if self.options.haproxy_map {
+        let is_mapped = |(_, rules): &(i64, PortRules)| match head {
+            "HTTP_FRONTEND_HEAD" => rules.maps_http,
+            "HTTPS_FRONTEND_HEAD" => rules.maps_https,
+            _ => rules.maps_app,
+        };
+        // The sink adds entries without a reload, so it needs the rule before the first one.
+        let is_needed = !self.options.is_standalone() || self.ports.iter().any(is_mapped);
+        if self.options.haproxy_map && is_needed {
             text.push_str(&map_lookup(self.options, self.templates, map));
         }
         text
@@ -127,7 +134,7 @@ pub fn push_rules<'r>(text: &mut String, rules: impl Iterator<Item = &'r Rules> 
 }
 
 /// The rule that looks up the backend in a map file.
-pub fn map_lookup(options: &Options, templates: &Templates, name: &'static str) -> String {
+fn map_lookup(options: &Options, templates: &Templates, name: &'static str) -> String {
     let mut values = Values::default();
     values
         .set(Placeholder::HaproxyDir, Value::Word(options.directory.to_str().unwrap_or_default()));

@@ -61,6 +61,8 @@ enum Holder {
 pub struct Holders {
     ports: HashMap<u16, Vec<(String, Holder)>>,
     others: HashMap<Claim, Text>,
+    /// Whether several apps may have a port or host, as in Marathon-LB.
+    may_share: bool,
 }
 
 impl Holders {
@@ -69,6 +71,7 @@ impl Holders {
         let mut holders = Holders {
             ports: HashMap::with_capacity(apps),
             others: HashMap::with_capacity(2 * apps),
+            may_share: options.is_standalone(),
         };
         let shared = [&options.http_bind, &options.https_bind];
         let shared = shared.into_iter().filter(|_| options.bind_http_https);
@@ -126,9 +129,31 @@ impl Holders {
     /// The first of the claims that someone else has, as a complaint.
     pub fn conflict(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Complaint> {
         claims.iter().find_map(|(claim, index)| {
-            let holder = self.holder(claim).filter(|holder| *holder != Holder::App(app.clone()))?;
-            Some(complaint(claim, *index, &holder))
+            let holder = self.other_holder(app, claim)?;
+            (!self.is_shared(claim, &holder)).then(|| complaint(claim, *index, &holder))
         })
+    }
+
+    /// The first of the claims that the app gets although another one has it too, as a complaint.
+    pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Complaint> {
+        claims.iter().filter(|_| self.may_share).find_map(|(claim, index)| {
+            let Complaint { cause, detail } =
+                complaint(claim, *index, &self.other_holder(app, claim)?);
+            let result = match claim {
+                Claim::Port(..) => "each connection goes to one of them at random",
+                _ => "the one with the higher weight gets all requests, else the first by id",
+            };
+            let detail = format!("app {}: {detail}; until then {result}", app.escape_debug());
+            Some(Complaint { cause, detail })
+        })
+    }
+
+    fn other_holder(&self, app: &Text, claim: &Claim) -> Option<Holder> {
+        self.holder(claim).filter(|holder| *holder != Holder::App(app.clone()))
+    }
+
+    fn is_shared(&self, claim: &Claim, holder: &Holder) -> bool {
+        self.may_share && matches!(holder, Holder::App(_)) && !matches!(claim, Claim::Name(_))
     }
 }
 

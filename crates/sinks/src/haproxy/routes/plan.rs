@@ -3,7 +3,7 @@
 use super::super::app::{App, Definition, Kind};
 use super::super::labels::{self, Ignored, PortLabels};
 use super::super::route::Route;
-use super::super::settings::Options;
+use super::super::settings::{Dialect, Options};
 use super::claims::Claim;
 use model::{AppCheck, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,6 +87,9 @@ pub fn plan<'a>(
 
 /// Whether a router publishes what has these groups.
 fn is_published(groups: &[String], options: &Options) -> bool {
+    if options.dialect == Dialect::Servicerouter && options.groups.is_empty() {
+        return groups.is_empty();
+    }
     options.groups.iter().any(|own| own == "*" || groups.contains(own))
 }
 
@@ -114,6 +117,9 @@ impl Plan<'_> {
         let own_check = check_of(&self.definition, index);
         let by_check = own_check.as_ref().is_some_and(|check| check.protocol == "HTTP");
         route.is_http = is_http.unwrap_or(by_check || !route.hosts.is_empty() || !has_port);
+        if options.dialect == Dialect::Servicerouter {
+            route.is_http = is_http == Some(true) || !route.hosts.is_empty();
+        }
         route.check = own_check;
         if let (None, Some(other)) = (&route.check, check_index) {
             route.check = check_of(&self.definition, other);
@@ -122,7 +128,7 @@ impl Plan<'_> {
         if !options.checks {
             route.check = None;
         }
-        self.remove_pointless(&mut route);
+        self.remove_pointless(&mut route, options);
         self.check_path(&route, options);
         if route.path.is_some() && route.weight == 0 {
             route.weight = 1;
@@ -141,7 +147,7 @@ impl Plan<'_> {
     }
 
     /// Removes what has no effect without another label.
-    fn remove_pointless(&mut self, route: &mut Route) {
+    fn remove_pointless(&mut self, route: &mut Route, options: &Options) {
         let index = route.index;
         if !route.is_http && !route.hosts.is_empty() {
             self.ignore(index, "VHOST", "connections in mode tcp have no host; change", "MODE");
@@ -150,7 +156,9 @@ impl Plan<'_> {
             if route.path.take().is_some() {
                 self.ignore(index, "PATH", "it has no effect without", "VHOST");
             }
-            if std::mem::take(&mut route.redirects_to_https) {
+            // servicerouter redirects at the app's own port.
+            let needs_host = options.dialect != Dialect::Servicerouter;
+            if needs_host && std::mem::take(&mut route.redirects_to_https) {
                 self.ignore(index, "REDIRECT_TO_HTTPS", "it has no effect without", "VHOST");
             }
         }

@@ -2,12 +2,13 @@
 
 use super::super::app::{App, Condition, Task};
 use super::super::route::{BackendServer, Route};
+use super::super::settings::{Dialect, Options};
 use std::cmp::Reverse;
 use std::fmt::Write;
 use std::net::SocketAddr;
 
 /// The servers of a route, by host, then port.
-pub fn servers(app: &App, route: &Route) -> Vec<BackendServer> {
+pub fn servers(app: &App, route: &Route, options: &Options) -> Vec<BackendServer> {
     let index = route.index;
     let endpoint = |task: &Task, index: usize| task.endpoints.get(index).copied().flatten();
     let mut tasks: Vec<(SocketAddr, &Task)> =
@@ -22,10 +23,18 @@ pub fn servers(app: &App, route: &Route) -> Vec<BackendServer> {
             Some(other) => endpoint(task, other).map(|endpoint| endpoint.port()),
             None => check.and_then(|check| check.port),
         };
+        let check_port = match options.is_standalone() {
+            // Marathon-LB names the port even if it is the server's own.
+            true => other.or(route.check_index.map(|_| address.port())),
+            false => other.filter(|port| *port != address.port()),
+        };
         BackendServer {
-            name: name(&task.host, address),
+            name: match options.dialect {
+                Dialect::Servicerouter => cleaned(format!("{}_{}", task.host, address.port())),
+                Dialect::Sink | Dialect::MarathonLb => name(&task.host, address),
+            },
             address,
-            check_port: other.filter(|port| check.is_some() && *port != address.port()),
+            check_port: check_port.filter(|_| check.is_some()),
             host: task.host.clone(),
             instance: task.instance.clone(),
             condition: task.condition,
@@ -49,6 +58,11 @@ fn name(host: &str, address: SocketAddr) -> String {
         name.insert_str(0, host);
     }
     write!(name, "_{}", address.port()).expect("a string accepts all text");
+    cleaned(name)
+}
+
+/// A name with `_` for each character that it cannot have.
+fn cleaned(name: String) -> String {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
     if name.chars().all(|letter| is_allowed(letter) || letter == '_') {
         return name;

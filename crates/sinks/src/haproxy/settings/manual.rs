@@ -1,12 +1,19 @@
-//! The tables of `docs/manual/sink-haproxy.md`.
+//! The tables of labels and templates, for `--longhelp` and `docs/manual/sink-haproxy.md`.
 
-use super::KEYS;
 use crate::haproxy::labels::{LABELS, Label};
 use crate::haproxy::templates::{Scope, TEMPLATES, Template};
 
-fn label(label: &Label) -> String {
-    let Label { name, form, default, about, .. } = label;
-    format!("| `{name}` | {form} | {about} | {default} |")
+/// The rows of the table of labels, in Markdown.
+pub fn labels() -> Vec<String> {
+    let row = |Label { name, form, default, about, .. }: &Label| {
+        format!("| `{name}` | {form} | {about} | {default} |")
+    };
+    LABELS.iter().map(row).collect()
+}
+
+/// The rows of the table of templates, in Markdown.
+pub fn templates() -> Vec<String> {
+    TEMPLATES.iter().map(template).collect()
 }
 
 fn template(template: &Template) -> String {
@@ -21,12 +28,21 @@ fn template(template: &Template) -> String {
     format!("| `{}` | {by} | {names} |", template.name)
 }
 
-#[test]
-fn the_manual_has_all_keys_labels_and_templates() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/manual/sink-haproxy.md");
-    let page = std::fs::read_to_string(page).expect("the page");
-    let keys = KEYS.iter().map(|key| key.row());
-    let rows = keys.chain(LABELS.iter().map(label)).chain(TEMPLATES.iter().map(template));
-    let missing: Vec<String> = rows.filter(|row| !page.lines().any(|line| line == row)).collect();
-    assert!(missing.is_empty(), "the manual lacks\n{}", missing.join("\n"));
+#[cfg(test)]
+mod tests {
+    use super::super::KEYS;
+
+    #[test]
+    fn the_manual_has_all_keys_labels_and_templates() {
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/manual/sink-haproxy.md");
+        let page = std::fs::read_to_string(page).expect("the page");
+        let keys = KEYS.iter().map(|key| key.row());
+        let missing: Vec<String> =
+            keys.filter(|row| !page.lines().any(|line| line == row)).collect();
+        assert!(missing.is_empty(), "the manual lacks\n{}", missing.join("\n"));
+        for rows in [super::labels(), super::templates()] {
+            let table = format!("---|\n{}\n\n", rows.join("\n"));
+            assert!(page.contains(&table), "the manual needs exactly\n{}", rows.join("\n"));
+        }
+    }
 }

@@ -20,9 +20,22 @@ pub enum Runtime {
     None,
 }
 
+/// Whose configuration is written. The commands that replace other programs keep more of their behaviour than the sink.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Dialect {
+    /// That of the sink.
+    #[default]
+    Sink,
+    /// That of `marathon_lb.py`.
+    MarathonLb,
+    /// That of `servicerouter.py`.
+    Servicerouter,
+}
+
 /// What decides about the text of the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Options {
+    pub dialect: Dialect,
     /// The name of the sink.
     pub name: String,
     pub groups: Vec<String>,
@@ -93,6 +106,7 @@ impl Options {
         let Surroundings { http, environment, template_files, socket, open_files, has_own_user } =
             surroundings;
         Options {
+            dialect: Dialect::Sink,
             name: name.to_owned(),
             groups: texts(&GROUPS),
             directory: Path::new(settings.text(&CONFIG))
@@ -132,6 +146,11 @@ impl Options {
 }
 
 impl Options {
+    /// Whether a command writes the file, and something else runs HAProxy.
+    pub fn is_standalone(&self) -> bool {
+        self.dialect != Dialect::Sink
+    }
+
     /// Whether a complaint only says that this machine lacks what a default needs: a certificate, or open files. Then no
     /// one has to act, unless an app redirects its clients to port 443.
     pub fn has_expected(&self, complaint: &Complaint, redirects_to_https: bool) -> bool {

@@ -141,7 +141,7 @@ frontend marathon_https_in
     global(
         "HTTPS_GROUPED_VHOST_BACKEND_HEAD",
         &[Name],
-        "\nbackend {name}\n  mode tcp\n  server loopback abns@{name} send-proxy-v2\n",
+        "\nbackend {name}\n  mode tcp\n  server loopback-for-tls abns@{name} send-proxy-v2\n",
     ),
     global(
         "HTTPS_GROUPED_VHOST_FRONTEND_ACL",

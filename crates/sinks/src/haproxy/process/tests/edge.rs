@@ -169,6 +169,7 @@ pub fn build(state: &State, socket: &Path, without: &BTreeSet<Text>) -> Configur
         "defaults\n  mode http\n  timeout connect 5s\n  timeout client 1m\n  timeout server 1m\n\n";
     let section = |text: String| Section { text, backend: None }.into();
     let mut configuration = Configuration {
+        has_whole_head: false,
         name: "edge".into(),
         maxconn: 100,
         sections: vec![section(head), section(defaults.into())],

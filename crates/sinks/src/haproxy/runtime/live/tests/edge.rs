@@ -79,6 +79,7 @@ impl Edge {
         let section = |text: String| Section { text, backend: None }.into();
         let text = "backend b\n  balance roundrobin\n".to_owned();
         Configuration {
+            has_whole_head: false,
             name: "edge".into(),
             maxconn: 200,
             sections: vec![

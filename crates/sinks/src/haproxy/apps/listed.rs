@@ -1,0 +1,63 @@
+//! The apps that a command has read from Marathon itself.
+
+use super::super::app::{App, Condition, Definition, Kind, Task};
+use super::super::labels;
+use super::Apps;
+use super::groups::{self, Member};
+use catalog::InstanceKey;
+use model::{Folded, Index, Tenant};
+use seams::{BalancedApp, BalancedTask, Complaint};
+use std::sync::Arc;
+
+/// The apps with the tasks that may get traffic: all, or with `health_check` the healthy ones.
+pub fn apps(listed: &[BalancedApp], health_check: bool) -> Apps {
+    let mut complaints = Vec::new();
+    let mut members: Vec<Member<'_>> =
+        listed.iter().map(|app| member(app, health_check, &mut complaints)).collect();
+    members.sort_by(|one, other| one.app.id.cmp(&other.app.id));
+    members.dedup_by(|later, first| later.app.id == first.app.id);
+    Apps { apps: groups::join(members, &mut complaints), complaints }
+}
+
+fn member<'l>(
+    listed: &'l BalancedApp,
+    health_check: bool,
+    complaints: &mut Vec<Complaint>,
+) -> Member<'l> {
+    let BalancedApp { app, settings, tasks } = listed;
+    let mut ignored = Vec::new();
+    let pairs = settings.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let definition = Definition {
+        kind: Kind::App,
+        version: app.version.clone(),
+        labels: labels::normalised(pairs, &mut ignored),
+        service_ports: app.service_ports.clone(),
+        checks: app.checks.clone(),
+    };
+    complaints.extend(ignored.into_iter().map(|why| Complaint {
+        cause: "label has no effect",
+        detail: format!("app {}: {why}", app.id.escape_debug()),
+    }));
+    let used = || tasks.iter().filter(|task| task.is_healthy || !health_check);
+    Member {
+        app: App {
+            id: app.id.clone(),
+            definition: Arc::new(definition),
+            since: Index(0),
+            tasks: used().map(task).collect(),
+        },
+        marathon: Some(app),
+        unhealthy: used().filter(|task| !task.is_healthy).count(),
+    }
+}
+
+fn task(task: &BalancedTask) -> Task {
+    let (node, id) = (Folded::new(&task.host), Folded::new(&task.id));
+    Task {
+        instance: InstanceKey { tenant: Tenant::DEFAULT, node, id },
+        since: Index(0),
+        host: task.host.clone(),
+        endpoints: task.endpoints.clone(),
+        condition: Condition::Ready,
+    }
+}

@@ -3,6 +3,7 @@
 //! The apps are services with labels, and HAProxy opens their ports on a loopback address of its own.
 
 mod churn;
+pub mod marathon_lb;
 mod router;
 mod size;
 

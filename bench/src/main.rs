@@ -75,6 +75,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "mesos-dns", run: mesos_dns::run, seconds: 45, needs: &[KNOT] },
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
+    Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
     Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },

@@ -1,0 +1,101 @@
+//! One run of `rutter marathon-lb`, from its start to its end, with the read of thousands of apps.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpListener};
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use fakes::fixtures;
+use serde_json::{Value, json};
+
+use crate::measure::{ROUNDS, Spread};
+use crate::process::private_directory;
+
+const APPS: u16 = 5_000;
+const TASKS: u16 = 3;
+const LIMIT_MS: f64 = 400.0;
+
+/// A certificate with its key, without which HAProxy rejects port 443.
+const CERTIFICATE: &str = concat!(
+    include_str!("../../../crates/agent/src/probe/tls/server.pem"),
+    include_str!("../../../crates/agent/src/probe/tls/server_key.pem")
+);
+
+/// Measures runs that write a new file, with and without HAProxy's validation, and runs that find no change.
+pub fn run() -> Result<()> {
+    let body = apps()?;
+    println!("  {APPS} apps with {TASKS} tasks each, a response of {} KB", body.len() / 1000);
+    let (marathon, directory) = (serve(body)?, private_directory()?);
+    let (directory, file) = (directory.path(), directory.path().join("haproxy.cfg"));
+    std::fs::write(directory.join("cert.pem"), CERTIFICATE)?;
+    let (mut written, mut unchanged, mut validated) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        std::fs::write(&file, "")?;
+        written.push(once(marathon, directory, &["--skip-validation"])?);
+        unchanged.push(once(marathon, directory, &[])?);
+        std::fs::write(&file, "")?;
+        validated.push(once(marathon, directory, &[])?);
+        let servers = std::fs::read_to_string(&file)?.matches("\n  server 10_").count();
+        ensure!(servers == usize::from(APPS * TASKS), "{servers} servers are in the file");
+    }
+    let written = Spread::of(written);
+    println!("  read, rendered and written: {} ms", written.show(0));
+    println!("  to the limit of {LIMIT_MS:.0} ms: × {:.2}", written.median / LIMIT_MS);
+    println!("  without a change: {} ms", Spread::of(unchanged).show(0));
+    println!("  written after `haproxy -c`: {} ms", Spread::of(validated).show(0));
+    Ok(())
+}
+
+/// The milliseconds of one run.
+fn once(marathon: SocketAddr, directory: &Path, flags: &[&str]) -> Result<f64> {
+    let mut command = Command::new(std::env::var_os("RUTTER_BIN").context("no RUTTER_BIN")?);
+    command.args(["marathon-lb", "-m", &marathon.to_string(), "--group=external", "-H"]);
+    command.args(["--haproxy-config=haproxy.cfg", "--ssl-certs=cert.pem", "--root=."]);
+    command.args(flags).current_dir(directory).env("TMPDIR", directory);
+    let began = Instant::now();
+    let output = command.output()?;
+    let took = began.elapsed();
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(took.as_secs_f64() * 1e3)
+}
+
+/// The response to `/v2/apps`: copies of a recorded app with a health check, each with a port and a host of its own.
+fn apps() -> Result<String> {
+    let recorded = fixtures::json("marathon/apps.json");
+    let mut recorded = recorded["apps"].as_array().into_iter().flatten();
+    let model = recorded.find(|app| app["id"] == "/nginx2").context("the recorded app")?;
+    let app = |number: u16| {
+        let task = |index: u16| {
+            let mut task = model["tasks"][0].clone();
+            task["id"] = json!(format!("app-{number}.35b05b03-9741-11e9-a1b2-70b3d580000{index}"));
+            task["host"] = json!(format!("10.0.{index}.{}", number % 200 + 1));
+            task["ports"] = json!([20_000 + number]);
+            task
+        };
+        let mut app = model.clone();
+        app["id"] = json!(format!("/app-{number}"));
+        app["container"]["portMappings"][0]["servicePort"] = json!(10_000 + number);
+        app["labels"]["HAPROXY_0_VHOST"] = json!(format!("app-{number}.example"));
+        app["tasks"] = (0..TASKS).map(task).collect();
+        app
+    };
+    Ok(json!({ "apps": (0..APPS).map(app).collect::<Vec<Value>>() }).to_string())
+}
+
+/// Answers each request with this body, in one piece. The fake Marathon would cut it into many.
+fn serve(body: String) -> Result<SocketAddr> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?;
+    let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let head = BufReader::new(&client).lines().map_while(Result::ok);
+            head.take_while(|line| !line.is_empty()).for_each(drop);
+            // The command reports a response that it does not get.
+            let _ = client.write_all(response.as_bytes());
+        }
+    });
+    Ok(address)
+}

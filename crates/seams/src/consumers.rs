@@ -7,6 +7,7 @@
 
 use catalog::{Touched, Watch};
 use model::Index;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -15,11 +16,46 @@ use tokio::time::Instant;
 /// The consumers of one catalog.
 #[derive(Default)]
 pub struct Consumers {
-    others: Mutex<Vec<Consumer>>,
+    others: Mutex<Others>,
     projections: Position,
 }
 
-/// A consumer of some keys; removed once its position is dropped.
+/// The consumers by their keys, so that a write costs nothing for those that it does not concern.
+#[derive(Default)]
+struct Others {
+    /// By the address of the position, which its weak pointer keeps from being reused.
+    consumers: BTreeMap<usize, Consumer>,
+    by_key: ByWatch,
+    by_prefix: ByWatch,
+}
+
+type ByWatch = BTreeMap<Watch, BTreeSet<usize>>;
+
+impl Others {
+    fn table(&mut self, watch: &Watch) -> &mut ByWatch {
+        if matches!(watch, Watch::KvPrefix(_)) { &mut self.by_prefix } else { &mut self.by_key }
+    }
+
+    fn remove(&mut self, id: usize) {
+        for watch in self.consumers.remove(&id).into_iter().flat_map(|one| one.watches) {
+            let table = self.table(&watch);
+            if table.get_mut(&watch).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
+                table.remove(&watch);
+            }
+        }
+    }
+
+    fn concerned(&self, touched: &Touched) -> Vec<usize> {
+        if touched.is_everything() || self.consumers.is_empty() {
+            return self.consumers.keys().copied().collect();
+        }
+        let of_keys = touched.keys().filter_map(|key| self.by_key.get(key));
+        let prefixes = self.by_prefix.iter().filter(|(prefix, _)| touched.concerns(prefix));
+        of_keys.chain(prefixes.map(|(_, ids)| ids)).flatten().copied().collect()
+    }
+}
+
+/// A consumer of some keys; removed once its position is dropped and it is concerned, or another one is added.
 struct Consumer {
     watches: Vec<Watch>,
     position: Weak<Position>,
@@ -53,9 +89,25 @@ impl Consumers {
     /// Adds a consumer of these keys. It must load its first view after this call.
     pub fn add(&self, watches: &[Watch]) -> Arc<Position> {
         let position = Arc::new(Position::default());
-        let consumer = Consumer { watches: watches.to_vec(), position: Arc::downgrade(&position) };
-        lock(&self.others).push(consumer);
+        let mut others = lock(&self.others);
+        let dropped = others.consumers.iter().filter(|(_, one)| one.position.strong_count() == 0);
+        let dropped: Vec<usize> = dropped.map(|(id, _)| *id).collect();
+        dropped.into_iter().for_each(|id| others.remove(id));
+        drop(others);
+        self.rewatch(&position, watches);
         position
+    }
+
+    /// Replaces the keys of a consumer. A view that it has loaded before this call may lack changes of the new ones.
+    pub fn rewatch(&self, position: &Arc<Position>, watches: &[Watch]) {
+        let id = Arc::as_ptr(position).addr();
+        let mut others = lock(&self.others);
+        others.remove(id);
+        for watch in watches {
+            others.table(watch).entry(watch.clone()).or_default().insert(id);
+        }
+        let consumer = Consumer { watches: watches.to_vec(), position: Arc::downgrade(position) };
+        others.consumers.insert(id, consumer);
     }
 
     /// The position of the data that is derived from each view, which includes the DNS table.
@@ -71,13 +123,12 @@ impl Consumers {
         // A consumer that is added in the meantime would miss the change and load the old view, so it has to wait.
         let mut others = lock(&self.others);
         self.projections.touch(old, new);
-        others.retain(|consumer| {
-            let Some(position) = consumer.position.upgrade() else { return false };
-            if consumer.watches.iter().any(|watch| touched.concerns(watch)) {
-                position.touch(old, new);
+        for id in others.concerned(touched) {
+            match others.consumers.get(&id).and_then(|consumer| consumer.position.upgrade()) {
+                Some(position) => position.touch(old, new),
+                None => others.remove(id),
             }
-            true
-        });
+        }
         show();
     }
 }
@@ -232,8 +283,8 @@ mod tests {
             assert!(consumers.others.try_lock().is_err());
         });
         drop(consumers.add(&[watch("a")]));
-        publish(&consumers, "b", 2, 3);
-        assert_eq!(lock(&consumers.others).len(), 0, "a dropped consumer is removed");
+        publish(&consumers, "a", 2, 3);
+        assert_eq!(lock(&consumers.others).consumers.len(), 0, "a dropped consumer is removed");
     }
 
     #[tokio::test]

@@ -11,8 +11,14 @@ use std::time::Duration;
 
 /// Something outside that follows the catalog.
 pub trait Sink: Send {
-    /// The keys whose changes matter to it.
+    /// The keys whose changes matter to it. They may be others after each view.
     fn watches(&self) -> Vec<Watch>;
+
+    /// Whether it fetches the rows that it reads on a client agent. Otherwise each view has all nodes, instances and
+    /// checks.
+    fn fetches_rows(&self) -> bool {
+        false
+    }
 
     /// Called once, before the first view: the catalog may not be complete yet. A sink that controls a program can start
     /// it in its last state. Returns what is wrong.

@@ -12,7 +12,7 @@ use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use seams::{
     Applied, BoxFuture, Complaint, LoggedComplaints, Position, Reader, Sink, SinkAccess,
-    SinkReport, Sinks, Sources,
+    SinkReport, Sinks, Sources, Subscription,
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -214,13 +214,14 @@ impl Follower {
         self.progress.send_modify(|progress| progress.complaints = complaints);
         first_reads.await;
         self.progress.send_modify(|progress| progress.complaints.clear());
-        let subscription = self.reader.subscribe(&self.watches);
+        let mut subscription = self.reader.subscribe(&self.watches);
         loop {
             let began = Instant::now();
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
             let Applied { is_complete, complaints } = self.apply(&view).await;
-            self.position.applied(view.index(), began, is_complete);
+            let may_have_missed = self.watch_anew(&mut subscription, &view);
+            self.position.applied(view.index(), began, is_complete && !may_have_missed);
             self.log(&mut logged, &complaints);
             self.progress.send_modify(|progress| {
                 progress.began = None;
@@ -229,17 +230,35 @@ impl Follower {
                     progress.succeeded = Some(SystemTime::now());
                 }
             });
-            tokio::select! {
-                () = subscription.changed() => {}
-                () = self.sink.changed() => {}
+            if !may_have_missed {
+                tokio::select! {
+                    () = subscription.changed() => {}
+                    () = self.sink.changed() => {}
+                }
             }
         }
+    }
+
+    /// Follows the keys that the sink has after a view. Returns whether one of them may have changed since that view.
+    fn watch_anew(&mut self, subscription: &mut Subscription, applied: &View) -> bool {
+        let watches = self.sink.watches();
+        if watches == self.watches {
+            return false;
+        }
+        *subscription = self.reader.subscribe(&watches);
+        self.reader.consumers().rewatch(&self.position, &watches);
+        self.watches = watches;
+        !std::ptr::eq(&*self.reader.view(), applied)
     }
 
     /// The newest view. A client agent first fetches all services: from a part, a sink would remove the others.
     fn whole_view(&self) -> impl Future<Output = Arc<View>> + use<> {
         let reader = Arc::clone(&self.reader);
+        let fetches_rows = self.sink.fetches_rows();
         async move {
+            if fetches_rows {
+                return reader.view();
+            }
             loop {
                 match reader.hold(Interest::Registry(Tenant::DEFAULT), LONGEST_APPLY).await {
                     Ok(view) => return view,

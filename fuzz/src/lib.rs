@@ -14,6 +14,7 @@
 //! | `mesos` | the state of a Mesos master, or its events | they are read the same wherever they are cut |
 //! | `ecs_event` | an event of EventBridge | a task has an id, and is the same in a notification of SNS |
 //! | `filter` | an expression | a written expression is parsed unchanged; `not` inverts each result |
+//! | `template` | a template of Go | it ends within its limits; an error has a valid line |
 //! | `registration` | the body of a write | an accepted write can be applied, logged, stored and served by DNS |
 //! | `cloud_map` | the body of a request to Cloud Map | it is decoded and validated without a panic |
 //! | `route53` | a body, a name or a path for Route 53 | written XML and printed names are parsed unchanged |
@@ -41,6 +42,7 @@ mod peers;
 mod registrations;
 #[path = "../../crates/sources/src/task.rs"]
 mod task;
+mod templates;
 mod world;
 
 /// A target by its name.
@@ -57,6 +59,7 @@ pub const TARGETS: &[Target] = &[
     ("mesos", masters::mesos),
     ("ecs_event", ecs::event),
     ("filter", filters::filter),
+    ("template", templates::template),
     ("registration", registrations::registration),
     ("cloud_map", httpapi::cloud_map::fuzz),
     ("route53", httpapi::route53::parse_all),

@@ -27,6 +27,11 @@ pub fn path_escape(text: &str) -> String {
     utf8_percent_encode(text, IN_PATH).to_string()
 }
 
+/// Reverses [`query_escape`]. An invalid escape stays as it is.
+pub fn query_unescape(text: &str) -> String {
+    percent_encoding::percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,8 @@
 use super::pattern::{MAX_NESTING, complaint, translate_with_groups};
 use regex_automata::nfa::thompson::{self, pikevm::PikeVM};
 use regex_automata::util::syntax;
+use regex_automata::{Input, PatternID};
+use std::ops::Range;
 
 /// The most bytes of the compiled expression.
 const MAX_BYTES: usize = 256 << 10;
@@ -41,6 +43,37 @@ impl Groups {
         self.0.captures(&mut self.0.create_cache(), text, &mut found);
         let spans = found.iter().take_while(|_| found.is_match());
         spans.map(|span| span.and_then(|span| text.get(span.range())).unwrap_or("")).collect()
+    }
+
+    /// All matches that do not overlap, each as the ranges of the whole and of its groups.
+    pub fn find_all(&self, text: &str) -> impl Iterator<Item = Vec<Option<Range<usize>>>> {
+        let (mut cache, mut found) = (self.0.create_cache(), self.0.create_captures());
+        let (mut start, mut last_end) = (0, None);
+        std::iter::from_fn(move || {
+            while start <= text.len() {
+                self.0.search(&mut cache, &Input::new(text).range(start..), &mut found);
+                let whole = found.get_match()?.range();
+                start = whole.end + usize::from(whole.is_empty());
+                // As in Go, an empty match is neither inside a character nor directly after another match.
+                let is_skipped = whole.is_empty()
+                    && (last_end == Some(whole.end) || !text.is_char_boundary(whole.end));
+                if !is_skipped {
+                    last_end = Some(whole.end);
+                    return Some(found.iter().map(|span| Some(span?.range())).collect());
+                }
+            }
+            None
+        })
+    }
+
+    /// The number of the group with this name.
+    pub fn index_of(&self, name: &str) -> Option<usize> {
+        self.0.get_nfa().group_info().to_index(PatternID::ZERO, name)
+    }
+
+    /// The size of the automaton, to which the time for each byte of a text is proportional.
+    pub fn states(&self) -> usize {
+        self.0.get_nfa().states().len()
     }
 }
 

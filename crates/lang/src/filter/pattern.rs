@@ -157,7 +157,14 @@ impl<'p> Reader<'p> {
                 return Err(complaint("invalid named capture", capture));
             }
             self.rest = rest;
-            return self.opened(self.capturing);
+            let is_open = self.opened(self.capturing)?;
+            // The other syntax accepts neither a name twice nor a digit at its start.
+            let label = format!("?P<{name}>");
+            let is_accepted = !name.starts_with(char::is_numeric);
+            if self.capturing == "(" && is_accepted && !self.out.contains(&label) {
+                self.out.push_str(&label);
+            }
+            return Ok(is_open);
         }
         let stop = inner.find(|c: char| !"imsU-".contains(c));
         let flags = &inner[..stop.unwrap_or(inner.len())];

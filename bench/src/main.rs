@@ -34,6 +34,7 @@ mod register;
 mod shared;
 mod sources;
 mod storm;
+mod templates;
 mod turns;
 mod waiters;
 mod watchers;
@@ -76,6 +77,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
+    Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
     Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },

@@ -15,6 +15,8 @@ pub struct Sockets {
     pub mesos_dns: Vec<TcpListener>,
     /// For the APIs of AWS.
     pub cloud_map: Vec<TcpListener>,
+    /// For the APIs of nixy and bamboo.
+    pub templates: Vec<(sinks::template::Api, TcpListener)>,
     /// For DNS.
     pub dns: dns::Sockets,
     /// For other servers and for agents; `None` on a client agent.
@@ -38,13 +40,19 @@ impl Sockets {
         let cloud_map = own.cloud_map.as_ref().map_or(Vec::new(), |block| block.http(config));
         let cloud_map: Result<Vec<_>, _> = cloud_map.into_iter().map(net::listen).collect();
         let cloud_map = cloud_map.context("HTTP of cloud_map (port, listener)")?;
+        let templates = sinks::template::apis(&own.sinks).map(|api| {
+            let socket = net::listen(api.address);
+            let socket = socket.with_context(|| format!("HTTP of sink {:?} (listen)", api.sink))?;
+            Ok((api, socket))
+        });
+        let templates = templates.collect::<anyhow::Result<_>>()?;
         let dns = dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns)
             .context("DNS (-dns-port, -client)")?;
         let server =
             config.server.then(|| net::listen(SocketAddr::new(config.bind, config.ports.server)));
         let server = server.transpose().context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
-        Ok(Sockets { http, mesos_dns, cloud_map, dns, server, gossip })
+        Ok(Sockets { http, mesos_dns, cloud_map, templates, dns, server, gossip })
     }
 
     /// The port for gossip; without one, the port that was configured.

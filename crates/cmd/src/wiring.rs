@@ -184,7 +184,7 @@ async fn start(
     let shares = shares();
     let keys = keyring::load(config)?;
     let identity = identity_of(config, &sockets, !keys.is_empty())?;
-    let Sockets { http, mesos_dns, cloud_map, dns, server, gossip } = sockets;
+    let Sockets { http, mesos_dns, cloud_map, templates, dns, server, gossip } = sockets;
     let bound = server.as_ref().map(TcpListener::local_addr).transpose()?;
     // The connections of agents need file descriptors from the share of HTTP.
     let http_limits = http_limits(config, &shares);
@@ -209,7 +209,7 @@ async fn start(
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
     let core = Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits };
-    let faces = Faces { http, mesos_dns, cloud_map, dns, server: bound };
+    let faces = Faces { http, mesos_dns, cloud_map, templates, dns, server: bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
     process.start_watches(&running.http, &loaded.own);
@@ -237,6 +237,7 @@ struct Faces {
     http: Vec<TcpListener>,
     mesos_dns: Vec<TcpListener>,
     cloud_map: Vec<TcpListener>,
+    templates: Vec<(sinks::template::Api, TcpListener)>,
     dns: dns::Sockets,
     server: Option<SocketAddr>,
 }
@@ -253,7 +254,7 @@ fn serve(
     let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits } = core;
     let access = cluster.access().clone();
     let http = local_addresses(&faces.http)?;
-    let sinks = start_sinks(&http, &access, &sources);
+    let sinks = start_sinks(config, (&http, &faces.templates), &access, &sources)?;
     let numbers = numbers(&cluster, &agent, &sources, &sinks);
     let mut settings = config.dns.clone();
     settings.limits.tcp_connections = shares.dns_tcp;
@@ -304,7 +305,7 @@ fn serve(
         metrics: httpapi::Metrics::new(numbers.registry),
     };
     let mesos_dns = mesos_dns.map(|(_, api)| (faces.mesos_dns, api));
-    let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws));
+    let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws), faces.templates);
     let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health })
 }
@@ -314,6 +315,7 @@ fn listeners(
     http: Vec<TcpListener>,
     mesos_dns: Option<(Vec<TcpListener>, Arc<httpapi::mesos_dns::MesosDns>)>,
     (cloud_map, settings): (Vec<TcpListener>, Option<httpapi::aws::SharedSettings>),
+    templates: Vec<(sinks::template::Api, TcpListener)>,
 ) -> Vec<Listener> {
     let aws = httpapi::aws_dialects(settings);
     let mut all: Vec<_> =
@@ -324,6 +326,10 @@ fn listeners(
             sockets.into_iter().map(|socket| Listener { socket, dialects: vec![api.clone()] }),
         );
     }
+    all.extend(templates.into_iter().map(|(api, socket)| match api.dialect {
+        lang::template::Dialect::Bamboo => Listener::bamboo(socket, api.sink),
+        _ => Listener::nixy(socket, api.sink),
+    }));
     all
 }
 
@@ -427,13 +433,24 @@ fn start_cloud_map_health(
 
 /// The sinks of this process, not started yet. Their programs reach the HTTP API at one of these addresses.
 fn start_sinks(
-    http: &[SocketAddr],
+    config: &Config,
+    (http, apis): (&[SocketAddr], &[(sinks::template::Api, TcpListener)]),
     access: &CatalogAccess,
     sources: &Arc<sources::Running>,
-) -> Arc<sinks::Running> {
-    let tools = sinks::Tools { http: reachable(http), ..sinks::Tools::default() };
-    let sources = Arc::<sources::Running>::clone(sources);
-    Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools))
+) -> std::io::Result<Arc<sinks::Running>> {
+    let sources: Arc<dyn seams::Sources> = Arc::<sources::Running>::clone(sources);
+    let apis = apis.iter().map(|(api, socket)| Ok((api.clone(), socket.local_addr()?)));
+    let templates = sinks::template::Shared::new(sinks::template::Agent {
+        identity: sinks::template::Identity {
+            node: config.node.name.to_string(),
+            datacenter: config.datacenter.to_string(),
+        },
+        reader: Some(Arc::clone(&access.reader)),
+        sources: Some(Arc::clone(&sources)),
+        apis: apis.collect::<std::io::Result<_>>()?,
+    });
+    let tools = sinks::Tools { http: reachable(http), templates, ..sinks::Tools::default() };
+    Ok(Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools)))
 }
 
 /// The address at which this machine reaches a server that listens on all of these; loopback if possible.

@@ -9,6 +9,7 @@ use crate::face::{self, Listener, Server};
 use crate::route53::Route53;
 use crate::routes::{Routes, Verb};
 use crate::rutter;
+use crate::templates::ForTemplate;
 use std::net::TcpListener;
 use std::sync::Arc;
 
@@ -26,6 +27,16 @@ impl Listener {
     /// it here before Consul's, which gets all requests that no other dialect claims.
     pub fn http(socket: TcpListener) -> Listener {
         Listener { socket, dialects: vec![consul()] }
+    }
+
+    /// A port with nixy's API for the template of this sink.
+    pub fn nixy(socket: TcpListener, sink: String) -> Listener {
+        Listener { socket, dialects: vec![Arc::new(ForTemplate::nixy(sink))] }
+    }
+
+    /// A port with bamboo's API for the template of this sink.
+    pub fn bamboo(socket: TcpListener, sink: String) -> Listener {
+        Listener { socket, dialects: vec![Arc::new(ForTemplate::bamboo(sink))] }
     }
 
     /// Adds dialects before those that the port has.

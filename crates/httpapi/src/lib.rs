@@ -31,6 +31,7 @@ mod routes;
 mod rutter;
 mod scheduler;
 mod target;
+mod templates;
 
 pub use consul::bodies;
 pub use consul::definitions;

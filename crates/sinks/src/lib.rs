@@ -9,6 +9,7 @@ mod haproxy;
 mod meters;
 mod plug;
 mod running;
+pub mod template;
 
 pub use haproxy::standalone;
 pub use meters::{Meters, Reload, ServerState, Way};
@@ -16,4 +17,4 @@ pub use plug::{Configured, Plug, Tools, conflicts};
 pub use running::Running;
 
 /// Every sink.
-pub const SINKS: &[Plug] = &[haproxy::PLUG];
+pub const SINKS: &[Plug] = &[haproxy::PLUG, template::PLUG];

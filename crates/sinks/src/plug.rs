@@ -3,7 +3,9 @@
 use crate::Meters;
 use lang::settings::{Adapter, Key, Settings};
 use seams::Sink;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::Path;
 
 /// A kind of sink.
 pub struct Plug {
@@ -28,6 +30,8 @@ pub struct Tools {
     pub http: Option<SocketAddr>,
     /// The metrics of the sink.
     pub meters: Meters,
+    /// What the sinks for templates share.
+    pub templates: crate::template::Shared,
 }
 
 /// A sink as configured by its block.
@@ -35,7 +39,7 @@ pub type Configured = lang::settings::Configured<Plug>;
 
 /// Why these sinks cannot run side by side, as the errors of their configuration.
 pub fn conflicts(sinks: &[Configured]) -> Vec<String> {
-    let mut conflicts = Vec::new();
+    let mut conflicts = shared_files(sinks);
     for (index, sink) in sinks.iter().enumerate() {
         let (kind, name) = (sink.plug.kind, &sink.name);
         for other in sinks[..index].iter().filter(|other| other.plug.kind == kind) {
@@ -51,6 +55,27 @@ pub fn conflicts(sinks: &[Configured]) -> Vec<String> {
                     key.name, other.name
                 )
             }));
+        }
+    }
+    conflicts
+}
+
+/// The files that two sinks write, as far as they differ in their kind or in how they spell the path.
+fn shared_files(sinks: &[Configured]) -> Vec<String> {
+    let mut writers: BTreeMap<&Path, (&Configured, &str)> = BTreeMap::new();
+    let mut conflicts = Vec::new();
+    for sink in sinks {
+        for key in (sink.plug.exclusive)(&sink.settings) {
+            let (kind, value) = (sink.plug.kind, sink.settings.text(&key));
+            let (other, spelled) = *writers.entry(Path::new(value)).or_insert((sink, value));
+            let has_template = [kind, other.plug.kind].contains(&crate::template::PLUG.kind);
+            let is_other = kind != other.plug.kind || spelled != value;
+            if has_template && is_other && value.contains('/') {
+                conflicts.push(format!(
+                    "sink {kind:?} {:?}: {} {value:?} is also that of {:?}; give each its own",
+                    sink.name, key.name, other.name
+                ));
+            }
         }
     }
     conflicts

@@ -42,6 +42,7 @@ mod services;
 mod sinks;
 mod sources;
 mod status;
+mod template;
 mod validate;
 mod version;
 pub mod watch;
@@ -131,6 +132,8 @@ enum Command {
     Sinks(sinks::Sinks),
     /// List the sources that import services into the catalog, with their errors
     Sources(sources::Sources),
+    /// Render a template once, into its file or to the standard output
+    Template(template::Template),
     /// Check configuration files without starting an agent
     Validate(validate::ValidateFlags),
     /// Print the version
@@ -172,6 +175,7 @@ impl Command {
             Command::Services(command) => command.run(),
             Command::Sinks(command) => command.run(),
             Command::Sources(command) => command.run(),
+            Command::Template(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as),
             Command::Watch(command) => command.run(),

@@ -45,7 +45,8 @@ impl Own {
             (self.is_full_replica, Interest::Everything),
             (self.cloud_map.is_some() || has_ecs, Interest::CloudMap(Tenant::DEFAULT)),
             (
-                self.mesos_dns.is_some() || !self.sinks.is_empty(),
+                self.mesos_dns.is_some()
+                    || self.sinks.iter().any(|sink| sink.plug.kind != sinks::template::PLUG.kind),
                 Interest::Registry(Tenant::DEFAULT),
             ),
         ];

@@ -6,6 +6,7 @@ pub mod converge;
 pub mod digest;
 pub mod drain;
 pub mod ecs_events;
+mod rows;
 pub mod sinks;
 pub mod sources;
 pub mod why;
@@ -48,6 +49,11 @@ pub static ROUTES: &[Route] = &[
             (Put, Handler::Act(|call| Box::pin(drain::begin(call)))),
             (Delete, Handler::Act(|call| Box::pin(drain::end(call)))),
         ],
+    ),
+    Route::new(
+        "/v1/rutter/rows",
+        Class::Bulk,
+        &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))],
     ),
     Route::new(
         "/v1/rutter/sinks",

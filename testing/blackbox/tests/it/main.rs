@@ -90,6 +90,7 @@ mod spring;
 mod stopped_process;
 mod stories;
 mod storm;
+mod templates;
 mod why;
 mod wildcard;
 

@@ -1,0 +1,47 @@
+//! `sink "template"`: a file that is rendered from the catalog, validated, replaced, and followed by a command.
+//!
+//! | step | module |
+//! |---|---|
+//! | settings of the block | `settings` |
+//! | file → parsed template → text | `source`, `jinja`, `lang::template` |
+//! | what a template reads, which decides when it is rendered again | `reading` |
+//! | rows → the data of consul-template, and of nixy and bamboo | `consul`, `marathon` |
+//! | text → a valid file, a reload | `install`, `command` |
+//! | all of it, for each change | `sink`, `pages` |
+//! | all of it once, outside of an agent | `once` |
+//!
+//! Decision 0025.
+
+mod command;
+mod consul;
+mod install;
+mod jinja;
+mod marathon;
+mod once;
+mod pages;
+mod reading;
+mod settings;
+mod shared;
+mod sink;
+mod source;
+
+pub use once::Once;
+pub use settings::{Api, apis};
+pub use shared::{Agent, Identity, Shared};
+
+use crate::Plug;
+
+/// `sink "template"`.
+pub const PLUG: Plug = Plug {
+    kind: "template",
+    about: "renders a file from the catalog, and runs a command when it changes",
+    keys: settings::KEYS,
+    exclusive: |_| vec![settings::DESTINATION],
+    check: |settings| settings::Options::read(settings).err().into_iter().collect(),
+    open: sink::open,
+};
+
+/// Each change of such a value is a single step, so a panic leaves it consistent.
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,58 @@
+//! `sink "template"` and `rutter template`.
+
+mod faults;
+mod following;
+mod originals;
+
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use blackbox::server::{Launch, Server};
+use blackbox::wait::{SOON, until};
+use serde_json::{Value, json};
+
+/// Adds a sink that writes the file `NAME` in the directory of the agent, without delays.
+fn with_sink(launch: Launch, name: &str, keys: &str) -> Launch {
+    let destination = launch.dir().join(name);
+    let keys =
+        format!("destination = {destination:?} wait = \"0s\" reload_interval = \"0s\" {keys}");
+    launch.args(&["-hcl", &format!("sink \"template\" {name:?} {{ {keys} }}")])
+}
+
+fn comes_to(file: &Path, expected: &str) -> Result<()> {
+    until(&format!("{} to be {expected:?}", file.display()), SOON, || {
+        let text = std::fs::read_to_string(file)?;
+        ensure!(text == expected, "it is {text:?}");
+        Ok(())
+    })
+}
+
+/// Waits until a sink has a complaint with all these words.
+fn complains(server: &Server, words: &[&str]) -> Result<()> {
+    until(&format!("a complaint with {words:?}"), SOON, || {
+        let sinks = server.client().get("/v1/rutter/sinks")?.text();
+        ensure!(words.iter().all(|word| sinks.contains(word)), "{sinks}");
+        Ok(())
+    })
+}
+
+fn put(server: &Server, key: &str, value: &str) -> Result<()> {
+    server.client().put_ok(&format!("/v1/kv/{key}"), value).map(drop)
+}
+
+fn register(server: &Server, service: &str, port: u16) -> Result<()> {
+    let instance = json!({"ID": format!("{service}-{port}"), "Service": service, "Port": port});
+    let body = json!({"Node": "app", "Address": "127.0.0.1", "Service": instance});
+    server.client().put_ok("/v1/catalog/register", body.to_string()).map(drop)
+}
+
+/// Waits until all sinks match the catalog.
+fn converge(server: &Server) -> Result<()> {
+    let found = server.client().get_json("/v1/rutter/converge?wait=25s")?;
+    ensure!(found["Missing"] == json!([]), "{found}");
+    Ok(())
+}
+
+fn status(server: &Server, sink: &str) -> Result<Value> {
+    server.client().get_json(&format!("/v1/rutter/sinks/template/{sink}/status"))
+}

@@ -142,6 +142,7 @@ impl Tx<'_> {
                 return Ok(self.remove_config_entry(&kind, &name, unchanged));
             }
             Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
+            Command::PutVipRange(range, hold) => return Ok(self.put_vip_range(range, hold)),
         }
         Ok(Reply::Done)
     }

@@ -109,6 +109,9 @@ pub enum Command {
     /// Write the coordinates of nodes; those of unknown nodes are ignored. The first such entry raises
     /// the data directory to format 8, which older programs cannot open.
     PutCoordinates(Vec<NodeCoordinate>),
+    /// Assign the names of virtual IPs addresses in this range from now on. A name without instances keeps its
+    /// address for this time. The condition fails if there are too many ranges.
+    PutVipRange(crate::vip::Range, model::Nanos),
 }
 
 /// A change of the lease of a source.

@@ -7,7 +7,7 @@
 //! `why` decides which instances are withheld from a response, and why. DNS and HTTP use it both for
 //! their responses and to explain them.
 //!
-//! Decisions 0000, 0004, 0006, 0015, 0020.
+//! Decisions 0000, 0004, 0006, 0015, 0020, 0024.
 
 mod acl;
 mod apply;
@@ -29,6 +29,7 @@ mod state;
 mod tables;
 mod transaction;
 mod view;
+pub mod vip;
 mod watch;
 pub mod why;
 

@@ -15,6 +15,7 @@ use crate::tables::leases::Lease;
 use crate::tables::owners::BySource;
 use crate::tables::requests::Requests;
 use crate::tables::sorted::{ByCheckId, ById, ByInstance, ByService, SortKey, Table};
+use crate::tables::vips::Vips;
 use crate::watch::EntryChanges;
 use imbl::{OrdMap, OrdSet};
 use model::{
@@ -55,6 +56,8 @@ pub struct State {
     pub(crate) coordinates: OrdMap<(NodeKey, Text), Arc<NodeCoordinate>>,
     /// Behind one pointer, because the state is cloned for each batch and most batches do not change it.
     pub(crate) cloud_map: Arc<CloudMap>,
+    /// Behind one pointer for the same reason.
+    pub(crate) vips: Arc<Vips>,
     pub(crate) requests: Requests,
     pub(crate) history: History,
 }

@@ -44,6 +44,12 @@ impl LabelRules {
         [head, &rest[..rest.len().min(size - head.len())]].concat()
     }
 
+    /// The same as DC/OS does it: of a text that is too long, nothing after the cut is kept.
+    pub fn cut(self, text: &str) -> String {
+        let letters = text.chars().filter_map(mapped).skip_while(|one| self.is_trimmed(*one));
+        letters.take(self.longest()).collect::<String>().trim_end_matches('-').to_owned()
+    }
+
     /// Makes a text several labels, which dots separate. Empty ones are left out.
     pub fn labels(self, text: &str) -> String {
         let labels = text.split('.').map(|label| self.label(label));

@@ -32,6 +32,7 @@ mod session;
 mod text;
 mod text_map;
 mod time;
+pub mod vip;
 
 pub use author::{Author, Origin, Owner, RequestKey, SourceScope};
 pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_terminal_control};

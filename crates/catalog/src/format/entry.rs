@@ -221,6 +221,10 @@ impl From<&Command> for wire::Command {
                 let items = rows.iter().map(Into::into).collect();
                 CommandKind::PutCoordinates(wire::queries::Coordinates { items })
             }
+            Command::PutVipRange(range, hold) => CommandKind::PutVipRange(wire::vips::Range {
+                range: range.to_string(),
+                hold_ns: hold.0,
+            }),
         };
         wire::Command { kind: Some(kind) }
     }
@@ -285,6 +289,9 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::PutCoordinates(rows) => {
                 let rows = rows.items.into_iter().map(TryInto::try_into);
                 Command::PutCoordinates(rows.collect::<Result<_, _>>()?)
+            }
+            CommandKind::PutVipRange(it) => {
+                Command::PutVipRange(wire::vips::parse(&it.range)?, model::Nanos(it.hold_ns))
             }
         })
     }

@@ -24,6 +24,8 @@ const SERVERS: u32 = 6;
 const CLOUD_MAP: u32 = 7;
 /// The format since which there are prepared queries, config entries and coordinates.
 const QUERIES: u32 = 8;
+/// The format since which virtual IPs have addresses.
+const VIPS: u32 = 9;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -43,6 +45,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::PutConfigEntry(..)
         | Command::RemoveConfigEntry { .. }
         | Command::PutCoordinates(_) => QUERIES,
+        Command::PutVipRange(..) => VIPS,
         Command::Transact(operations) => {
             highest(operations.iter().filter_map(|one| one.does.as_deref()).map(of_command))
         }
@@ -107,6 +110,9 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if !state.vips.ranges.is_empty() {
+        return VIPS;
+    }
     // The index of a table stays when its rows and their history are gone.
     let tables = &state.tables;
     if tables.queries.max(tables.config_entries).max(tables.coordinates) > Index(0) {

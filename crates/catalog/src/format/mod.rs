@@ -30,4 +30,4 @@ pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 8;
+pub const FORMAT: u32 = 9;

@@ -9,6 +9,7 @@ use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, Serv
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
 use crate::tables::history::PastRow;
+use crate::tables::vips::RangeKey;
 use crate::tables::{Before, each_table};
 use model::{Folded, Index, Owner, Row, SessionId, Tenant, Text};
 use std::collections::BTreeSet;
@@ -214,14 +215,25 @@ impl Key for (Tenant, SessionId) {
     }
 }
 
-impl Key for (NodeKey, Text) {
+impl Key for RangeKey {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((tenant, wire::vips::parse(&key.name)?))
+    }
+}
+
+/// A text below a key that has only a name.
+impl<K: Key> Key for (K, Text) {
     fn write(&self) -> (Tenant, wire::Key) {
         let (tenant, key) = self.0.write();
         (tenant, wire::Key { id: self.1.to_string(), ..key })
     }
 
     fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
-        Ok((NodeKey::read(tenant, key)?, Text::new(&key.id)))
+        Ok((K::read(tenant, key)?, Text::new(&key.id)))
     }
 }
 

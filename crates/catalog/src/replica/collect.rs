@@ -10,7 +10,7 @@ use crate::tables::history::{HistoryEntry, PastRow};
 use crate::tables::{Before, Listed, RowKey};
 use crate::tables::{
     checks, cloud_map, config_entries, coordinates, holds, leases, nodes, queries, services,
-    sessions,
+    sessions, vips,
 };
 use crate::{View, Watch};
 use imbl::ordmap::DiffItem;
@@ -250,6 +250,8 @@ impl Collector<'_> {
         self.table::<services::Instances>();
         self.table::<services::Services>();
         self.table::<holds::Holds>();
+        self.table::<vips::Ranges>();
+        self.table::<vips::Addresses>();
     }
 
     fn node(&mut self, key: &NodeKey) {

@@ -213,6 +213,14 @@ impl<'w> Writing<'w> {
             (Before::Query((tenant, _), _), _) => vec![Watch::Queries(*tenant)],
             (Before::ConfigEntry(key, _), _) => vec![Watch::ConfigEntries(key.tenant)],
             (Before::Coordinate((node, _), _), _) => vec![Watch::Coordinates(node.tenant)],
+            (Before::VipRange((tenant, _), _), _) => vec![Watch::Services(*tenant)],
+            (Before::VipAddress(((tenant, _), name), _), _) => {
+                // Their records in DNS have the address.
+                for key in self.state.declaring(*tenant, model::vip::Host::Name(name.clone())) {
+                    self.changes.touch_instance(&key, self.state.instance(&key).cloned());
+                }
+                vec![Watch::Services(*tenant)]
+            }
             _ => Vec::new(),
         };
         watches.into_iter().for_each(|watch| self.changes.touch(watch));

@@ -47,6 +47,9 @@ impl Needs<'_> {
             Before::Query((tenant, _), _) => self.has(Interest::Queries(*tenant)),
             Before::ConfigEntry(key, _) => self.has(Interest::ConfigEntries(key.tenant)),
             Before::Coordinate((node, _), _) => self.has(Interest::Coordinates(node.tenant)),
+            Before::VipRange((tenant, _), _) | Before::VipAddress(((tenant, _), _), _) => {
+                self.has(Interest::Services(*tenant))
+            }
         }
     }
 

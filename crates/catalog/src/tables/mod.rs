@@ -29,6 +29,8 @@ macro_rules! each_table {
             21 Query: crate::tables::queries::Queries;
             22 ConfigEntry: crate::tables::config_entries::ConfigEntries;
             23 Coordinate: crate::tables::coordinates::Coordinates;
+            24 VipRange: crate::tables::vips::Ranges;
+            25 VipAddress: crate::tables::vips::Addresses;
         }
     };
 }
@@ -52,5 +54,6 @@ mod rows;
 pub(crate) mod services;
 pub(crate) mod sessions;
 pub(crate) mod sorted;
+pub(crate) mod vips;
 
 pub(crate) use rows::{Before, Listed, RowKey, Rows};

@@ -5,6 +5,7 @@
 
 use super::nodes::NodeMarks;
 use super::rows::{Rows, pairs, replace};
+use super::vips::has_labels;
 use crate::keys::{InstanceKey, NodeKey};
 use crate::same_task::is_task;
 use crate::state::{State, Tx};
@@ -37,6 +38,10 @@ impl Rows for Instances {
         let new_owner = row.as_ref().map(|row| &row.owner);
         let node = (key.tenant, &key.node);
         state.by_source.count(node, old_owner, new_owner, |owned| &mut owned.instances);
+        if [&old, &row].into_iter().flatten().any(|row| has_labels(row)) {
+            let [old, row] = [&old, &row].map(|row| row.as_ref().map(|row| &row.claim));
+            state.declare(key, old, row);
+        }
         state.service_instances.replace(key.tenant, old, row);
     }
 
@@ -146,7 +151,12 @@ impl Tx<'_> {
             let [old, row] = [&old, &row].map(|row| row.as_ref().map(|row| &row.claim));
             self.count_in_cloud_map(key, old, row);
         }
+        let rows = (!self.state.vips.ranges.is_empty()).then(|| [old.clone(), row.clone()]);
         self.replace::<Instances>(key, old, row);
+        if let Some(rows) = rows {
+            let [old, row] = rows.each_ref().map(|row| row.as_ref().map(|row| &row.claim));
+            self.follow_vips(old, row);
+        }
         if let Some(task) = changed {
             self.touch_same_task(&task);
         }

@@ -465,6 +465,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",
         Command::PutCoordinates(_) => "PutCoordinates",
+        Command::PutVipRange(..) => "PutVipRange",
     }
 }
 

@@ -18,3 +18,4 @@ mod replicas;
 mod samples;
 mod shared_apps;
 mod sources;
+mod vips;

@@ -20,6 +20,25 @@ object! {
         labels: Vec<Label<'de>> = "labels",
         discovery: Discovery<'de> = "discovery",
         health_check: Present = "health_check",
+        container: Mappings<'de> = "container",
+    }
+}
+
+object! {
+    /// The definition of a task's container, of its Docker part, or of one of its networks.
+    Mappings {
+        own: Vec<Mapping<'de>> = "port_mappings",
+        docker: Option<Box<Mappings<'de>>> = "docker",
+        networks: Vec<Mappings<'de>> = "network_infos",
+    }
+}
+
+object! {
+    /// A port of the agent that leads to one of a container.
+    Mapping {
+        host: Number = "host_port",
+        container: Number = "container_port",
+        protocol: Word<'de> = "protocol",
     }
 }
 

@@ -97,7 +97,8 @@ impl Task {
     pub fn new(task: &objects::Task<'_>) -> Task {
         let text = |word: &super::loose::Word<'_>| Text::new(&word.0);
         let mut wrong_ports = Vec::new();
-        let readable = |port| self::port(port).map_err(|why| wrong_ports.push(why)).ok();
+        let readable =
+            |port| self::port(port, &task.container).map_err(|why| wrong_ports.push(why)).ok();
         let ports = task.discovery.ports.iter().filter_map(readable).collect();
         let mut read = Task {
             id: text(&task.id),
@@ -154,17 +155,22 @@ impl Task {
 }
 
 /// A port that a task announces, or why it is none.
-fn port(port: &objects::Port<'_>) -> Result<TaskPort, Text> {
+fn port(port: &objects::Port<'_>, container: &objects::Mappings<'_>) -> Result<TaskPort, Text> {
     let number = port.number.port().ok_or_else(|| match port.number.0 {
         Some(number) => Text::from(format!("port {:?}: {number} is no port", port.name.0)),
         None => Text::from(format!("port {:?} has no number", port.name.0)),
     })?;
-    let labels = labels(&port.labels);
+    let mut labels = labels(&port.labels);
     let scope = match labels.get(SCOPE).map(Text::as_str) {
         Some("host") => PortScope::Host,
         Some("container") => PortScope::Container,
         _ => PortScope::Unknown,
     };
+    let has_vip = labels.iter().any(|(key, _)| model::vip::is_port_label(key));
+    if let Some(from) = mapped_from(port, container).filter(|_| has_vip && scope != PortScope::Host)
+    {
+        labels.insert(model::vip::MAPPED_FROM.into(), from.to_string().into());
+    }
     Ok(TaskPort {
         number,
         name: Text::new(&port.name.0),
@@ -173,6 +179,17 @@ fn port(port: &objects::Port<'_>) -> Result<TaskPort, Text> {
         service_port: 0,
         labels,
     })
+}
+
+/// The port of the agent that leads to this port of the container.
+fn mapped_from(port: &objects::Port<'_>, container: &objects::Mappings<'_>) -> Option<u16> {
+    let all = container.docker.as_deref().into_iter().chain(&container.networks);
+    let mut mappings = all.flat_map(|part| &part.own);
+    let is_it = |one: &&objects::Mapping<'_>| {
+        let protocol = if one.protocol.0.is_empty() { "tcp" } else { &one.protocol.0 };
+        one.container.port() == port.number.port() && protocol == port.protocol.0
+    };
+    mappings.find(is_it)?.host.port().filter(|number| *number > 0)
 }
 
 fn host_ports(ranges: &[(u16, u16)]) -> Vec<u16> {
@@ -215,4 +232,30 @@ fn addresses(status: &objects::Status<'_>) -> Vec<TaskAddress> {
         }
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_with_a_vip_records_the_port_of_the_agent_that_is_mapped_to_it() {
+        let check = |container: &str, protocol: &str, expected: Option<&str>| {
+            let port = format!(
+                r#"{{"number": 80, "protocol": "{protocol}", "labels": [{{"key": "VIP_0", "value": "a:1"}}]}}"#
+            );
+            let text =
+                format!(r#"{{"container": {container}, "discovery": {{"ports": [{port}]}}}}"#);
+            let task = Task::new(&super::super::loose::parse(&text).expect("JSON"));
+            assert_eq!(
+                task.ports[0].labels.get(model::vip::MAPPED_FROM).map(Text::as_str),
+                expected
+            );
+        };
+        let mappings = r#"{"port_mappings": [{"host_port": 31000, "container_port": 80}]}"#;
+        check(&format!(r#"{{"docker": {mappings}}}"#), "tcp", Some("31000"));
+        check(&format!(r#"{{"network_infos": [{mappings}]}}"#), "tcp", Some("31000"));
+        check(&format!(r#"{{"docker": {mappings}}}"#), "udp", None);
+        check("{}", "tcp", None);
+    }
 }

@@ -43,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -103,6 +103,9 @@ pub(in crate::format) enum CommandKind {
     RemoveConfigEntry(queries::ConfigEntryChange),
     #[prost(message, tag = "26")]
     PutCoordinates(queries::Coordinates),
+    /// Since format 9.
+    #[prost(message, tag = "27")]
+    PutVipRange(super::vips::Range),
 }
 
 /// Since format 6.

@@ -12,6 +12,7 @@ pub(super) mod queries;
 mod rows;
 mod tables;
 mod transaction;
+pub(super) mod vips;
 
 pub(super) use log::*;
 pub(super) use rows::*;

@@ -86,7 +86,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
     )]
     pub claim: Option<Claim>,
 }
@@ -94,10 +94,10 @@ pub(in crate::format) struct Record {
 /// A key; which fields are used depends on the table.
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Key {
-    /// A folded node or service name, an owner, the kind of a config entry, or the id of a resource of Cloud Map.
+    /// A folded node or service name, an owner, the kind of a config entry, a range of addresses, or the id of a resource of Cloud Map.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// A folded instance or check id, the name of a config entry, or the segment of a coordinate.
+    /// A folded instance or check id, the name of a config entry or virtual IP, or the segment of a coordinate.
     #[prost(string, tag = "2")]
     pub id: String,
     /// A key of the KV store, or the id of a session or a prepared query.
@@ -144,6 +144,11 @@ pub(in crate::format) enum Claim {
     ConfigEntry(queries::ConfigEntry),
     #[prost(message, tag = "20")]
     Coordinate(queries::Coordinate),
+    /// Since format 9, like the next one.
+    #[prost(int64, tag = "21")]
+    Nanos(i64),
+    #[prost(message, tag = "22")]
+    VipAddress(super::vips::Assignment),
 }
 
 /// A value that a record can contain.
@@ -183,6 +188,8 @@ claims! {
     model::PreparedQuery: Query(it) = Box::new(it.into()), (*it).try_into();
     model::ConfigEntry: ConfigEntry(it) = it.into(), Ok(it.into());
     Arc<model::NodeCoordinate>: Coordinate(it) = (&**it).into(), it.try_into().map(Arc::new);
+    model::Nanos: Nanos(time) = time.0, Ok(model::Nanos(time));
+    crate::vip::Assignment: VipAddress(it) = it.into(), it.try_into();
     Index: NodeMark(index) = index.0, Ok(Index(index));
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));
     tables::leases::Lease: Lease(lease) =

@@ -1,0 +1,202 @@
+//! The endpoints that the instances of a service bring to virtual IPs and to service ports.
+
+use super::Finding;
+use crate::why::is_maintenance;
+use crate::{Health, Offer, View, drain};
+use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
+use model::{
+    AddressSource, Instance, Mesos, MesosTask, Node, Phase, PortPlace, Row, Status, Tenant, Text,
+};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+/// Where a virtual IP leads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The address and port.
+    pub address: SocketAddr,
+    /// Whether it gets new connections.
+    pub standing: Standing,
+    /// Its share of new connections, while it gets any; at least 1.
+    pub weight: u32,
+    /// The instance.
+    pub instance: Arc<Row<Instance>>,
+    /// Its node.
+    pub node: Arc<Row<Node>>,
+}
+
+/// Whether an endpoint gets new connections. All keep those that they have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Standing {
+    /// It does.
+    Ready,
+    /// Its Mesos agent is drained: only while no endpoint is ready.
+    Yielding,
+    /// No: a check is critical.
+    Unhealthy,
+    /// No: an operator has drained it or put it in maintenance.
+    Drained,
+    /// No: its task is being killed.
+    Killing,
+}
+
+/// What the instances of one service declare.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Service {
+    /// The endpoints of each virtual IP; none if no instance runs.
+    pub vips: BTreeMap<Key, Vec<Endpoint>>,
+    /// The endpoints of each service port of Marathon's apps.
+    pub service_ports: BTreeMap<u16, Vec<Endpoint>>,
+    /// What is wrong with its labels.
+    pub findings: Vec<Finding>,
+}
+
+impl Endpoint {
+    /// What the endpoint is part of: its app, or else its service.
+    pub fn app(&self) -> &Text {
+        self.instance.app().map_or(self.instance.service.text(), |app| &app.id)
+    }
+
+    /// Its weight among these endpoints; 0 if it gets no new connections.
+    pub fn weight_among(&self, has_ready: bool) -> u32 {
+        match self.standing {
+            Standing::Ready => self.weight,
+            Standing::Yielding if !has_ready => self.weight,
+            _ => 0,
+        }
+    }
+}
+
+impl Service {
+    /// Reads the instances of a service; with `service_ports` also those that declare no virtual IP.
+    pub(super) fn of(
+        view: &View,
+        tenant: Tenant,
+        offers: &[Offer],
+        service_ports: bool,
+    ) -> Service {
+        let mut service = Service::default();
+        for offer in offers {
+            let declared = offer.instance.vips();
+            let task = task(offer.instance).filter(|task| service_ports && task.app.is_some());
+            let has_nothing = declared.is_empty() && task.is_none();
+            if has_nothing || view.served_instead(tenant, offer.instance).is_some() {
+                continue;
+            }
+            let judged = judge(view, tenant, offer.instance);
+            let endpoint = |address| {
+                let (instance, node) = (Arc::clone(offer.instance), Arc::clone(offer.node));
+                judged.map(|(standing, weight)| Endpoint {
+                    address,
+                    standing,
+                    weight,
+                    instance,
+                    node,
+                })
+            };
+            declared.into_iter().for_each(|one| service.declare(offer, one, endpoint));
+            for port in task.iter().flat_map(|task| &task.ports) {
+                if port.service_port > 0 && port.protocol.as_str() != "udp" {
+                    let first = addresses(offer.node, offer.instance, Port::Announced(port))
+                        .into_iter()
+                        .next();
+                    let endpoints = service.service_ports.entry(port.service_port).or_default();
+                    endpoints.extend(first.and_then(endpoint));
+                }
+            }
+        }
+        service.findings.sort();
+        service.findings.dedup();
+        service
+    }
+
+    fn declare(
+        &mut self,
+        offer: &Offer,
+        Declaration { label, value, read }: Declaration,
+        endpoint: impl Fn(SocketAddr) -> Option<Endpoint>,
+    ) {
+        let mut complain = |cause, why: &dyn std::fmt::Display| {
+            let service = offer.instance.service.text().clone();
+            let detail = format!("service {service:?}: {label} = {value:?}: {why}");
+            self.findings.push(Finding { cause, service, detail });
+        };
+        let (key, port) = match read {
+            Ok(read) => read,
+            Err(why) => return complain("label is ignored", &why),
+        };
+        let mut addresses = addresses(offer.node, offer.instance, port);
+        if let Host::Address(own) = key.host {
+            addresses.retain(|address| address.is_ipv4() == own.is_ipv4());
+        }
+        if addresses.is_empty() && offer.instance.phase == Phase::Running {
+            let why = format!("the instance on {} has no IP address for it", offer.node.name);
+            complain("instance has no address", &why);
+        }
+        self.vips.entry(key).or_default().extend(addresses.into_iter().filter_map(endpoint));
+    }
+}
+
+fn task(instance: &Instance) -> Option<&MesosTask> {
+    match instance.mesos.as_deref()? {
+        Mesos::Task(task) => Some(task),
+        _ => None,
+    }
+}
+
+/// Whether an instance gets connections, and its weight; `None` if it does not run, or cannot be reached.
+fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, u32)> {
+    // Mesos knows more about the agent of a task that Marathon lists too.
+    let phases = [Some(instance.phase), view.withheld_for(tenant, instance).map(|row| row.phase)];
+    let has = |phase| phases.contains(&Some(phase));
+    if instance.phase == Phase::Staging || has(Phase::Unreachable) {
+        return None;
+    }
+    let is_taken_out = view.checks_for(tenant, instance).any(|check| {
+        check.status == Status::Critical && (drain::is_drain(check) || is_maintenance(check))
+    });
+    let health = view.health(tenant, instance);
+    let standing = match health {
+        _ if has(Phase::Killing) => Standing::Killing,
+        _ if is_taken_out => Standing::Drained,
+        Health::Critical => Standing::Unhealthy,
+        _ if has(Phase::Draining) => Standing::Yielding,
+        _ => Standing::Ready,
+    };
+    let weights = instance.weights;
+    let weight = if health == Health::Warning { weights.warning } else { weights.passing };
+    // A weight of 0 for warnings means that it gets no connections then.
+    let standing = if weight <= 0 { standing.max(Standing::Unhealthy) } else { standing };
+    Some((standing, weight.clamp(1, u16::MAX.into()) as u32))
+}
+
+/// Where a port of an instance is reached.
+pub fn addresses(node: &Node, instance: &Instance, port: Port) -> Vec<SocketAddr> {
+    let at = |ip: Option<IpAddr>, port| {
+        Vec::from_iter(ip.map(|ip| SocketAddr::new(ip.to_canonical(), port)))
+    };
+    let of_node = node.address.parse().ok();
+    let (task, port) = match (task(instance), port) {
+        (Some(task), Port::Announced(port)) => (task, port),
+        (Some(task), Port::Number(number)) => {
+            return at(task.host_addresses.first().copied().or(of_node), number);
+        }
+        (None, Port::Number(number)) if instance.address.is_empty() => return at(of_node, number),
+        (None, Port::Number(number)) => return at(instance.address.parse().ok(), number),
+        (None, Port::Announced(_)) => return Vec::new(),
+    };
+    let agent = task.host_addresses.first().copied().or(of_node);
+    let mapped = port.labels.get(MAPPED_FROM).and_then(|number| number.parse().ok());
+    match (mapped, task.place(port)) {
+        (Some(number), _) => at(agent, number),
+        _ if port.number == 0 => Vec::new(),
+        (_, PortPlace::Agent) => at(agent, port.number),
+        (_, PortPlace::Unknown) => Vec::new(),
+        (_, PortPlace::Task(first)) => {
+            let own = task.addresses.iter().filter(|it| it.from == AddressSource::NetworkInfo);
+            let others = own.map(|it| it.ip).filter(|ip| *ip != first);
+            [first].into_iter().chain(others).map(|ip| SocketAddr::new(ip, port.number)).collect()
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! All virtual IPs with their endpoints. Following a new view costs as much as the services that changed.
+
+use super::{Endpoint, Service};
+use crate::{Held, Interest, ServiceKey, ServiceMark, View};
+use model::vip::Key;
+use model::{Folded, Tenant, Text};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The virtual IPs of a tenant.
+#[derive(Debug, Default)]
+pub struct Table {
+    has_service_ports: bool,
+    /// All services, in order, with the indexes at which they were read.
+    marks: Vec<(ServiceKey, ServiceMark)>,
+    /// Those that declare something.
+    services: BTreeMap<Folded, Service>,
+    declared_by: BTreeMap<Key, BTreeSet<Folded>>,
+    vips: BTreeMap<Key, Arc<[Endpoint]>>,
+    shared: BTreeMap<Key, Finding>,
+}
+
+/// Something that the owner of a service has to correct.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Finding {
+    /// The kind of error.
+    pub cause: &'static str,
+    /// The service.
+    pub service: Text,
+    /// What is wrong.
+    pub detail: String,
+}
+
+impl Table {
+    /// An empty table, which has the service ports of Marathon's apps or not.
+    pub fn new(has_service_ports: bool) -> Table {
+        Table { has_service_ports, ..Table::default() }
+    }
+
+    /// Reads the services that differ from the view before. Returns whether the table has changed.
+    pub fn follow(&mut self, view: &View, tenant: Tenant) -> Held<bool> {
+        view.require(Interest::Registry(tenant))?;
+        let (mut keys, mut has_changed) = (BTreeSet::new(), false);
+        for key in self.changed_services(view, tenant) {
+            let new = Service::of(view, tenant, &view.service(&key)?, self.has_service_ports);
+            let old = self.services.remove(&key.service).unwrap_or_default();
+            if old != new {
+                has_changed = true;
+                for vip in old.vips.into_keys() {
+                    self.declared_by.entry(vip.clone()).or_default().remove(&key.service);
+                    keys.insert(vip);
+                }
+                for vip in new.vips.keys() {
+                    self.declared_by.entry(vip.clone()).or_default().insert(key.service.clone());
+                    keys.insert(vip.clone());
+                }
+            }
+            if new != Service::default() {
+                self.services.insert(key.service, new);
+            }
+        }
+        keys.into_iter().for_each(|key| self.join(key));
+        Ok(has_changed)
+    }
+
+    /// The endpoints of each virtual IP, by address. A list that has not changed is the same allocation.
+    pub fn vips(&self) -> &BTreeMap<Key, Arc<[Endpoint]>> {
+        &self.vips
+    }
+
+    /// The services that declare something.
+    pub fn services(&self) -> impl Iterator<Item = &Service> {
+        self.services.values()
+    }
+
+    /// What is wrong.
+    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.services().flat_map(|service| &service.findings).chain(self.shared.values())
+    }
+
+    fn changed_services(&mut self, view: &View, tenant: Tenant) -> Vec<ServiceKey> {
+        let mut changed = Vec::new();
+        let mut known = std::mem::take(&mut self.marks).into_iter().peekable();
+        self.marks.reserve(known.len());
+        for (key, mark) in view.state().services.iter().filter(|(key, _)| key.tenant == tenant) {
+            while let Some((gone, _)) = known.next_if(|(old, _)| old < key) {
+                changed.push(gone);
+            }
+            let old = known.next_if(|(old, _)| old == key);
+            if old.as_ref().is_none_or(|(_, old)| old != mark) {
+                changed.push(key.clone());
+            }
+            self.marks.push((old.map_or_else(|| key.clone(), |(key, _)| key), *mark));
+        }
+        changed.extend(known.map(|(gone, _)| gone));
+        changed
+    }
+
+    /// Collects the endpoints of a virtual IP from all services that declare it.
+    fn join(&mut self, key: Key) {
+        self.shared.remove(&key);
+        let Some(services) = self.declared_by.get(&key).filter(|all| !all.is_empty()) else {
+            self.declared_by.remove(&key);
+            self.vips.remove(&key);
+            return;
+        };
+        let lists = services.iter().filter_map(|name| self.services.get(name)?.vips.get(&key));
+        let mut endpoints: Vec<Endpoint> = lists.flatten().cloned().collect();
+        let apps: BTreeSet<&str> = endpoints.iter().map(|one| one.app().as_str()).collect();
+        if apps.len() > 1 {
+            let apps = Vec::from_iter(apps).join(", ");
+            let detail =
+                format!("{key} leads to all of {apps}; if that is not intended, change a label");
+            let service = endpoints[0].instance.service.text().clone();
+            self.shared.insert(key.clone(), Finding { cause: "VIP is shared", service, detail });
+        }
+        endpoints.sort_by_key(|one| (one.address, one.standing));
+        endpoints.dedup_by_key(|one| one.address);
+        self.vips.insert(key, endpoints.into());
+    }
+}

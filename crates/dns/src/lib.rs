@@ -51,6 +51,7 @@ pub use config::{Config, Limits, Recursors, Soa, Strategy};
 pub use live::Live;
 pub use meters::{Answers, Count, Meters, Path, Snapshot, Transport};
 pub use naming::cloud_map::CloudMapDns;
+pub use naming::directory::Directory;
 pub use naming::mesos::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 pub use naming::{
     Entry, Listed, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Served, Srv,

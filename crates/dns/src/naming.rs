@@ -10,6 +10,7 @@
 //! | `consul` | `web.service.consul` and all other names of Consul |
 //! | `mesos` | `redis.marathon.mesos` and all other names of Mesos-DNS |
 //! | `cloud_map` | `web.tutorial` and all other names in the namespaces of AWS Cloud Map |
+//! | `directory` | `redis.marathon.l4lb.thisdcos.directory` and the other directory zones of DC/OS |
 //! | `reverse` | `1.0.0.10.in-addr.arpa`; not a `Scheme`, because it has the addresses of all zones |
 //!
 //! To add a scheme, implement [`Scheme`] in a file of its own and add it to
@@ -17,6 +18,7 @@
 
 pub(crate) mod cloud_map;
 pub(crate) mod consul;
+pub(crate) mod directory;
 pub(crate) mod mesos;
 pub(crate) mod reverse;
 mod rows;
@@ -90,6 +92,11 @@ pub trait Scheme: fmt::Debug + Send + Sync {
     ) -> Option<Held<Vec<Offer<'v>>>> {
         let _ = (view, key, on);
         None
+    }
+
+    /// Whether a client that has a record reaches the instance itself; true by default.
+    fn has_addresses_of_instances(&self) -> bool {
+        true
     }
 
     /// Whether the key `a.b` makes `b` an existing name (RFC 8020). True by default, for keys that are names.

@@ -221,7 +221,7 @@ impl Encoder {
         })
     }
 
-    /// The keys of an instance in all schemes, with the TTLs of their records; none if it does not exist.
+    /// The keys of an instance in the schemes that have its addresses, with the TTLs of their records; none if it does not exist.
     pub fn names_of(&self, view: &View, instance: &InstanceKey) -> Vec<(usize, Folded, Ttl)> {
         let node = view.node(&instance.node_key()).ok().and_then(|node| node.value);
         let row = view.instance(instance).ok().flatten();
@@ -234,7 +234,8 @@ impl Encoder {
                 (scheme, key, ttl)
             })
         };
-        (0..self.schemes.len()).flat_map(of_scheme).collect()
+        let direct = |scheme: &usize| self.schemes[*scheme].has_addresses_of_instances();
+        (0..self.schemes.len()).filter(direct).flat_map(of_scheme).collect()
     }
 
     /// How many of the rows under a key a response has.

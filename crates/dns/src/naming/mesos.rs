@@ -30,6 +30,10 @@ use std::sync::Arc;
 struct Names {
     settings: MesosDns,
     apex: Apex,
+    /// Further zones with the same names.
+    aliases: Vec<Apex>,
+    /// The priority in SRV records.
+    priority: u16,
 }
 
 impl MesosDns {
@@ -39,13 +43,20 @@ impl MesosDns {
         let mailbox = self.soa_rname.replacen('@', ".", 1);
         let apex = Apex::new(&self.domain, self.soa())?;
         let apex = apex.with_server(&self.soa_mname, &mailbox, &self.listeners)?;
-        Ok(Arc::new(Names { settings: self, apex }))
+        Ok(Arc::new(Names { settings: self, apex, aliases: Vec::new(), priority: 0 }))
+    }
+
+    /// The copy of the zone that DC/OS has, under at least one apex.
+    pub(super) fn copy(self, mut aliases: Vec<Apex>) -> Arc<dyn Scheme> {
+        aliases.sort_by_key(|apex| apex.wire.len());
+        let apex = aliases.pop().expect("there is an apex");
+        Arc::new(Names { settings: self, apex, aliases, priority: 1 })
     }
 }
 
 impl Scheme for Names {
     fn zones(&self, _: &View) -> Vec<Apex> {
-        vec![self.apex.clone()]
+        [&self.apex].into_iter().chain(&self.aliases).cloned().collect()
     }
 
     fn look_up<'n>(&self, name: &'n Name, before: usize, _: u16) -> Lookup<'n> {
@@ -70,7 +81,7 @@ impl Scheme for Names {
                 Data::Nothing => return None,
                 Data::Address(ip) => RecordData::Address(*ip),
                 Data::Service { port, target, .. } => RecordData::Service {
-                    priority: 0,
+                    priority: self.priority,
                     weight: self.settings.srv_weight,
                     port: *port,
                     target: self.absolute(target),
@@ -127,7 +138,7 @@ impl Names {
             Data::Address(ip) => Entry::address(*ip),
             Data::Service { port, target, addresses } => {
                 let target = self.apex.below(target).expect("`is_queryable` has checked it");
-                let (priority, weight) = (0, self.settings.srv_weight);
+                let (priority, weight) = (self.priority, self.settings.srv_weight);
                 Entry::service(&Srv { priority, weight, port: *port, target }, addresses)
             }
         }

@@ -65,8 +65,8 @@ impl Kernel {
 
     /// Writes the plan in one transaction; after an error, nothing has changed.
     ///
-    /// `addresses` must be local and include those of the fronts: only flows to them are masqueraded, and rejected if they
-    /// have no target. The first call, and that after an error or [`Kernel::forget`], replaces the whole table.
+    /// `addresses` must be local and include those of the fronts: only flows to them are masqueraded, and rejected if
+    /// they have no target. The first call, and that after an error or [`Kernel::forget`], replaces the whole table.
     pub fn apply(&mut self, plan: &Plan, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
         if std::mem::take(&mut self.is_known) {
             self.update(plan, addresses)?;

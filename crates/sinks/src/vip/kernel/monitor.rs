@@ -44,7 +44,7 @@ impl Monitor {
         std::future::pending().await
     }
 
-    /// Reads all queued events, so that a transaction is usually reported once. Returns whether one may concern the table.
+    /// Reads all queued events, so that a transaction is usually reported once. Returns whether to report one.
     fn drain(&mut self) -> bool {
         let mut is_changed = false;
         loop {

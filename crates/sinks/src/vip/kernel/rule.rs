@@ -2,9 +2,11 @@
 //!
 //! Attributes are given by number, in the order of the enumeration that the comment above each function names.
 
+use std::net::SocketAddr;
+
 use super::batch::{COUNTER, ITEM, Set, Type, VALUE, encode_jump};
 use super::protocol_number;
-use crate::vip::netlink::{IPV4, IPV6, Request};
+use crate::vip::netlink::{IPV4, IPV6, Request, octets};
 use crate::vip::plan::Protocol;
 
 /// `NFT_REG32_00`. Each register has four bytes, and a longer value continues in the next.
@@ -58,6 +60,8 @@ pub(super) enum Expression<'a> {
     Count(&'a str),
     /// `dnat ip to numgen inc mod SIZE map { … }`
     Translate { family: &'a Family, targets: Set, size: u32 },
+    /// `dnat ip to ADDRESS:PORT`
+    TranslateTo(&'a Family, SocketAddr),
     /// `dnat ip to ip daddr`
     KeepDestination(&'a Family),
     /// `jump CHAIN`
@@ -124,6 +128,11 @@ impl Expression<'_> {
                 look_up(out, targets, Some(REGISTER));
                 translate(out, family, Some(family.next_register()));
             }
+            Self::TranslateTo(family, target) => {
+                load_value(out, REGISTER, &octets(target.ip()));
+                load_value(out, family.next_register(), &target.port().to_be_bytes());
+                translate(out, family, Some(family.next_register()));
+            }
             Self::KeepDestination(family) => {
                 family.load_destination(out);
                 translate(out, family, None);
@@ -138,6 +147,13 @@ impl Expression<'_> {
 /// `nft_expr_attributes`.
 fn step(out: &mut Request, name: &str, fill: impl FnOnce(&mut Request)) {
     out.nested(ITEM, |out| _ = out.text(1, name).nested(2, fill));
+}
+
+/// `nft_immediate_attributes`.
+fn load_value(out: &mut Request, register: u32, value: &[u8]) {
+    step(out, "immediate", |out| {
+        out.number(1, register).nested(2, |out| _ = out.bytes(VALUE, value));
+    });
 }
 
 /// `nft_meta_attributes`.

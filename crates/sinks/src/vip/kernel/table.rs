@@ -4,14 +4,15 @@
 //! chain prerouting, output   ip daddr . meta l4proto . th dport vmap @fronts4
 //!                            ip daddr @addresses4 dnat to ip daddr
 //! chain tcp-11.0.0.1-80      counter name tcp-11.0.0.1-80 dnat to numgen inc mod 2 map { 0 : 10.0.0.1 . 8080, … }
+//!                            dnat to 10.0.0.1:8080
 //! chain postrouting          ct status dnat oif != lo ct original ip daddr @addresses4 masquerade fully-random
 //! chain input                ct state new ct status ! dnat jump refuse
 //! chain refuse               ip daddr @addresses4 meta l4proto tcp reject with tcp reset      (and UDP)
 //! ```
 //!
-//! A flow without a target is translated to its own destination. That hides it from later rules for all local addresses,
-//! such as Docker's published ports. Its local route then leads it to `input`. A rejection in a `nat` chain does not
-//! work: the reset does not reach every client.
+//! A flow without a target is translated to its own destination. That hides it from later rules for all local
+//! addresses, such as Docker's published ports. Its local route then leads it to `input`. A rejection in a `nat` chain
+//! does not work: the reset does not reach every client.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -147,11 +148,9 @@ fn round(front: Front, targets: &[Target]) -> Vec<SocketAddr> {
 }
 
 fn fill_chain(batch: &mut Batch<'_>, front: Front, round: &[SocketAddr]) {
-    use Expression::{Count, IsProtocol, Translate};
+    use Expression::{Count, IsProtocol, Translate, TranslateTo};
     let (name, protocol) = (name_of(front), front.protocol);
-    if round.is_empty() {
-        return;
-    }
+    let Some(first) = round.first() else { return };
     let family = &sets_of(front.address.ip()).family;
     let value = |target: &SocketAddr| [&octets(target.ip()), &padded_port(*target)[..]].concat();
     let values = round.iter().map(value).collect();
@@ -159,6 +158,8 @@ fn fill_chain(batch: &mut Batch<'_>, front: Front, round: &[SocketAddr]) {
     let translate = Translate { family, targets, size: round.len() as u32 };
     // Without the protocol, `nft` could not load its own listing of a rule that translates ports.
     batch.add_rule(&name, &[IsProtocol(protocol), Count(&name), translate]);
+    // A packet that is in the rule above while a transaction replaces it finds the map empty.
+    batch.add_rule(&name, &[IsProtocol(protocol), TranslateTo(family, *first)]);
 }
 
 fn key_of(Front { address, protocol }: Front) -> Vec<u8> {

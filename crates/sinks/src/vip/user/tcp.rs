@@ -1,6 +1,6 @@
 //! TCP fronts: accepts a client, connects to a target, and relays until both have closed.
 //!
-//! Every other end of a connection is a reset, so that nobody takes a part for the whole.
+//! If it ends in any other way, both sides are reset, so that neither takes a part for the whole.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -138,6 +138,8 @@ async fn connect(pool: &Arc<Pool>, limit: Duration) -> Option<Upstream> {
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     let socket = socket_for(address, Type::STREAM)?;
     socket.set_tcp_nodelay(true)?;
+    // The request can carry the last ACK of the handshake, which saves a packet and a wake-up.
+    socket.set_tcp_quickack(false)?;
     match socket.connect(&address.into()) {
         Err(error) if error.raw_os_error() != Some(Errno::EINPROGRESS as i32) => return Err(error),
         _ => {}
@@ -157,13 +159,17 @@ impl Relay<'_> {
         let removed = self.upstream.lease.removed.clone();
         let mut removed = pin!(removed.cancelled());
         let mut timer = pin!(sleep(idle.min(KEEPALIVE_FROM)));
-        let mut has_keepalive = false;
+        let (mut is_first_poll, mut has_keepalive) = (true, false);
         poll_fn(|cx| {
             if removed.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
             }
             if self.advance(cx)? {
                 return Poll::Ready(Ok(()));
+            }
+            if std::mem::take(&mut is_first_poll) && self.request.sent == 0 {
+                // A target that sends first waits for the ACK that `dial` has held back.
+                SockRef::from(&self.upstream.stream).set_tcp_quickack(true)?;
             }
             while timer.as_mut().poll(cx).is_ready() {
                 let left = idle.checked_sub(self.active_at.elapsed()).ok_or(ErrorKind::TimedOut)?;

@@ -111,8 +111,12 @@ impl Process {
         self.watches.get_or_init(|| watches::Running::start(api.local(), &own.watches));
     }
 
-    /// Ends the watches and their running handlers.
-    pub async fn stop_watches(&self) {
+    /// Ends the sinks, and the watches with their running handlers.
+    pub async fn stop_followers(&self) {
+        self.adapt(|adapters| adapters.may_run = false);
+        if let Some(parts) = self.parts.get() {
+            parts.sinks.stop().await;
+        }
         if let Some(watches) = self.watches.get() {
             watches.stop().await;
         }
@@ -186,6 +190,7 @@ impl Process {
             let served = || parts.cloud_map_dns.lock().unwrap_or_else(PoisonError::into_inner);
             let names = cloud_map::dns::wanted(&config, &loaded.own, served().clone());
             cloud_map::dns::add_to(names.clone(), &mut config)?;
+            loaded.own.add_vip_names(&mut config)?;
             let registered = parts.registrar.instances();
             let definitions = loaded.definitions(registered.clone())?;
             let followed = parts.files.follow(definitions).await;

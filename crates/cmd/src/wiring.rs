@@ -106,6 +106,7 @@ async fn run_until_stopped(
         block.add_to(&mut config)?;
     }
     cloud_map::dns::add_to(cloud_map::dns::wanted(&config, &loaded.own, None), &mut config)?;
+    loaded.own.add_vip_names(&mut config)?;
     let running = tokio::select! {
         running = start(&config, &loaded, sockets, &process) => running?,
         signal = signals.next() => {
@@ -153,7 +154,7 @@ async fn run_until_stopped(
         }
     };
     tokio::select! {
-        () = async { process.stop_watches().await; leave.await; running.stop().await } => {}
+        () = async { process.stop_followers().await; leave.await; running.stop().await } => {}
         () = tokio::time::sleep(END_LIMIT + LEAVE_LIMIT) => warn!("the end took too long and was cut short"),
         signal = signals.next() => warn!(signal, "the end was cut short"),
     }
@@ -449,7 +450,14 @@ fn start_sinks(
         sources: Some(Arc::clone(&sources)),
         apis: apis.collect::<std::io::Result<_>>()?,
     });
-    let tools = sinks::Tools { http: reachable(http), templates, ..sinks::Tools::default() };
+    let tools = sinks::Tools {
+        http: reachable(http),
+        templates,
+        node: config.node.name.clone(),
+        address: Some(config.advertise),
+        writer: Some(Arc::clone(&access.writer)),
+        ..sinks::Tools::default()
+    };
     Ok(Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools)))
 }
 

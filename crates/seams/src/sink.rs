@@ -58,6 +58,11 @@ pub trait SinkAccess: Send + Sync {
 
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>>;
+
+    /// What it does with virtual IPs; `None` unless it serves them.
+    fn vips(&self) -> BoxFuture<'_, Option<Result<crate::LocalVips, Complaint>>> {
+        Box::pin(std::future::ready(None))
+    }
 }
 
 /// The answer of a sink to a request.

@@ -10,11 +10,13 @@ mod meters;
 mod plug;
 mod running;
 pub mod template;
+mod vip;
 
 pub use haproxy::standalone;
 pub use meters::{Meters, Reload, ServerState, Way};
 pub use plug::{Configured, Plug, Tools, conflicts};
 pub use running::Running;
+pub use vip::vip_names;
 
 /// Every sink.
-pub const SINKS: &[Plug] = &[haproxy::PLUG, template::PLUG];
+pub const SINKS: &[Plug] = &[haproxy::PLUG, template::PLUG, vip::PLUG];

@@ -24,10 +24,16 @@ pub struct Plug {
 }
 
 /// What the program provides for its sinks.
-#[derive(Debug, Clone, Default)]
+#[derive(Clone, Default)]
 pub struct Tools {
     /// Where this agent's HTTP API is reached from this machine; `None` if it is disabled.
     pub http: Option<SocketAddr>,
+    /// The name of this node.
+    pub node: model::NodeName,
+    /// The address that it advertises.
+    pub address: Option<std::net::IpAddr>,
+    /// Writes the catalog.
+    pub writer: Option<std::sync::Arc<dyn seams::Writer>>,
     /// The metrics of the sink.
     pub meters: Meters,
     /// What the sinks for templates share.
@@ -43,6 +49,12 @@ pub fn conflicts(sinks: &[Configured]) -> Vec<String> {
     for (index, sink) in sinks.iter().enumerate() {
         let (kind, name) = (sink.plug.kind, &sink.name);
         for other in sinks[..index].iter().filter(|other| other.plug.kind == kind) {
+            if kind == crate::vip::PLUG.kind {
+                conflicts.push(format!(
+                    "sink {kind:?} {name:?}: {:?} serves all virtual IPs; remove one",
+                    other.name
+                ));
+            }
             let keys = (other.plug.exclusive)(&other.settings);
             let own = (sink.plug.exclusive)(&sink.settings).into_iter();
             let values = own.filter(|key| keys.contains(key));

@@ -124,6 +124,16 @@ impl Running {
         Followed { configured: configured.clone(), meters, access, position, progress, task }
     }
 
+    /// Ends all sinks, and waits until they have.
+    pub async fn stop(&self) {
+        let followed = std::mem::take(&mut *self.lock());
+        for one in followed {
+            one.task.abort();
+            // It was cancelled or has panicked, and neither matters here.
+            drop(one.task.await);
+        }
+    }
+
     /// Adds the metrics of all sinks.
     pub fn register(self: &Arc<Running>, registry: &mut Registry) {
         self.tools.meters.register(registry);

@@ -45,6 +45,7 @@ mod status;
 mod template;
 mod validate;
 mod version;
+mod vip;
 pub mod watch;
 mod why;
 
@@ -138,6 +139,8 @@ enum Command {
     Validate(validate::ValidateFlags),
     /// Print the version
     Version(version::Version),
+    /// List, explain and test virtual IPs
+    Vip(vip::Vip),
     /// Watch for changes and run a program on each
     Watch(watch::Watch),
     /// Explain why the instances of a service are returned or withheld
@@ -178,6 +181,7 @@ impl Command {
             Command::Template(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as),
+            Command::Vip(command) => command.run(),
             Command::Watch(command) => command.run(),
             Command::Why(command) => command.run(),
         }

@@ -38,6 +38,15 @@ pub struct Own {
 }
 
 impl Own {
+    /// Adds the directory zones to the settings of DNS, if a sink serves virtual IPs.
+    pub fn add_vip_names(&self, config: &mut super::Config) -> Result<(), dns::BadDomain> {
+        if let Some((ranges, cluster_id)) = sinks::vip_names(&self.sinks) {
+            let directory = dns::Directory { ranges, cluster_id, address: config.advertise };
+            config.dns.schemes.extend(directory.schemes()?);
+        }
+        Ok(())
+    }
+
     /// The rows that a client agent holds although nobody has requested them, because these settings need them.
     pub fn pinned(&self) -> Interests {
         let has_ecs = self.sources.iter().any(|source| source.plug.kind == "ecs");

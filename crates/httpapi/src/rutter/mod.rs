@@ -9,6 +9,7 @@ pub mod ecs_events;
 mod rows;
 pub mod sinks;
 pub mod sources;
+pub mod vips;
 pub mod why;
 
 use crate::admission::Class;
@@ -70,11 +71,26 @@ pub static ROUTES: &[Route] = &[
         Class::Read,
         &[(Get, Handler::Act(|call| Box::pin(sources::sources(call))))],
     ),
+    Route::new(
+        "/v1/rutter/vips",
+        Class::Bulk,
+        &[(Get, Handler::Act(|call| Box::pin(vips::list(call))))],
+    ),
+    Route::new(
+        "/v1/rutter/vips/",
+        Class::Bulk,
+        &[(Get, Handler::Act(|call| Box::pin(vips::one(call))))],
+    ),
     Route::new("/v1/rutter/why/", Class::Bulk, &[(Get, Handler::Read(WHY))]),
     Route::new(
         "/v1/sources/ecs/",
         Class::Write,
         &[(Post, Handler::Act(|call| Box::pin(ecs_events::receive(call))))],
+    ),
+    Route::new(
+        "/v1/vips",
+        Class::Bulk,
+        &[(Get, Handler::Act(|call| Box::pin(vips::as_dcos(call))))],
     ),
     Route::new(
         "/metrics",

@@ -91,6 +91,7 @@ mod stopped_process;
 mod stories;
 mod storm;
 mod templates;
+mod vips;
 mod why;
 mod wildcard;
 

@@ -1,14 +1,22 @@
 //! `examples/mesos/play` runs the commands of the tutorials in network namespaces.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::example::{PLAY, left, play};
+use blackbox::example::{PLAY, left, play_with};
+use blackbox::server::{Launch, Process};
+use blackbox::tools::installed;
 use blackbox::wait::until;
 use nix::sys::signal::Signal;
 
 const SCRIPT: &str = "examples/mesos/play";
 
 const TOOLS: &[&str] =
-    &["curl", "dig", "ip", "nginx", "nsenter", "redis-server", "setpriv", "unshare"];
+    &["curl", "dig", "ip", "nginx", "nsenter", "python3", "redis-server", "setpriv", "unshare"];
+
+/// Starts the script with the Python packages that are installed for the tests.
+fn play(test: &str) -> Result<Option<(Launch, Process)>> {
+    let Some(packages) = installed(test, "python") else { return Ok(None) };
+    play_with(test, SCRIPT, TOOLS, |launch| launch.env("PYTHONPATH", packages))
+}
 
 /// The output of one command of the script, with single spaces.
 fn printed(output: &str, line: &str) -> Result<String> {
@@ -20,9 +28,9 @@ fn printed(output: &str, line: &str) -> Result<String> {
 }
 
 #[test]
-fn the_tutorials_lines_work_as_they_are_printed() -> Result<()> {
-    let test = "the_tutorials_lines_work_as_they_are_printed";
-    let Some((launch, mut process)) = play(test, SCRIPT, TOOLS)? else { return Ok(()) };
+fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() -> Result<()> {
+    let test = "v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths";
+    let Some((launch, mut process)) = play(test)? else { return Ok(()) };
     let status = process.wait_end(PLAY)?;
     let output = process.output();
     ensure!(status.success(), "{status}:\n{output}");
@@ -35,6 +43,14 @@ fn the_tutorials_lines_work_as_they_are_printed() -> Result<()> {
     let [first, second] = pages[..] else { panic!("two pages are shown:\n{output}") };
     let host = |page: &str| page.rsplit_once(" on ").map(|(_, host)| host.to_owned());
     ensure!(host(first) != host(second), "nginx1 did not move:\n{output}");
+    for client in ["python3 count_keys.py", "on_agent python3 count_keys.py"] {
+        ensure!(printed(&output, client)?.ends_with("number of keys: 1"), "{output}");
+    }
+    ensure!(printed(&output, "rutter vip explain")?.contains("Served by the kernel"), "{output}");
+    ensure!(
+        printed(&output, "on_agent \"$RUTTER_BIN\"")?.ends_with("11.202.66.36 1/1 user"),
+        "{output}"
+    );
     ensure!(left(&launch)? == 0, "files are left");
     Ok(())
 }
@@ -42,7 +58,7 @@ fn the_tutorials_lines_work_as_they_are_printed() -> Result<()> {
 #[test]
 fn nothing_is_left_of_a_play_that_is_interrupted() -> Result<()> {
     let test = "nothing_is_left_of_a_play_that_is_interrupted";
-    let Some((launch, mut process)) = play(test, SCRIPT, TOOLS)? else { return Ok(()) };
+    let Some((launch, mut process)) = play(test)? else { return Ok(()) };
     let marked = |pid: &str| {
         let words = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         let mark = launch.dir().display().to_string().into_bytes();

@@ -140,6 +140,12 @@ fn data_of_format_7_is_served_unchanged_by_cloud_map() -> Result<()> {
     })
 }
 
+/// Its range has two addresses, and one of its two names has no instance any more.
+#[test]
+fn data_of_format_9_is_served_unchanged_with_the_addresses_of_its_virtual_ips() -> Result<()> {
+    check(9).map(drop)
+}
+
 #[test]
 fn data_of_format_8_is_served_unchanged_with_its_queries_config_entries_and_coordinates()
 -> Result<()> {

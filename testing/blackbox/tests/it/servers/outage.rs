@@ -90,7 +90,15 @@ fn is_unchanged(cluster: &Cluster, paths: &[Vec<String>], before: u64) -> Result
 /// Fails if a session has ended.
 fn renew(cluster: &Cluster, paths: &[Vec<String>]) -> Result<()> {
     let of_client = |client: usize, mut http: Http| {
-        paths[client].iter().try_for_each(|path| http.put_ok(path, "").map(drop))
+        paths[client].iter().try_for_each(|path| {
+            // On a busy machine the leader may lose its majority for a moment. An ended session is a 404.
+            let response = eventually(path, || {
+                let response = http.put(path, "")?;
+                ensure!(!response.text().contains("No cluster leader"), "there is no leader");
+                Ok(response)
+            })?;
+            response.expect_status(200).map(drop).with_context(|| path.clone())
+        })
     };
     clients(cluster, of_client).map(drop)
 }

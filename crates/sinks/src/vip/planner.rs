@@ -1,0 +1,288 @@
+//! Makes the plan for the datapaths from a view. Pure: the caller has the clock.
+
+use super::plan::{Front, MOST_WEIGHT, Plan, Protocol, Target};
+use super::settings::{Options, Prefer};
+use catalog::vip::{Endpoint, Standing, Table};
+use catalog::{NodeKey, View};
+use model::vip::{Host, Key};
+use model::{Node, NodeName, Tenant, Text};
+use seams::Complaint;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Instant;
+
+const TENANT: Tenant = Tenant::DEFAULT;
+
+/// The key of a node's metadata that has its zone, if it has no locality.
+const ZONE_META: &str = "availability_zone";
+
+/// What a front serves.
+#[derive(Debug, Clone)]
+pub struct Served {
+    /// The virtual IP; `None` for a service port.
+    pub key: Option<Key>,
+    /// Its endpoints, of both families.
+    pub endpoints: Arc<[Endpoint]>,
+    targets: Arc<[Target]>,
+}
+
+/// The result for one view.
+#[derive(Debug, Clone, Default)]
+pub struct Planned {
+    pub plan: Plan,
+    /// The addresses of virtual IPs, also of held names, at which connections are refused.
+    pub addresses: BTreeSet<IpAddr>,
+    pub served: BTreeMap<Front, Served>,
+    /// Removed endpoints whose connections go on, and until when.
+    pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
+    /// The virtual IPs that are not served, with the reason.
+    pub refused: Vec<(Key, Complaint)>,
+    pub complaints: Vec<Complaint>,
+}
+
+/// Follows views.
+pub struct Planner {
+    options: Options,
+    node: NodeName,
+    /// The addresses of this machine.
+    own: BTreeSet<IpAddr>,
+    has_new_own: bool,
+    zone: Option<Text>,
+    table: Table,
+    /// The app that has each service port.
+    owners: BTreeMap<u16, Text>,
+    view: Arc<View>,
+    planned: Arc<Planned>,
+}
+
+impl Planner {
+    pub fn new(options: Options, node: NodeName, own: BTreeSet<IpAddr>) -> Planner {
+        let table = Table::new(options.service_ports.is_some());
+        let (owners, view, planned) = Default::default();
+        Planner { options, node, own, has_new_own: false, zone: None, table, owners, view, planned }
+    }
+
+    /// Sets the addresses of this machine, at which no virtual IP may be.
+    pub fn set_own(&mut self, own: BTreeSet<IpAddr>) {
+        self.has_new_own |= own != self.own;
+        self.own = own;
+    }
+
+    /// The plan for a view; the same allocation as before if nothing has changed.
+    pub fn follow(&mut self, view: &Arc<View>, now: Instant) -> Arc<Planned> {
+        let mut has_changed = self.table.follow(view, TENANT).unwrap_or_default();
+        has_changed |=
+            !view.has_vips_of(&self.view) || view.tables().nodes != self.view.tables().nodes;
+        has_changed |= self.planned.leaving.values().any(|(_, until)| *until <= now);
+        let has_new_own = std::mem::take(&mut self.has_new_own);
+        self.view = Arc::clone(view);
+        if has_changed || has_new_own {
+            let own = view.node_row(&NodeKey::new(TENANT, &self.node)).ok().flatten();
+            let configured = Some(&self.options.availability_zone).filter(|zone| !zone.is_empty());
+            let zone = own.and_then(|node| zone_of(node)).cloned().or(configured.map(Text::new));
+            let is_same_zone = std::mem::replace(&mut self.zone, zone) == self.zone;
+            let mut planned = Planned::default();
+            self.add_vips(&mut planned, is_same_zone && !has_new_own);
+            self.add_service_ports(&mut planned);
+            planned.plan =
+                planned.served.iter().map(|(at, it)| (*at, Arc::clone(&it.targets))).collect();
+            self.add_leaving(&mut planned, now);
+            let findings = self.table.findings();
+            planned.complaints.extend(
+                findings.map(|it| Complaint { cause: it.cause, detail: it.detail.clone() }),
+            );
+            self.planned = Arc::new(planned);
+        }
+        Arc::clone(&self.planned)
+    }
+
+    /// Names come before explicit addresses, so a name keeps an address and port that both have.
+    fn add_vips(&self, planned: &mut Planned, is_same_place: bool) {
+        let (view, ranges) = (&self.view, &self.options.ranges);
+        for range in ranges.iter().filter(|range| range.first().is_ipv4()) {
+            let assigned = view.vip_names(TENANT, *range).map(|(_, row)| row.address);
+            planned.addresses.extend(assigned.filter(|ip| !self.own.contains(ip)));
+        }
+        let of_machines = std::cell::LazyCell::new(|| self.addresses_of_machines());
+        for (key, endpoints) in self.table.vips() {
+            let mut refuse = |cause, why: String| {
+                planned
+                    .refused
+                    .push((key.clone(), Complaint { cause, detail: format!("{key}: {why}") }));
+            };
+            let addresses: Vec<IpAddr> = match &key.host {
+                Host::Name(name) => {
+                    ranges.iter().filter_map(|it| view.vip_address(TENANT, *it, name)).collect()
+                }
+                Host::Address(ip) => vec![*ip],
+            };
+            let lacks_address =
+                matches!(key.host, Host::Name(_)) && !addresses.iter().any(IpAddr::is_ipv4);
+            if lacks_address && view.vip_ranges(TENANT).any(|(it, _)| ranges.contains(&it)) {
+                refuse(
+                    "range is full",
+                    "it has no address; enlarge range, or lower address_hold".to_owned(),
+                );
+            }
+            for ip in addresses {
+                let front =
+                    Front { address: SocketAddr::new(ip, key.port), protocol: key.protocol };
+                let is_explicit = matches!(key.host, Host::Address(_));
+                if ip.is_ipv6() && !is_explicit && !endpoints.iter().any(|it| it.address.is_ipv6())
+                {
+                    continue;
+                } else if is_explicit
+                    && !self.options.explicit_ranges.iter().any(|it| it.contains(ip))
+                {
+                    refuse("address is not allowed", "it is outside of explicit_ranges".to_owned());
+                } else if is_explicit && !ip.is_loopback() && of_machines.contains(&ip) {
+                    refuse(
+                        "address is not allowed",
+                        "it is that of a node; change the label".to_owned(),
+                    );
+                } else if !ip.is_loopback() && self.own.contains(&ip) {
+                    refuse("address is not allowed", format!("{ip} is this node's; change range"));
+                } else if let Entry::Vacant(free) = planned.served.entry(front) {
+                    let known = self.planned.served.get(&front);
+                    let known =
+                        known.filter(|it| is_same_place && Arc::ptr_eq(&it.endpoints, endpoints));
+                    free.insert(
+                        known.cloned().unwrap_or_else(|| self.serve(front, Some(key), endpoints)),
+                    );
+                    planned.addresses.insert(ip);
+                } else {
+                    refuse(
+                        "address is taken",
+                        "a name has this address and port; change the label".to_owned(),
+                    );
+                }
+            }
+        }
+    }
+
+    fn addresses_of_machines(&self) -> BTreeSet<IpAddr> {
+        let nodes = self.view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default();
+        let of_nodes = nodes.into_iter().filter_map(|node| node.address.parse().ok());
+        of_nodes.chain(self.own.iter().copied()).collect()
+    }
+
+    /// Of several apps with one port, it stays with the one that has it, or goes to the one with the oldest task.
+    fn add_service_ports(&mut self, planned: &mut Planned) {
+        let Some(ip) = self.options.service_ports else { return };
+        let mut ports: BTreeMap<u16, Vec<&Endpoint>> = BTreeMap::new();
+        for (port, endpoints) in self.table.services().flat_map(|it| &it.service_ports) {
+            ports.entry(*port).or_default().extend(endpoints);
+        }
+        let before = std::mem::take(&mut self.owners);
+        for (port, all) in ports {
+            let rank = |it: &&&Endpoint| {
+                let version = it.instance.app().map(|app| app.version.clone());
+                (before.get(&port) != Some(it.app()), it.instance.created, version)
+            };
+            let Some(first) = all.iter().min_by_key(rank) else { continue };
+            let (own, others): (Vec<&Endpoint>, Vec<&Endpoint>) =
+                all.iter().partition(|it| group(it) == group(first));
+            for app in others.iter().map(|it| it.app()).collect::<BTreeSet<_>>() {
+                let detail = format!(
+                    "app {app}: {} has the service port {port}; give it another one",
+                    first.app()
+                );
+                planned.complaints.push(Complaint { cause: "service port is taken", detail });
+            }
+            let mut own: Vec<Endpoint> = own.into_iter().cloned().collect();
+            own.sort_by_key(|it| (it.address, it.standing));
+            own.dedup_by_key(|it| it.address);
+            let front = Front { address: SocketAddr::new(ip, port), protocol: Protocol::Tcp };
+            planned.served.insert(front, self.serve(front, None, &own.into()));
+            self.owners.insert(port, first.app().clone());
+        }
+    }
+
+    fn serve(&self, front: Front, key: Option<&Key>, endpoints: &Arc<[Endpoint]>) -> Served {
+        let fits =
+            |it: &&Endpoint| key.is_none() || it.address.is_ipv4() == front.address.is_ipv4();
+        // An endpoint at the front itself would get its own connections, without end.
+        let is_front = |it: &Endpoint| {
+            let is_here = it.address.ip().is_loopback() || self.own.contains(&it.address.ip());
+            it.address == front.address
+                || front.address.ip().is_unspecified()
+                    && is_here
+                    && it.address.port() == front.address.port()
+        };
+        let usable = || endpoints.iter().filter(fits).filter(|it| !is_front(it));
+        let has_ready = usable().any(|it| it.standing == Standing::Ready);
+        let highest = usable().map(|it| it.weight).fold(u32::from(MOST_WEIGHT), u32::max);
+        let target = |it: &Endpoint| Target {
+            address: it.address,
+            weight: (it.weight_among(has_ready) * u32::from(MOST_WEIGHT)).div_ceil(highest) as u16,
+            is_near: self.is_near(it),
+        };
+        Served {
+            key: key.cloned(),
+            endpoints: Arc::clone(endpoints),
+            targets: usable().map(target).collect(),
+        }
+    }
+
+    fn is_near(&self, endpoint: &Endpoint) -> bool {
+        match self.options.prefer {
+            Prefer::None => false,
+            Prefer::Node => {
+                let is_own = |ip: IpAddr| !ip.is_loopback() && self.own.contains(&ip);
+                endpoint.node.name.fold() == self.node.fold()
+                    || endpoint.node.address.parse().is_ok_and(is_own)
+            }
+            Prefer::AvailabilityZone => {
+                let own = endpoint.instance.locality.as_ref().map(|it| &it.availability_zone);
+                let zone = own.filter(|zone| !zone.is_empty()).or_else(|| zone_of(&endpoint.node));
+                zone.is_some() && zone == self.zone.as_ref()
+            }
+        }
+    }
+
+    /// Keeps the TCP endpoints that were removed after an orderly end, without weight.
+    fn add_leaving(&self, planned: &mut Planned, now: Instant) {
+        let mut leaving = self.planned.leaving.clone();
+        for (front, old) in
+            self.planned.served.iter().filter(|(it, _)| it.protocol == Protocol::Tcp)
+        {
+            if planned.plan.get(front).is_some_and(|new| Arc::ptr_eq(new, &old.targets)) {
+                continue;
+            }
+            let is_target = |it: &&Endpoint| old.targets.iter().any(|to| to.address == it.address);
+            let is_orderly =
+                |it: &&Endpoint| !matches!(it.standing, Standing::Ready | Standing::Unhealthy);
+            for one in old.endpoints.iter().filter(is_orderly).filter(is_target) {
+                leaving
+                    .insert((*front, one.address), (one.clone(), now + self.options.drain_timeout));
+            }
+        }
+        leaving.retain(|(front, address), (_, until)| {
+            let targets = planned.plan.get(front).map_or(&[][..], |targets| targets);
+            let stays = *until > now && targets.iter().all(|it| it.address != *address);
+            if stays {
+                let own = Target { address: *address, weight: 0, is_near: false };
+                planned.plan.insert(*front, targets.iter().copied().chain([own]).collect());
+                planned.addresses.extend(self.planned.addresses.get(&front.address.ip()));
+            }
+            stays
+        });
+        planned.leaving = leaving;
+    }
+}
+
+/// The apps that share a service port: those of a blue and green deployment.
+fn group(endpoint: &Endpoint) -> &Text {
+    let labels = endpoint.instance.meta.as_ref();
+    labels.and_then(|labels| labels.get("HAPROXY_DEPLOYMENT_GROUP")).unwrap_or(endpoint.app())
+}
+
+fn zone_of(node: &Node) -> Option<&Text> {
+    let own = node.locality.as_ref().map(|it| &it.availability_zone).filter(|it| !it.is_empty());
+    own.or_else(|| node.meta.as_ref()?.get(ZONE_META))
+}
+
+#[cfg(test)]
+mod tests;

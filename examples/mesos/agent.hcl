@@ -1,0 +1,1 @@
+sink "vip" "l4lb" { datapath = "user" }

@@ -36,6 +36,7 @@ mod sources;
 mod storm;
 mod templates;
 mod turns;
+mod vip;
 mod waiters;
 mod watchers;
 
@@ -82,6 +83,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
+    Bench { name: "vip", run: vip::run, seconds: 120, needs: &[HAPROXY, ("ip", "iproute2")] },
 ];
 
 fn main() -> Result<()> {

@@ -1,0 +1,124 @@
+//! Virtual IPs: user space next to HAProxy, the kernel next to a direct connection, and changes.
+//!
+//! Clients and endpoints are threads of this process. The kernel's part runs in a network namespace
+//! of its own, which needs root, or `unshare -Ur`.
+
+mod changes;
+mod namespace;
+mod traffic;
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::http::Connection;
+use crate::measure::{self, ROUNDS, Turn};
+use crate::process::{Server, found_in_sbin, free_port, private_directory};
+use traffic::Endpoint;
+
+/// The address of the bridge in the kernel's part, where the server and the endpoint listen.
+const HUB: &str = "10.9.0.1";
+
+/// Traffic to an address for one turn. Returns how many units it completed.
+type Load = fn(SocketAddr) -> Result<u64>;
+
+/// Measures user space, and then the kernel.
+pub fn run() -> Result<()> {
+    user_space()?;
+    // A namespace belongs to one thread, and to the threads and processes that it starts.
+    std::thread::spawn(kernel).join().expect("the kernel's part panicked")
+}
+
+fn user_space() -> Result<()> {
+    let endpoint = Endpoint::start("127.0.0.1")?;
+    let front = SocketAddr::from(([127, 9, 0, 1], free_port()?));
+    let ours = serve(r#"datapath = "user" range = "127.0.0.0/8""#, front, &endpoint)?;
+    let (theirs, their_front) = haproxy(&endpoint)?;
+    println!("  user space, one thread; limit: CPU × 1.1");
+    for (unit, load) in traffic::LOADS {
+        let [ours, theirs] = alternate(load, [(&ours, front), (&theirs, their_front)])?;
+        measure::compare(unit, &ours, "haproxy", &theirs);
+    }
+    Ok(())
+}
+
+fn kernel() -> Result<()> {
+    if let Err(error) = namespace::leave() {
+        println!("  kernel: not measured without a network namespace ({error}); use `unshare -Ur`");
+        return Ok(());
+    }
+    ip("link set lo up")?;
+    ip("link add name bridge0 up type bridge")?;
+    ip(&format!("address add {HUB}/16 dev bridge0"))?;
+    // Both sides reuse ports in TIME_WAIT, as Linux does by default only for 127.0.0.0/8.
+    std::fs::write("/proc/sys/net/ipv4/tcp_tw_reuse", "1").context("set tcp_tw_reuse")?;
+    let endpoint = Endpoint::start(HUB)?;
+    let front = SocketAddr::from(([11, 9, 0, 1], 80));
+    let server = serve(r#"datapath = "kernel""#, front, &endpoint)?;
+    println!("  kernel; limits: rate × 0.97 for MB, × 0.85 for connections");
+    println!("  direct connections are in the same namespace, so conntrack follows them too");
+    for (unit, load) in traffic::LOADS {
+        let [ours, direct] = alternate(load, [(&server, front), (&server, endpoint.address)])?;
+        let rate = |turns: &[Turn]| measure::Spread::of(turns.iter().map(Turn::rate));
+        let (ours, direct) = (rate(&ours), rate(&direct));
+        println!("  {unit}/s: virtual IP {}, direct {}", ours.show(0), direct.show(0));
+        println!("  virtual IP to direct: rate × {:.2}", ours.median / direct.median);
+    }
+    drop(server);
+    changes::run(&endpoint)
+}
+
+fn alternate(load: Load, sides: [(&Server, SocketAddr); 2]) -> Result<[Vec<Turn>; 2]> {
+    let mut turns = [Vec::new(), Vec::new()];
+    for _ in 0..ROUNDS {
+        for ((server, address), turns) in sides.into_iter().zip(&mut turns) {
+            turns.push(measure::turn(server.pid(), || load(address))?);
+        }
+    }
+    Ok(turns)
+}
+
+/// The argument for a sink with these keys.
+fn sink(keys: &str) -> String {
+    format!(r#"-hcl=sink "vip" "l4lb" {{ {keys} }}"#)
+}
+
+/// A server whose sink has these keys, and leads `front` to `endpoint`.
+fn serve(keys: &str, front: SocketAddr, endpoint: &Endpoint) -> Result<Server> {
+    let mut server = Server::rutter_with(|_| Ok(vec![sink(keys)]))?;
+    let body = registration(front, 0, endpoint.address);
+    Connection::open(server.http_port)?.put("/v1/catalog/register", body.as_bytes())?;
+    server.wait(|_| traffic::exchange(front).map(|()| true))?;
+    Ok(server)
+}
+
+/// The registration of one instance of the service behind `front`.
+fn registration(front: SocketAddr, slot: u64, endpoint: SocketAddr) -> String {
+    let name = format!("app-{}", front.ip()).replace('.', "-");
+    let (ip, port) = (endpoint.ip(), endpoint.port());
+    format!(
+        r#"{{"Node":"n{slot}","Address":"{ip}","Service":{{"ID":"{name}-{slot}","Service":"{name}","Address":"{ip}","Port":{port},"Meta":{{"VIP_0":"{front}"}}}}}}"#
+    )
+}
+
+/// HAProxy in front of `endpoint`, and its address.
+fn haproxy(endpoint: &Endpoint) -> Result<(Server, SocketAddr)> {
+    let (directory, front) =
+        (private_directory()?, SocketAddr::from(([127, 9, 0, 2], free_port()?)));
+    let text = include_str!("../peers/haproxy-tcp.cfg")
+        .replace("{front}", &front.to_string())
+        .replace("{endpoint}", &endpoint.address.to_string());
+    let file = directory.path().join("haproxy.cfg");
+    std::fs::write(&file, text).context("write haproxy.cfg")?;
+    let mut command = Command::new(found_in_sbin("haproxy"));
+    let mut server = Server::run(command.arg("-db").arg("-f").arg(file), directory, 0, 0)?;
+    server.wait(|_| traffic::exchange(front).map(|()| true))?;
+    Ok((server, front))
+}
+
+fn ip(arguments: &str) -> Result<()> {
+    let status = Command::new(found_in_sbin("ip")).args(arguments.split(' ')).status();
+    ensure!(status.context("run ip")?.success(), "`ip {arguments}` failed");
+    Ok(())
+}

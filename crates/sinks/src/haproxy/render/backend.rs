@@ -54,6 +54,8 @@ fn http_rules(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result
     }
     if let Some(path) = &route.revproxy_path {
         let hosts = match route.hosts.as_slice() {
+            // As in Marathon-LB. Without a host, only relative locations are meant.
+            [] => "None".to_owned(),
             [host] => host.clone(),
             hosts => format!("({})", hosts.join("|")),
         };

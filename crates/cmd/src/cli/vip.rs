@@ -18,9 +18,6 @@ const REFUSAL_LIMIT: Duration = Duration::from_millis(100);
 
 /// Lists, explains and tests virtual IPs.
 #[derive(Args)]
-#[command(
-    after_help = "Examples:\n  $ rutter vip list\n  $ rutter vip explain redis.marathon\n  $ rutter vip test redis.marathon:6379"
-)]
 pub struct Vip {
     #[command(subcommand)]
     command: Command,
@@ -29,8 +26,10 @@ pub struct Vip {
 #[derive(Subcommand)]
 enum Command {
     /// List the virtual IPs, and the labels that are ignored; exits with 2 if something is wrong
+    #[command(after_help = "Examples:\n  $ rutter vip list\n  $ rutter vip list -format=json")]
     List(Shown),
     /// Show where a virtual IP leads, and why; exits with 2 if it leads nowhere
+    #[command(after_help = "Examples:\n  $ rutter vip explain redis.marathon")]
     Explain {
         /// A name or an address, with or without a port
         vip: String,
@@ -38,6 +37,7 @@ enum Command {
         shown: Shown,
     },
     /// Connect from this machine to a virtual IP and to each of its endpoints; exits with 2 if one fails
+    #[command(after_help = "Examples:\n  $ rutter vip test redis.marathon:6379")]
     Test {
         /// A name or an address, with or without a port
         vip: String,

@@ -17,6 +17,7 @@ use crate::config::Soa;
 use crate::zone::{Apex, BadDomain};
 use catalog::View;
 use catalog::vip::{self, Range};
+use catalog::why::{Cause, Family};
 use dnswire::Name;
 use model::vip::Host;
 use model::{
@@ -129,14 +130,17 @@ fn vip_rows(ranges: &[Range], node: &model::Node, instance: &Instance, rows: &mu
     for (key, port) in instance.vips().into_iter().filter_map(|one| one.read.ok()) {
         let Host::Name(name) = key.host else { continue };
         let is_absent = matches!(instance.phase, Phase::Staging | Phase::Unreachable);
-        rows.put_if(Folded::new(&name), |input| {
+        rows.put(Folded::new(&name), |input| {
             let endpoints = vip::addresses(node, instance, port);
             let is_used =
                 |range: &&Range| endpoints.iter().any(|at| at.is_ipv4() == range.first().is_ipv4());
             let address = |range: &Range| input.view.vip_address(Tenant::DEFAULT, *range, &name);
             let own: Vec<IpAddr> = ranges.iter().filter(is_used).filter_map(address).collect();
             let served = if is_absent { Served::Healthy } else { Served::Always };
-            (!own.is_empty()).then(|| Entry::addresses(&own).served(served))
+            match own.is_empty() {
+                true => Entry::missing(Cause::Address(Family::Any)).served(served),
+                false => Entry::addresses(&own).served(served),
+            }
         });
     }
 }

@@ -84,6 +84,7 @@ struct Listing {
 
 /// `GET /v1/rutter/vips`.
 pub async fn list(call: Call) -> Result<Answer, Problem> {
+    call.must_read_agent()?;
     let listing = Listing::of(&call).await?;
     let may_read = |service: &str| listing.authorizer.service_read(service);
     let findings = listing.table.findings().filter(|it| may_read(&it.service));
@@ -105,6 +106,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 
 /// `GET /v1/rutter/vips/NAME[:PORT]`: those with this name, with or without the zone, or with this address.
 pub async fn one(call: Call) -> Result<Answer, Problem> {
+    call.must_read_agent()?;
     let listing = Listing::of(&call).await?;
     let given = call.name().trim_end_matches('.').to_ascii_lowercase();
     let (mut found, mut known) = (Vec::new(), Vec::new());

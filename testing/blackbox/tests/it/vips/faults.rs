@@ -87,6 +87,12 @@ fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<(
         ensure!(tested.code == 2 && lines.iter().all(|it| tested.out.contains(it)), "{tested:?}");
         let unknown = cli.run(&["vip", "explain", "wep.consul"])?;
         ensure!(unknown.code == 1 && unknown.err.contains("did you mean"), "{unknown:?}");
+        let named =
+            json!({ "Name": "db", "Address": "db.example", "Port": 1, "Meta": { "vip": "db:1" } });
+        server.client().put_ok("/v1/agent/service/register", named.to_string())?;
+        complains(&server, &["instance has no address"])?;
+        let why = cli.run(&["why", "db.consul.l4lb.thisdcos.directory"])?;
+        ensure!(why.code == 2 && why.out.contains("db on "), "{why:?}");
         let address = taken.local_addr()?;
         drop(taken);
         ensure!(until("the freed port", SOON, || Connection::open(address)?.endpoint())? == later);

@@ -48,7 +48,7 @@ pub struct Flags {
     /// The time between these runs
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     reload_interval: u32,
-    /// Publish only ports with the label HAPROXY_<n>_ENABLED=true
+    /// Publish only ports with a label such as HAPROXY_0_ENABLED=true
     #[arg(long)]
     strict_mode: bool,
     /// Keep running, and follow Marathon's events

@@ -143,6 +143,7 @@ impl Tx<'_> {
             }
             Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
             Command::PutVipRange(range, hold) => return Ok(self.put_vip_range(range, hold)),
+            Command::PutAutopilot(it, unchanged) => return Ok(self.put_autopilot(*it, unchanged)),
         }
         Ok(Reply::Done)
     }

@@ -48,6 +48,7 @@ pub use reconcile::{
 pub use refusal::{REFUSAL_TEXT, Refusal};
 pub use replica::{Changes, Position, Replica};
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
+pub use tables::autopilot::AUTOPILOT_CREATED;
 pub use tables::history::HistoryEntry;
 pub use tables::holds::{Hold, LONGEST_HOLD};
 pub use tables::leases::Lease;

@@ -58,6 +58,7 @@ pub struct State {
     pub(crate) cloud_map: Arc<CloudMap>,
     /// Behind one pointer for the same reason.
     pub(crate) vips: Arc<Vips>,
+    pub(crate) autopilot: Option<Arc<Row<model::Autopilot>>>,
     pub(crate) requests: Requests,
     pub(crate) history: History,
 }

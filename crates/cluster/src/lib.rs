@@ -19,6 +19,7 @@
 
 mod addresses;
 mod agents;
+mod autopilot;
 mod client;
 mod clock;
 mod coordinates;

@@ -10,6 +10,7 @@
 //!
 //! Each begins with the cluster's ID. The response is `ok` or an error (`encode`).
 
+use crate::autopilot::Settings;
 use crate::duties::servers::has_majority_without;
 use crate::health;
 use crate::kept::Kept;
@@ -19,6 +20,7 @@ use crate::tags::{PRIVATE, ServerTags};
 use bytes::Bytes;
 use consensus::{ChangeError, Consensus, Server, Status};
 use gossip::{Gossip, Tags};
+use model::{Autopilot, Index};
 use seams::{
     BoxFuture, LogServer, Member, MemberStatus, Membership, MembershipError, ServerHealth,
     ServerRef,
@@ -59,6 +61,7 @@ pub(crate) struct Members {
     pub published: Mutex<ServerTags>,
     pub kept: Kept,
     pub port: Port,
+    pub autopilot: Arc<Settings>,
     /// Held during a change of the log's servers, also by the leader's duty.
     pub changing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -331,6 +334,13 @@ impl Membership for Members {
 
     fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
         Box::pin(health::examine(self))
+    }
+
+    fn autopilot(
+        &self,
+        is_stale: bool,
+    ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
+        Box::pin(self.autopilot.read(is_stale))
     }
 
     fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {

@@ -2,6 +2,7 @@
 
 use crate::addresses::Addresses;
 use crate::agents::{Agents, Feeds};
+use crate::autopilot::Settings;
 use crate::duties::members::ServerRow;
 use crate::following::follow;
 use crate::forward::Connected;
@@ -31,6 +32,7 @@ pub(crate) struct Neighbours<'s> {
     pub messenger: Option<Arc<dyn Messenger>>,
     pub kept: Kept,
     pub addresses: Arc<Addresses>,
+    pub autopilot: Arc<Settings>,
 }
 
 /// The members, the tasks to abort at the end, and why the configured nodes could not be joined.
@@ -113,6 +115,7 @@ impl Neighbours<'_> {
             own,
             kept: self.kept,
             port: Port::default(),
+            autopilot: self.autopilot,
             changing: Arc::default(),
         }
     }

@@ -5,6 +5,7 @@
 
 use crate::addresses::{Addresses, Located};
 use crate::agents::Feeds;
+use crate::autopilot::Settings;
 use crate::clock::Clock;
 use crate::duties::Duties;
 use crate::duties::roster::Roster;
@@ -102,8 +103,16 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let log = Arc::new(consensus.clone());
     let (node, largest) = (server.node.name.clone(), limits.max_entry_bytes);
     let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
-    let neighbours =
-        Neighbours { consensus: &consensus, server: &server, messenger, kept, addresses };
+    let reader = Arc::clone(&connected.access.reader);
+    let autopilot = Arc::new(Settings { reader, configured: model::Autopilot::default() });
+    let neighbours = Neighbours {
+        consensus: &consensus,
+        server: &server,
+        messenger,
+        kept,
+        addresses,
+        autopilot,
+    };
     let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
     let (members, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));

@@ -10,6 +10,7 @@
 //! Decision 0000.
 
 mod author;
+mod autopilot;
 mod character;
 mod check;
 pub mod cloud_map;
@@ -35,6 +36,7 @@ mod time;
 pub mod vip;
 
 pub use author::{Author, Origin, Owner, RequestKey, SourceScope};
+pub use autopilot::Autopilot;
 pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_terminal_control};
 pub use check::{Check, CheckDefinition, CheckDetails, Status};
 pub use config_entry::ConfigEntry;

@@ -1,7 +1,7 @@
 //! The members of the datacenter, and its servers.
 
 use crate::BoxFuture;
-use model::Index;
+use model::{Autopilot, Index};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, SystemTime};
@@ -122,6 +122,13 @@ pub trait Membership: Send + Sync {
 
     /// The servers of the log with their state; an error if there is no leader.
     fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>>;
+
+    /// The configuration of autopilot, and the index of its last change. With `is_stale`, a server does not request the
+    /// leader's confirmation.
+    fn autopilot(
+        &self,
+        is_stale: bool,
+    ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>>;
 
     /// Removes a server from the log. It cannot return with the same data.
     fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>>;

@@ -225,6 +225,9 @@ impl From<&Command> for wire::Command {
                 range: range.to_string(),
                 hold_ns: hold.0,
             }),
+            Command::PutAutopilot(it, unchanged) => {
+                CommandKind::PutAutopilot(Box::new(wire::autopilot::Change::new(it, *unchanged)))
+            }
         };
         wire::Command { kind: Some(kind) }
     }
@@ -293,6 +296,7 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::PutVipRange(it) => {
                 Command::PutVipRange(wire::vips::parse(&it.range)?, model::Nanos(it.hold_ns))
             }
+            CommandKind::PutAutopilot(change) => (*change).into(),
         })
     }
 }

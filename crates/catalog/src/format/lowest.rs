@@ -26,6 +26,8 @@ const CLOUD_MAP: u32 = 7;
 const QUERIES: u32 = 8;
 /// The format since which virtual IPs have addresses.
 const VIPS: u32 = 9;
+/// The format since which the configuration of autopilot is stored.
+const AUTOPILOT: u32 = 10;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -46,6 +48,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::RemoveConfigEntry { .. }
         | Command::PutCoordinates(_) => QUERIES,
         Command::PutVipRange(..) => VIPS,
+        Command::PutAutopilot(..) => AUTOPILOT,
         Command::Transact(operations) => {
             highest(operations.iter().filter_map(|one| one.does.as_deref()).map(of_command))
         }
@@ -110,6 +113,9 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if state.autopilot.is_some() {
+        return AUTOPILOT;
+    }
     if !state.vips.ranges.is_empty() {
         return VIPS;
     }

@@ -194,6 +194,17 @@ keys! {
     ConfigEntryKey { kind: name, name: id }
 }
 
+/// That of the only row of a table.
+impl Key for () {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (Tenant::DEFAULT, wire::Key::default())
+    }
+
+    fn read(_: Tenant, _: &wire::Key) -> Result<Self, Fault> {
+        Ok(())
+    }
+}
+
 impl Key for KvRowKey {
     fn write(&self) -> (Tenant, wire::Key) {
         let bytes = self.key.as_bytes().to_vec();

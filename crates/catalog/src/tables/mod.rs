@@ -31,11 +31,13 @@ macro_rules! each_table {
             23 Coordinate: crate::tables::coordinates::Coordinates;
             24 VipRange: crate::tables::vips::Ranges;
             25 VipAddress: crate::tables::vips::Addresses;
+            26 Autopilot: crate::tables::autopilot::Configuration;
         }
     };
 }
 pub(crate) use each_table;
 
+pub(crate) mod autopilot;
 pub(crate) mod checks;
 pub(crate) mod cloud_map;
 pub(crate) mod config_entries;

@@ -466,6 +466,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",
         Command::PutCoordinates(_) => "PutCoordinates",
         Command::PutVipRange(..) => "PutVipRange",
+        Command::PutAutopilot(..) => "PutAutopilot",
     }
 }
 

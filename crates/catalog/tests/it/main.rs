@@ -3,6 +3,7 @@
 
 mod alloc;
 mod answers;
+mod autopilot;
 mod bytes;
 mod cloud_map;
 mod dedup;

@@ -67,6 +67,11 @@ impl Agents {
                 let servers = servers.into_iter().map(Into::into).collect();
                 Ok(Response { servers, ..Response::default() })
             }
+            Operation::ReadAutopilot(is_stale) => {
+                let (configuration, index) = self.members.autopilot(is_stale).await?;
+                let bytes = format::encode_autopilot(&configuration).into();
+                Ok(Response { index: index.0, bytes, ..Response::default() })
+            }
             Operation::RemoveServer(server) => {
                 let server = Option::<ServerRef>::from(server).ok_or_else(Failure::too_new)?;
                 self.members.remove_server(server).await?;

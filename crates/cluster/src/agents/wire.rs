@@ -10,7 +10,7 @@ use std::time::Duration;
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
     pub operation: Option<Operation>,
 }
 
@@ -32,6 +32,9 @@ pub(crate) enum Operation {
     RemoveServer(Selected),
     #[prost(message, tag = "7")]
     TransferLeadership(Selected),
+    /// Reads the configuration of autopilot; whether it may be stale.
+    #[prost(bool, tag = "20")]
+    ReadAutopilot(bool),
 }
 
 /// Requests the changes since a position. Interests are in the catalog's format.

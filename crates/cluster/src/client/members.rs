@@ -10,7 +10,9 @@ use crate::kept::Kept;
 use crate::membership::shown;
 use crate::options::Join;
 use crate::tags::{ServerTags, server_address};
+use catalog::format::decode_autopilot;
 use gossip::{Gossip, JoinError, Status};
+use model::{Autopilot, Index};
 use seams::{
     BoxFuture, LogServer, Member, Membership, MembershipError, ServerHealth, ServerRef,
     Surroundings,
@@ -168,6 +170,18 @@ impl Membership for ClientMembers {
         Box::pin(async move {
             let response = self.at_server(Operation::ListServers(())).await?;
             Ok(response.servers.into_iter().map(Into::into).collect())
+        })
+    }
+
+    fn autopilot(
+        &self,
+        is_stale: bool,
+    ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
+        Box::pin(async move {
+            let response = self.at_server(Operation::ReadAutopilot(is_stale)).await?;
+            let unreadable = || MembershipError::Refused("the server's response is invalid".into());
+            let configuration = decode_autopilot(&response.bytes).ok_or_else(unreadable)?;
+            Ok((configuration, Index(response.index)))
         })
     }
 

@@ -1,6 +1,6 @@
-//! `/v1/operator/autopilot/`: the health of the servers of the log.
+//! `/v1/operator/autopilot/`: its configuration, and the health of the servers of the log.
 //!
-//! The configuration is fixed and has Consul's defaults. Source: Consul, "Operator HTTP API"; story 33.
+//! Source: Consul, "Operator HTTP API"; story 33.
 
 use super::json::{FieldPath, members as fields, nanos};
 use super::members;
@@ -8,11 +8,12 @@ use super::operator::{access, may_read, may_write, servers};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::{AUTOPILOT_CREATED, Command};
 use http::StatusCode;
 use jiff::Timestamp;
 use lang::json::Json;
 use lang::{duration, number};
-use model::{Nanos, Text};
+use model::{Autopilot, Index};
 use seams::{Consistency, Member, MemberStatus, ServerHealth};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
@@ -24,61 +25,87 @@ const CONTACT_LIMIT: Duration = Duration::from_secs(2);
 /// A server is healthy if it lacks at most so many of the leader's entries.
 const MAX_TRAILING: u64 = 250;
 
-/// `GET configuration`: Consul's defaults.
+/// The longest tag of the configuration, in bytes.
+const LONGEST_TAG: usize = 512;
+
+/// The configuration in effect, and the index of its last change.
+async fn in_effect(call: &Call, is_stale: bool) -> Result<(Autopilot, Index), Problem> {
+    if let Some(membership) = &call.context.membership {
+        return Ok(membership.autopilot(is_stale).await?);
+    }
+    let view = call.here().reader.view();
+    let stored = view.autopilot().map(|row| (row.claim.clone(), row.modified));
+    Ok(stored.unwrap_or((Autopilot::default(), AUTOPILOT_CREATED)))
+}
+
+/// `GET configuration`.
 pub async fn configuration(call: Call) -> Result<Answer, Problem> {
     may_read(&access(&call)?.1)?;
+    let (it, modified) = in_effect(&call, call.query.has("stale")).await?;
     Ok(Answer::json(&json!({
-        "CleanupDeadServers": true,
-        "LastContactThreshold": "200ms",
-        "MaxTrailingLogs": 250,
-        "MinQuorum": 0,
-        "ServerStabilizationTime": "10s",
-        "RedundancyZoneTag": "",
-        "DisableUpgradeMigration": false,
-        "UpgradeVersionTag": "",
-        "CreateIndex": 1,
-        "ModifyIndex": 1,
+        "CleanupDeadServers": it.cleanup_dead_servers,
+        "LastContactThreshold": duration::format(it.last_contact_threshold.0),
+        "MaxTrailingLogs": it.max_trailing_logs,
+        "MinQuorum": it.min_quorum,
+        "ServerStabilizationTime": duration::format(it.server_stabilization_time.0),
+        "RedundancyZoneTag": it.redundancy_zone_tag.as_str(),
+        "DisableUpgradeMigration": it.disable_upgrade_migration,
+        "UpgradeVersionTag": it.upgrade_version_tag.as_str(),
+        "CreateIndex": AUTOPILOT_CREATED.0,
+        "ModifyIndex": modified.0,
     })))
 }
 
-/// `PUT configuration`: validated with Consul's errors, and rejected.
+/// `PUT configuration`: replaces it. A field that the body lacks gets its default.
 pub async fn configure(mut call: Call) -> Result<Answer, Problem> {
     let wrong = |why: String| Problem::Bad(format!("Error parsing autopilot config: {why}"));
-    let read = match call.json().await {
-        Ok(body) => read(&body),
-        Err(problem) => Err(problem),
-    };
-    match read {
+    let it = match call.json().await.and_then(|body| read(&body)) {
         Err(Problem::Decode(why)) => return Err(wrong(why)),
         other => other?,
+    };
+    if it.last_contact_threshold.0 < 0 || it.server_stabilization_time.0 < 0 {
+        return Err(wrong("a duration must not be negative".to_owned()));
     }
-    if let Some(cas) = call.query.first("cas") {
-        let bad = |error| Problem::Bad(format!("Error parsing cas value: {error}"));
-        number::parse_uint(cas).map_err(bad)?;
+    if it.redundancy_zone_tag.len().max(it.upgrade_version_tag.len()) > LONGEST_TAG {
+        return Err(wrong(format!("a tag has at most {LONGEST_TAG} bytes")));
     }
-    may_write(&access(&call)?.1)?;
-    let text = "the autopilot configuration cannot be changed in this version";
-    Err(Problem::Unsupported(text.to_owned()))
+    let bad = |error| Problem::Bad(format!("Error parsing cas value: {error}"));
+    let unchanged = call.query.first("cas").map(number::parse_uint).transpose().map_err(bad)?;
+    let (access, authorizer) = access(&call)?;
+    may_write(&authorizer)?;
+    let command = Command::PutAutopilot(Box::new(it), unchanged.map(Index));
+    Ok(Answer::json(&json!(call.write(&access, &authorizer, vec![command], "").await?)))
 }
 
-fn read(body: &Json) -> Result<(), Problem> {
+fn read(body: &Json) -> Result<Autopilot, Problem> {
     let path = FieldPath::root("AutopilotConfiguration");
+    let mut it = Autopilot::default();
     fields(body, "api.AutopilotConfiguration", true, &mut |key, value| {
         match key {
-            "cleanupdeadservers" => path.boolean("CleanupDeadServers", value, &mut false)?,
-            "disableupgrademigration" => {
-                path.boolean("DisableUpgradeMigration", value, &mut false)?;
+            "cleanupdeadservers" => {
+                path.boolean("CleanupDeadServers", value, &mut it.cleanup_dead_servers)?;
             }
-            "lastcontactthreshold" | "serverstabilizationtime" => nanos(value, &mut Nanos(0))?,
-            "maxtrailinglogs" => path.number("MaxTrailingLogs", value, &mut 0)?,
-            "minquorum" => path.number("MinQuorum", value, &mut 0)?,
-            "redundancyzonetag" => path.text("RedundancyZoneTag", value, &mut Text::default())?,
-            "upgradeversiontag" => path.text("UpgradeVersionTag", value, &mut Text::default())?,
+            "disableupgrademigration" => {
+                path.boolean("DisableUpgradeMigration", value, &mut it.disable_upgrade_migration)?;
+            }
+            "lastcontactthreshold" => nanos(value, &mut it.last_contact_threshold)?,
+            "serverstabilizationtime" => nanos(value, &mut it.server_stabilization_time)?,
+            "maxtrailinglogs" => {
+                path.unsigned("MaxTrailingLogs", value, &mut it.max_trailing_logs)?
+            }
+            "minquorum" => path.unsigned("MinQuorum", value, &mut it.min_quorum)?,
+            "redundancyzonetag" => {
+                path.text("RedundancyZoneTag", value, &mut it.redundancy_zone_tag)?
+            }
+            "upgradeversiontag" => {
+                path.text("UpgradeVersionTag", value, &mut it.upgrade_version_tag)?
+            }
             "createindex" | "modifyindex" => {}
             _ => return Ok(false),
         }
         Ok(true)
-    })
+    })?;
+    Ok(it)
 }
 
 /// A server with all that is known about it.

@@ -2,6 +2,7 @@
 
 use crate::support::{Face, Reply, socket, start_with};
 use catalog::Acl;
+use model::{Autopilot, Index};
 use seams::{
     BoxFuture, Leadership, LogServer, Member, MemberStatus, Membership, MembershipError,
     ServerHealth, ServerRef,
@@ -95,6 +96,10 @@ impl Membership for ThreeServers {
         };
         let all = self.servers().into_iter().map(health).collect();
         Box::pin(async move { refusal.map_or(Ok(all), Err) })
+    }
+
+    fn autopilot(&self, _: bool) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
+        Box::pin(async { Ok((Autopilot::default(), Index(1))) })
     }
 
     fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {

@@ -111,8 +111,9 @@ async fn the_operator_endpoints_describe_the_only_server() {
     let path = "/v1/operator/autopilot/configuration";
     let text = "Error parsing autopilot config: json: unknown field \"x\"";
     check(&face, ("PUT", path, r#"{"x":1}"#), (400, text)).await;
-    let reply = face.put(path, r#"{"MaxTrailingLogs":10}"#).await;
-    assert_eq!(reply.status, 501, "{}", reply.body);
+    check(&face, ("PUT", path, r#"{"MaxTrailingLogs":10}"#), (200, "true")).await;
+    let text = "Error parsing autopilot config: a duration must not be negative";
+    check(&face, ("PUT", path, r#"{"LastContactThreshold":"-1s"}"#), (400, text)).await;
     face.catalog.set_leadership(seams::Leadership::default());
     let text = "No cluster leader";
     check(&face, ("GET", "/v1/operator/autopilot/health", ""), (500, text)).await;

@@ -151,3 +151,8 @@ fn data_of_format_8_is_served_unchanged_with_its_queries_config_entries_and_coor
 -> Result<()> {
     check(8).map(drop)
 }
+
+#[test]
+fn data_of_format_10_is_served_unchanged_with_the_configuration_of_autopilot() -> Result<()> {
+    check(10).map(drop)
+}

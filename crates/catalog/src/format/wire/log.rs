@@ -43,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -106,6 +106,9 @@ pub(in crate::format) enum CommandKind {
     /// Since format 9.
     #[prost(message, tag = "27")]
     PutVipRange(super::vips::Range),
+    /// Since format 10.
+    #[prost(message, tag = "28")]
+    PutAutopilot(Box<super::autopilot::Change>),
 }
 
 /// Since format 6.

@@ -86,7 +86,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
     )]
     pub claim: Option<Claim>,
 }
@@ -149,6 +149,9 @@ pub(in crate::format) enum Claim {
     Nanos(i64),
     #[prost(message, tag = "22")]
     VipAddress(super::vips::Assignment),
+    /// Since format 10.
+    #[prost(message, tag = "23")]
+    Autopilot(Box<super::autopilot::Configuration>),
 }
 
 /// A value that a record can contain.
@@ -190,6 +193,7 @@ claims! {
     Arc<model::NodeCoordinate>: Coordinate(it) = (&**it).into(), it.try_into().map(Arc::new);
     model::Nanos: Nanos(time) = time.0, Ok(model::Nanos(time));
     crate::vip::Assignment: VipAddress(it) = it.into(), it.try_into();
+    model::Autopilot: Autopilot(it) = Box::new(it.into()), Ok((*it).into());
     Index: NodeMark(index) = index.0, Ok(Index(index));
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));
     tables::leases::Lease: Lease(lease) =

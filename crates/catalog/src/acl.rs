@@ -1,163 +1,146 @@
-//! Access control: the permissions of a token in one view.
+//! Access control: what a token may do, as a pure function of a view.
 //!
-//! There are no policies yet: everything is allowed. For tests, which check that every request is
-//! authorized, a view can also deny everything, or everything without a token. Requests are authorized
-//! by the HTTP APIs and DNS, never by the catalog itself.
+//! Requests are authorized by the HTTP APIs, DNS and the sinks, never by the catalog itself.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | the language of rules | `parse`; `rules` finds the rule for a name |
+//! | the built-in policies and identities | `templates` |
+//! | the rules of a token | `grants`, which `tables/acl` keeps up to date |
+//! | the decision, and its reason | `authorizer` |
+//! | tokens, policies and roles by id or name | `directory` |
+//! | a view without the rows that a token may not read | `visible` |
+//!
+//! Decision 0028.
 
-use model::{Tenant, Text};
+mod authorizer;
+mod directory;
+pub(crate) mod grants;
+mod parse;
+mod rules;
+pub mod templates;
+mod visible;
 
-/// The access control of a view.
+pub use authorizer::Authorizer;
+pub use directory::{Directory, Stored};
+pub use parse::RulesError;
+pub use rules::{Access, Quota, Resource, Rules};
+
+use model::acl::{self, Key, Object, Secret, SecretDigest, Settings};
+use model::{Index, Text, Timestamp};
+use sha2::{Digest, Sha256};
+
+/// The access control in the configuration of a node. The leader's applies too, where it is stricter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Acl {
     /// ACLs are disabled: everything is allowed.
     #[default]
     Off,
-    /// Nothing is allowed.
-    DenyAll,
-    /// Everything is allowed with any token, and nothing without one.
-    DenyAnonymous,
+    /// ACLs are enabled.
+    On(Settings),
 }
 
-/// The secret of the token that a client sent; empty if it sent none.
-#[derive(Clone, PartialEq, Eq, Hash, Default)]
-pub struct Token(Text);
+impl Acl {
+    /// ACLs are enabled, and a request needs a rule.
+    pub const DENY: Acl = Acl::On(Settings { default_allows: false, checks_key_lists: false });
+}
+
+/// A change of the objects of access control. Its condition fails if it would break a rule that is named here.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// Adds an object whose id and name are new. A token comes with its secret, which must be new too. The auth
+    /// method of a token or a binding rule must exist.
+    Create(Object, Option<Secret>),
+    /// Replaces an object that exists. Its name must not be that of another, and a token keeps its secret.
+    Update(Object),
+    /// Removes an object that exists and is not built in; with an auth method, its binding rules and tokens.
+    Remove(Key),
+    /// Creates a token, and records that the cluster is bootstrapped.
+    Bootstrap {
+        /// The token.
+        token: acl::Token,
+        /// Its secret.
+        secret: Secret,
+        /// The index of the last bootstrap; 0 if there must have been none.
+        reset: Index,
+    },
+}
+
+/// What a client presents: the secret of a token, or nothing.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Token {
+    secret: Secret,
+    digest: SecretDigest,
+    /// When it was presented.
+    time: Timestamp,
+    kind: TokenKind,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+enum TokenKind {
+    /// Its rights are in the catalog.
+    #[default]
+    Stored,
+    /// The recovery token of the agent on this node.
+    Recovery(Text),
+    /// It could not be checked, and the configuration allows everything then.
+    Unchecked,
+}
+
+/// The digest of a secret.
+pub fn digest(secret: &str) -> SecretDigest {
+    SecretDigest::from_bytes(Sha256::digest(secret).into())
+}
 
 impl Token {
-    /// A token with this secret.
+    /// A token with this secret; the anonymous one if it is empty.
     pub fn new(secret: &str) -> Token {
-        Token(Text::new(secret))
+        match secret {
+            "" | acl::ANONYMOUS_SECRET => Token::default(),
+            _ => {
+                Token { secret: Secret(secret.into()), digest: digest(secret), ..Token::default() }
+            }
+        }
     }
 
     /// Whether no secret was sent.
     pub fn is_anonymous(&self) -> bool {
-        self.0.is_empty()
+        self.secret.0.is_empty()
+    }
+
+    /// The secret; empty if none was sent.
+    pub fn secret(&self) -> &Secret {
+        &self.secret
+    }
+
+    /// The digest of the secret; all zeros if none was sent.
+    pub fn digest(&self) -> SecretDigest {
+        self.digest
+    }
+
+    /// Records when it was presented. It has expired if this time or that of the log says so.
+    pub fn present_at(&mut self, time: Timestamp) {
+        self.time = time;
+    }
+
+    /// Makes it the recovery token of a node, which may control that agent and read nodes.
+    pub fn recover(&mut self, node: &str) {
+        self.kind = TokenKind::Recovery(node.into());
+    }
+
+    /// Gives it all rights except those on ACLs, for `down_policy = "allow"`.
+    pub fn leave_unchecked(&mut self) {
+        self.kind = TokenKind::Unchecked;
+    }
+
+    /// The key that is touched when its rights change.
+    pub fn watch(&self) -> crate::Watch {
+        crate::Watch::rights(self.digest)
     }
 }
 
 impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(if self.is_anonymous() { "Token(none)" } else { "Token(…)" })
-    }
-}
-
-/// The permissions of a token in one view.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Authorizer {
-    tenant: Tenant,
-    allow: bool,
-}
-
-macro_rules! rights {
-    ($($(#[$doc:meta])* $name:ident),* $(,)?) => {
-        impl Authorizer {
-            $($(#[$doc])* pub fn $name(&self, _name: &str) -> bool { self.allow })*
-        }
-    };
-}
-
-rights! {
-    /// Whether the token may read the state of the agent on this node.
-    agent_read,
-    /// Whether the token may change the state of the agent on this node.
-    agent_write,
-    /// Whether the token may read this node.
-    node_read,
-    /// Whether the token may write this node.
-    node_write,
-    /// Whether the token may read this service.
-    service_read,
-    /// Whether the token may write instances of this service.
-    service_write,
-    /// Whether the token may read this key.
-    key_read,
-    /// Whether the token may write this key.
-    key_write,
-    /// Whether the token may write all keys with this prefix.
-    key_write_prefix,
-    /// Whether the token may read sessions of this node.
-    session_read,
-    /// Whether the token may write sessions of this node.
-    session_write,
-    /// Whether the token may read user events of this name.
-    event_read,
-    /// Whether the token may send user events of this name.
-    event_write,
-    /// Whether the token may read prepared queries of this name.
-    query_read,
-    /// Whether the token may write prepared queries of this name.
-    query_write,
-}
-
-impl Authorizer {
-    pub(crate) fn new(acl: Acl, token: &Token) -> Authorizer {
-        let allow = match acl {
-            Acl::Off => true,
-            Acl::DenyAll => false,
-            Acl::DenyAnonymous => !token.is_anonymous(),
-        };
-        Authorizer { tenant: Tenant::DEFAULT, allow }
-    }
-
-    /// Whether the token may manage tokens, and so may see those of others.
-    pub fn acl_write(&self) -> bool {
-        self.allow
-    }
-
-    /// The tenant whose tables the token gives access to.
-    pub fn tenant(&self) -> Tenant {
-        self.tenant
-    }
-
-    /// Whether the token may read the state of the cluster.
-    pub fn operator_read(&self) -> bool {
-        self.allow
-    }
-
-    /// Whether the token may change the cluster.
-    pub fn operator_write(&self) -> bool {
-        self.allow
-    }
-
-    /// Whether the token may read the encryption keys of gossip.
-    pub fn keyring_read(&self) -> bool {
-        self.allow
-    }
-
-    /// Whether the token may change the encryption keys of gossip.
-    pub fn keyring_write(&self) -> bool {
-        self.allow
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::View;
-
-    #[test]
-    fn deny_all_denies_every_token() {
-        for (acl, allowed) in [(Acl::Off, true), (Acl::DenyAll, false)] {
-            for token in [Token::default(), Token::new("secret")] {
-                let authorizer = View::new(acl).authorizer(&token);
-                assert_eq!(authorizer.key_read("a"), allowed);
-                assert_eq!(authorizer.service_write("web"), allowed);
-                assert_eq!(authorizer.operator_read(), allowed);
-            }
-        }
-    }
-
-    #[test]
-    fn deny_anonymous_denies_only_requests_without_a_token() {
-        let view = View::new(Acl::DenyAnonymous);
-        assert!(view.authorizer(&Token::new("secret")).key_read("a"));
-        assert!(!view.authorizer(&Token::default()).key_read("a"));
-    }
-
-    #[test]
-    fn a_secret_is_not_printed() {
-        assert_eq!(
-            format!("{:?} {:?}", Token::default(), Token::new("abc")),
-            "Token(none) Token(…)"
-        );
     }
 }

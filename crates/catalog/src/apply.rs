@@ -132,6 +132,7 @@ impl Tx<'_> {
             Command::EndHolds(since) => self.end_holds(since),
             Command::TakeLease(take) => return Ok(self.take_lease(take)),
             Command::CloudMap(request) => return self.change_cloud_map(*request),
+            Command::Acl(change) => return Ok(self.change_acl(*change)),
             Command::CreateQuery(query) => self.put_query(*query)?,
             Command::UpdateQuery(query) => return self.update_query(*query),
             Command::RemoveQuery(id) => return Ok(self.remove_query(id)),

@@ -89,6 +89,8 @@ pub enum Command {
     TakeLease(TakeLease),
     /// Change a resource of AWS Cloud Map.
     CloudMap(Box<cloud_map::Request>),
+    /// Change a token, a policy or another object of access control.
+    Acl(Box<crate::acl::Change>),
     /// Create a prepared query.
     CreateQuery(Box<PreparedQuery>),
     /// Replace a prepared query, if it exists.

@@ -43,6 +43,8 @@ pub enum Interest {
     ConfigEntries(Tenant),
     /// The coordinates of all nodes.
     Coordinates(Tenant),
+    /// The secrets of all tokens. The other objects of access control are always held.
+    Secrets(Tenant),
     /// The recent changes with their authors.
     History,
     /// The whole catalog.
@@ -111,6 +113,7 @@ impl Interest {
             Interest::Queries(tenant) => vec![Watch::Queries(*tenant)],
             Interest::ConfigEntries(tenant) => vec![Watch::ConfigEntries(*tenant)],
             Interest::Coordinates(tenant) => vec![Watch::Coordinates(*tenant)],
+            Interest::Secrets(tenant) => vec![Watch::Acl(*tenant)],
             Interest::Everything => {
                 Interest::tables(Tenant::DEFAULT).iter().flat_map(Interest::watches).collect()
             }
@@ -151,6 +154,7 @@ impl fmt::Display for Interest {
             Interest::Queries(_) => write!(out, "the prepared queries"),
             Interest::ConfigEntries(_) => write!(out, "the config entries"),
             Interest::Coordinates(_) => write!(out, "the coordinates"),
+            Interest::Secrets(_) => write!(out, "the secrets of tokens"),
             Interest::History => write!(out, "the history"),
             Interest::Everything => write!(out, "the catalog"),
         }

@@ -9,7 +9,7 @@
 //!
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024.
 
-mod acl;
+pub mod acl;
 mod apply;
 pub mod cloud_map;
 pub mod drain;

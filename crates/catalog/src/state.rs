@@ -57,6 +57,8 @@ pub struct State {
     /// Behind one pointer, because the state is cloned for each batch and most batches do not change it.
     pub(crate) cloud_map: Arc<CloudMap>,
     /// Behind one pointer for the same reason.
+    pub(crate) acl: Arc<crate::tables::acl::Tables>,
+    /// Behind one pointer for the same reason.
     pub(crate) vips: Arc<Vips>,
     pub(crate) autopilot: Option<Arc<Row<model::Autopilot>>>,
     pub(crate) requests: Requests,
@@ -88,6 +90,8 @@ pub struct TableIndexes {
     pub config_entries: Index,
     /// The last change of a coordinate.
     pub coordinates: Index,
+    /// The last change of a token, a policy or another object of access control.
+    pub acl: Index,
 }
 
 /// The indexes of a service that has instances.

@@ -4,7 +4,7 @@
 //! client agent holds only the rows that were requested from it (law 5), so every lookup can return
 //! [`NotHeld`]; the caller then fetches the rows with `Reader::hold`.
 
-use crate::acl::{Acl, Authorizer, Token};
+use crate::acl::Acl;
 use crate::interest::{Held, Holdings, Interest, NotHeld};
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::state::{ServiceMark, State, TableIndexes};
@@ -133,9 +133,25 @@ impl View {
         self.state.counts()
     }
 
-    /// The permissions of a token.
-    pub fn authorizer(&self, token: &Token) -> Authorizer {
-        Authorizer::new(self.acl, token)
+    /// The access control in this node's configuration.
+    pub fn configured_acl(&self) -> Acl {
+        self.acl
+    }
+
+    /// The entries of the recent history, the oldest first.
+    pub fn history(&self) -> impl DoubleEndedIterator<Item = (&Index, &Arc<crate::HistoryEntry>)> {
+        self.state.history.entries.iter()
+    }
+
+    /// The number of instances of the services whose folded name has a prefix.
+    pub fn instances_with_prefix(&self, tenant: Tenant, prefix: &str) -> Held<u64> {
+        self.holds(|| Interest::Services(tenant))?;
+        let marks =
+            self.state.services.range(ServiceKey { tenant, service: Folded::new(prefix) }..);
+        let marks = marks.take_while(|(key, _)| {
+            key.tenant == tenant && key.service.as_str().starts_with(prefix)
+        });
+        Ok(marks.map(|(_, mark)| mark.count).sum())
     }
 
     pub(crate) fn holds(&self, interest: impl FnOnce() -> Interest) -> Held<()> {

@@ -35,6 +35,16 @@ pub enum Watch {
     ConfigEntries(Tenant),
     /// The coordinates of all nodes.
     Coordinates(Tenant),
+    /// All objects of access control.
+    Acl(Tenant),
+    /// The rights of one token, by a part of its digest.
+    Rights(u64),
+}
+
+impl Watch {
+    pub(crate) fn rights(digest: model::acl::SecretDigest) -> Watch {
+        Watch::Rights(digest.0[0] as u64)
+    }
 }
 
 /// The keys and rows that a batch changed, or everything after a snapshot was loaded.

@@ -51,6 +51,7 @@ mod writer;
 
 pub use client::{Client, start_client};
 pub use coordinates::publish_coordinate;
+pub use duties::acl::AclSetup;
 pub use duties::members::ServerRow;
 pub use meters::Meters;
 pub use options::{ClientOptions, Expect, Join, Network, Options};

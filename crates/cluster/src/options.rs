@@ -19,6 +19,8 @@ pub struct Options {
     pub server: ServerRow,
     /// The access control.
     pub acl: Acl,
+    /// What it needs to set that up as the leader.
+    pub acl_setup: crate::AclSetup,
     /// The log's limits.
     pub limits: Limits,
     /// Projections, which are updated with each view before waiting requests are woken.

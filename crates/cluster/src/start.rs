@@ -74,7 +74,7 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Cluster, StartError>
 }
 
 async fn assemble(options: Options) -> Result<Cluster, StartError> {
-    let Options { data, server, acl, limits, projections, network } = options;
+    let Options { data, server, acl, acl_setup, limits, projections, network } = options;
     let limits = below_dedup(limits);
     let kept = Kept::open(data.clone())?;
     let addresses = Arc::<Addresses>::default();
@@ -119,6 +119,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     let roster = Roster {
         own: server,
+        acl: acl_setup,
         members: members.watch(),
         log: Some(consensus.clone()),
         changing: Arc::clone(&members.changing),

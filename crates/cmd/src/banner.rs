@@ -105,6 +105,7 @@ fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, S
         let kept = config.data.as_ref();
         let kept = kept.map_or("in memory".to_owned(), |dir| dir.display().to_string());
         rows.push(("Data", kept));
+        rows.push(("Access", crate::access::summary(config).to_owned()));
     }
     rows
 }

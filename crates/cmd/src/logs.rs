@@ -9,11 +9,10 @@ mod line;
 mod monitors;
 mod words;
 
-pub use file::Rotation;
+pub use file::{RotatingFile, Rotation};
 
 use crate::config::{Config, LogTo};
 use anyhow::Context as _;
-use file::RotatingFile;
 use line::{Fields, Format, Line};
 use monitors::{MONITORS_MAX, Monitor, Monitors};
 use seams::{BoxFuture, LogLines, LogMonitor, TooManyMonitors};

@@ -11,6 +11,7 @@
 //! | notifications to systemd | `notify` |
 //! | the sample service of `rutter dev` | `sample` |
 
+mod access;
 mod banner;
 mod cli;
 mod config;

@@ -3,13 +3,14 @@
 //! A reload is atomic: all files are read and checked first, and the agent accepts all definitions or none. Settings
 //! that need a restart are logged at each reload until the process is restarted.
 
+use crate::access::Tokens;
 use crate::config::cloud_map::{self, CloudMap};
 use crate::config::mesos_dns::{self, MesosDns};
 use crate::config::{Inputs, Loaded, Own, changed};
 use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::watches;
-use seams::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError};
+use seams::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
@@ -40,6 +41,7 @@ pub struct Process {
     adapters: std::sync::Mutex<Adapters>,
     /// Allows one reload at a time, so that the last version of a file is the one that is applied.
     reloading: Mutex<()>,
+    tokens: Arc<std::sync::Mutex<Tokens>>,
 }
 
 /// The sources and sinks that were configured last.
@@ -92,6 +94,7 @@ impl Process {
             watches,
             adapters,
             reloading,
+            tokens: Arc::default(),
         }
     }
 
@@ -195,6 +198,8 @@ impl Process {
             let definitions = loaded.definitions(registered.clone())?;
             let followed = parts.files.follow(definitions).await;
             followed.map_err(|error| loaded.refused(error, &registered))?;
+            lock(&self.tokens).follow(&config.access);
+            config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
             *served() = names;
             parts.client.iter().for_each(|client| client.pin(loaded.own.pinned()));
@@ -233,7 +238,45 @@ impl Process {
     }
 }
 
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Process {
+    /// Loads the agent's tokens at the start, and gives DNS its own.
+    pub fn load_tokens(&self, config: &mut crate::config::Config) -> anyhow::Result<()> {
+        *lock(&self.tokens) = Tokens::load(&config.access, config.data.as_deref())?;
+        config.dns.token = self.tokens().get(TokenUse::Dns);
+        Ok(())
+    }
+
+    /// The agent's tokens.
+    pub fn tokens(&self) -> seams::AgentTokens {
+        lock(&self.tokens).present.clone()
+    }
+}
+
 impl Lifecycle for Process {
+    fn set_token(
+        &self,
+        of: TokenUse,
+        secret: model::acl::Secret,
+    ) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let _turn = self.reloading.lock().await;
+            let (tokens, dns) =
+                (Arc::clone(&self.tokens), self.parts.get().map(|parts| parts.dns.clone()));
+            let set = tokio::task::spawn_blocking(move || {
+                let mut tokens = lock(&tokens);
+                tokens.set(of, &secret)?;
+                dns.inspect(|dns| dns.set_token(tokens.present.get(TokenUse::Dns)));
+                info!(token = of.names()[0], "token of the agent replaced");
+                Ok(())
+            });
+            set.await.unwrap_or_else(|error| Err(error.to_string()))
+        })
+    }
+
     fn leave(&self) {
         self.leaving.cancel();
     }

@@ -7,6 +7,7 @@
 
 mod role;
 
+use crate::access;
 use crate::banner::{self, Bound};
 use crate::cli::CONSUL_VERSION;
 use crate::config::cloud_map::{self, CloudMap};
@@ -107,6 +108,7 @@ async fn run_until_stopped(
     }
     cloud_map::dns::add_to(cloud_map::dns::wanted(&config, &loaded.own, None), &mut config)?;
     loaded.own.add_vip_names(&mut config)?;
+    process.load_tokens(&mut config)?;
     let running = tokio::select! {
         running = start(&config, &loaded, sockets, &process) => running?,
         signal = signals.next() => {
@@ -120,8 +122,7 @@ async fn run_until_stopped(
         let process = Arc::clone(&process);
         tokio::spawn(async move { process.follow_files().await });
     }
-    banner::print(&config, &running.bound, &invoked_as);
-    info!(http = ?running.bound.http, dns = ?running.bound.dns, "agent running");
+    announce(&config, &running.bound, &invoked_as);
     process.manager.ready();
     if sample {
         show_sample(&config, &running).await?;
@@ -159,6 +160,13 @@ async fn run_until_stopped(
         signal = signals.next() => warn!(signal, "the end was cut short"),
     }
     ended
+}
+
+/// Prints and logs that the agent runs, and what is open to others.
+fn announce(config: &Config, bound: &Bound, invoked_as: &str) {
+    banner::print(config, bound, invoked_as);
+    access::warn_of_open_ports(config, bound.encrypted);
+    info!(http = ?bound.http, dns = ?bound.dns, "agent running");
 }
 
 /// All running parts.
@@ -255,7 +263,8 @@ fn serve(
     let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits } = core;
     let access = cluster.access().clone();
     let http = local_addresses(&faces.http)?;
-    let sinks = start_sinks(config, (&http, &faces.templates), &access, &sources)?;
+    let sinks =
+        start_sinks(config, (&http, &faces.templates), &access, (&sources, process.tokens()))?;
     let numbers = numbers(&cluster, &agent, &sources, &sinks);
     let mut settings = config.dns.clone();
     settings.limits.tcp_connections = shares.dns_tcp;
@@ -291,7 +300,10 @@ fn serve(
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
     let context = httpapi::Context {
         identity,
-        settings: http_settings(config),
+        settings: Settings {
+            access: access::settings(&config.access, process.tokens())?,
+            ..http_settings(config)
+        },
         limits: http_limits,
         datacenters: Datacenters::only(&config.datacenter, access),
         membership: Some(cluster.membership()),
@@ -437,7 +449,7 @@ fn start_sinks(
     config: &Config,
     (http, apis): (&[SocketAddr], &[(sinks::template::Api, TcpListener)]),
     access: &CatalogAccess,
-    sources: &Arc<sources::Running>,
+    (sources, tokens): (&Arc<sources::Running>, seams::AgentTokens),
 ) -> std::io::Result<Arc<sinks::Running>> {
     let sources: Arc<dyn seams::Sources> = Arc::<sources::Running>::clone(sources);
     let apis = apis.iter().map(|(api, socket)| Ok((api.clone(), socket.local_addr()?)));
@@ -453,6 +465,7 @@ fn start_sinks(
     let tools = sinks::Tools {
         http: reachable(http),
         templates,
+        tokens: sinks::Tokens::new(tokens),
         node: config.node.name.clone(),
         address: Some(config.advertise),
         writer: Some(Arc::clone(&access.writer)),

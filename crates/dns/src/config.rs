@@ -19,6 +19,8 @@ pub struct Config {
     pub datacenter: String,
     /// The name of this node, which `_agent` stands for in prepared queries; empty by default.
     pub node: String,
+    /// The token whose rights all clients have.
+    pub token: catalog::Token,
     /// How long resolvers may cache records of nodes; default 0 s. A longer TTL delays changes.
     pub node_ttl: Duration,
     /// The same for services, by name, `prefix*` or `*`; empty by default, which means 0 s.
@@ -124,6 +126,7 @@ impl Default for Config {
             alt_domain: None,
             datacenter: "dc1".to_owned(),
             node: String::new(),
+            token: catalog::Token::default(),
             node_ttl: Duration::ZERO,
             service_ttl: BTreeMap::new(),
             only_passing: false,

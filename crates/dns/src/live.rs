@@ -56,6 +56,11 @@ pub struct Live {
 }
 
 impl Live {
+    /// Gives all clients the rights of another token.
+    pub fn set_token(&self, token: catalog::Token) {
+        self.table.reconfigure(&self.table.encoder().config_with(token));
+    }
+
     /// Settings for a table without sockets, to explain names with.
     pub fn over(config: &Config, table: &Arc<Table>) -> Result<Live, BadDomain> {
         let options = Options::new(config, std::iter::empty(), &[])?;

@@ -84,7 +84,9 @@ impl Projection for Table {
         // Publishes are sequential, and nothing else waits for this lock for long.
         let mut publisher = self.publisher.lock().unwrap_or_else(PoisonError::into_inner);
         let encoder = self.encoder.load();
-        let next = match publisher.view.is_some() {
+        let before = publisher.view.as_deref();
+        let next = match before.is_some_and(|before| encoder.rights(before) == encoder.rights(view))
+        {
             true => encoder.next(&self.current.load(), view, touched),
             false => encoder.whole(view),
         };

@@ -4,7 +4,7 @@ mod settings;
 mod signature;
 
 pub use settings::{AccessKey, Settings, SharedSettings, Signatures};
-pub use signature::{SignatureError, verify};
+pub use signature::{SignatureError, token_of, verify};
 
 use http::HeaderValue;
 use http::header::HeaderName;

@@ -40,6 +40,8 @@ pub struct Shared {
     pub recent: Recent,
     /// The cache of rendered responses and rows.
     pub cache: ResponseCache,
+    /// What the quotas of tokens use.
+    pub quotas: crate::access::quotas::Quotas,
     /// Cancelled at shutdown, so that waiting requests end.
     pub ending: CancellationToken,
 }
@@ -67,6 +69,10 @@ pub struct Call {
     pub rest: Vec<u8>,
     /// The token from the request.
     pub token: Token,
+    /// The same for its error and its audit line; `None` without ACLs.
+    pub caller: Option<Arc<crate::access::Caller>>,
+    /// Whether an endpoint that finds its own token has done so.
+    pub is_identified: bool,
     /// The request id, as the value of its header.
     pub id: HeaderValue,
 }
@@ -137,10 +143,23 @@ impl Call {
         Problem::unless(self.authorizer().agent_read(node), "agent:read", node)
     }
 
+    /// Rejects the request unless the token may read all nodes and services, for a response that is not filtered.
+    pub fn must_read_registry(&self) -> Result<(), Problem> {
+        use catalog::acl::{Access, Resource};
+        let rights = self.authorizer();
+        Problem::unless(
+            rights.allows_all(Resource::Service, "", Access::Read),
+            "service:read",
+            "",
+        )?;
+        Problem::unless(rights.allows_all(Resource::Node, "", Access::Read), "node:read", "")
+    }
+
     /// The author that the log stores with the request's writes.
     pub fn author(&self) -> Author {
+        let accessor = self.caller.as_ref().and_then(|caller| caller.accessor());
         Author {
-            actor: Text::new("anonymous"),
+            actor: accessor.map_or(Text::new("anonymous"), |id| id.to_string().into()),
             origin: self.dialect().origin(),
             remote: Text::from(self.request.peer.to_string()),
             request: Text::new(self.id.to_str().unwrap_or_default()),
@@ -193,6 +212,11 @@ impl Call {
         authorizer: &Authorizer,
         commands: Vec<Command>,
     ) -> Result<Outcome, Problem> {
+        let _reserved = match authorizer.quotas().count() {
+            0 => None,
+            // Boxed, so that the futures of other writes stay small.
+            _ => Some(Box::pin(self.reserve(access, authorizer, &commands)).await?),
+        };
         let proposal = Proposal {
             author: self.author(),
             owner,

@@ -173,6 +173,11 @@ impl Dialect for CloudMap {
         answer.with(aws::REQUEST_ID, aws::request_id(id))
     }
 
+    /// The token is that of the key, which is known when the signature has been verified.
+    fn is_open(&self, _: crate::routes::Endpoint) -> bool {
+        true
+    }
+
     fn owner(&self) -> Owner {
         Owner::cloud_map("")
     }

@@ -167,6 +167,8 @@ pub struct Settings {
     /// How far behind the leader reads of the catalog and of health may be by default. Zero means that the
     /// leader is contacted.
     pub discovery_max_stale: Duration,
+    /// The agent's own tokens, and what else it decides about access.
+    pub access: crate::AccessSettings,
 }
 
 impl Settings {
@@ -202,6 +204,7 @@ impl Default for Settings {
             block_endpoints: Vec::new(),
             allow_write_from: Vec::new(),
             discovery_max_stale: Duration::ZERO,
+            access: crate::AccessSettings::default(),
         }
     }
 }

@@ -8,7 +8,7 @@ pub use crate::admission::Class;
 pub use crate::answer::{Answer, Content};
 pub use crate::call::Call;
 pub use crate::context::Context;
-pub use crate::problem::{Overload, Problem, Stop};
+pub use crate::problem::{Overload, Problem, Stop, Unverified};
 pub use crate::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
 pub use crate::routes::{Endpoint, Handler, PathMatch, Route, Routes, Verb};
 pub use crate::target::Query;
@@ -42,6 +42,19 @@ pub trait Dialect: Any + Send + Sync {
     /// Adds the headers that all responses of the endpoints have. `id` is the request's id.
     fn add_headers(&self, answer: Answer, _id: &HeaderValue) -> Answer {
         answer
+    }
+
+    /// Whether requests to an endpoint reach it whatever their token is, because it needs none or finds its own.
+    fn is_open(&self, _endpoint: Endpoint) -> bool {
+        false
+    }
+
+    /// Corrects the headers of a response that describe access control, for an agent that may have ACLs.
+    fn report_acls(&self, _answer: &mut Answer, _context: &Context) {}
+
+    /// Which token of the agent a request without one gets.
+    fn token_use(&self) -> seams::TokenUse {
+        seams::TokenUse::Default
     }
 
     /// The owner of the rows that the API writes, unless an endpoint has another.

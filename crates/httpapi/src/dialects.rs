@@ -130,13 +130,16 @@ mod tests {
     }
 
     #[test]
-    fn only_why_and_the_digest_always_need_a_permit() {
+    fn only_searches_always_need_a_permit() {
         let searches = |route: &&Route| {
             let is = |door: &Handler| matches!(door, Handler::Read(read) if read.searches);
             route.handlers.iter().any(|(_, door)| is(door))
         };
         let patterns: Vec<_> = ROUTES.iter().filter(searches).map(|route| route.pattern).collect();
-        assert_eq!(patterns, ["/v1/rutter/digest", "/v1/rutter/why/"]);
+        assert_eq!(
+            patterns,
+            ["audit", "quotas", "digest", "why/"].map(|it| format!("/v1/rutter/{it}"))
+        );
     }
 
     #[test]

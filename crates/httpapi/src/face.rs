@@ -1,5 +1,6 @@
 //! Handles a request from its dialect and endpoint to the encoded response.
 
+use crate::access::{Caller, audit};
 use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
 use crate::cache::ResponseCache;
@@ -70,6 +71,7 @@ pub fn serve(
         dialects: mounted,
         scheduler: Scheduler::default(),
         recent: Recent::default(),
+        quotas: Default::default(),
         since: Timestamp::now(),
         ending: ending.clone(),
     });
@@ -126,7 +128,7 @@ impl Service for Face {
     /// A request that can be answered from the current view is answered immediately, without a future for its
     /// handler.
     fn call(&self, request: Request) -> net::http::ResponseFuture {
-        let exchange =
+        let mut exchange =
             Exchange::begin(&self.shared, self.dialect_of(&request), &self.ids, &request);
         match exchange.dialect().route(&self.shared.context, &request) {
             Routing::Bare(answer) => Box::pin(ready(exchange.respond_bare(answer))),
@@ -139,7 +141,17 @@ impl Service for Face {
                     return Box::pin(ready(exchange.respond_unrouted(answer)));
                 }
                 let handler = matched.handler;
-                let call = exchange.call(route, request, matched);
+                let mut call = exchange.call(route, request, matched);
+                let checked = call.check_token();
+                exchange.caller.clone_from(&call.caller);
+                match checked {
+                    Some(Ok(())) => {}
+                    Some(Err(problem)) => {
+                        let answer = exchange.answer_or_error(Err(problem));
+                        return exchange.respond(route, answer);
+                    }
+                    None => return Box::pin(confirm_and_handle(exchange, route, handler, call)),
+                }
                 match handler {
                     Handler::Read(read) => match read::answer_at_once(call, &read) {
                         Ok(answer) => exchange.respond(route, answer),
@@ -192,6 +204,7 @@ struct Exchange {
     path: String,
     id: HeaderValue,
     gzip: bool,
+    caller: Option<Arc<Caller>>,
 }
 
 impl Exchange {
@@ -206,6 +219,7 @@ impl Exchange {
             path: request.head.uri.path().to_owned(),
             id: ids.of(headers),
             gzip: accepts_gzip(headers),
+            caller: None,
         }
     }
 
@@ -224,6 +238,8 @@ impl Exchange {
             endpoint: route.endpoint,
             class: route.class,
             token: matched.token,
+            caller: None,
+            is_identified: false,
             request,
             query: matched.query,
             hints: matched.hints,
@@ -243,7 +259,8 @@ impl Exchange {
     }
 
     /// The response to a request that matched no endpoint or was rejected before its handler.
-    fn respond_unrouted(&self, answer: Answer) -> Response {
+    fn respond_unrouted(&self, mut answer: Answer) -> Response {
+        self.dialect().report_acls(&mut answer, &self.shared.context);
         let mut response = self.respond_bare(answer);
         self.add_configured(&mut response);
         response
@@ -271,7 +288,10 @@ impl Exchange {
 
     /// The handler's response, or the dialect's response to its error.
     fn answer_or_error(&self, result: Result<Answer, Problem>) -> Answer {
-        result.unwrap_or_else(|problem| {
+        result.unwrap_or_else(|mut problem| {
+            if let Some(caller) = &self.caller {
+                problem = caller.explain(problem, &self.shared.context);
+            }
             self.shared.context.meters.count_rejection(&problem);
             self.dialect().refuse(&problem)
         })
@@ -292,7 +312,29 @@ impl Exchange {
             }
         }
         self.log(&answer);
-        self.dialect().add_headers(answer, &self.id).with(REQUEST_ID, self.id.clone())
+        self.audit(route, &answer);
+        let mut answer = self.dialect().add_headers(answer, &self.id);
+        if self.caller.is_some() {
+            self.dialect().report_acls(&mut answer, &self.shared.context);
+        }
+        answer.with(REQUEST_ID, self.id.clone())
+    }
+
+    /// Adds the request to the audit file, if there is one.
+    fn audit(&self, route: RouteMatch, answer: &Answer) {
+        let context = &self.shared.context;
+        let Some(log) = &context.settings.access.audit else { return };
+        let accessor = self.caller.as_ref().and_then(|caller| caller.accessor());
+        let event = audit::Event {
+            accessor_id: accessor.map(|id| id.to_string()).unwrap_or_default(),
+            request_id: self.id(),
+            remote_addr: self.peer,
+            method: self.method.as_str(),
+            path: &self.path,
+            route: route.endpoint.pattern,
+            status: answer.status.as_u16(),
+        };
+        event.write_to(&**log);
     }
 
     /// The encoded response. If encoding needs a permit, the future waits for one.
@@ -387,6 +429,22 @@ fn mix(number: u64) -> u64 {
     let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)
+}
+
+/// Handles a request whose token this node does not know, if the leader does.
+async fn confirm_and_handle(
+    exchange: Exchange,
+    route: RouteMatch,
+    handler: Handler,
+    mut call: Box<Call>,
+) -> Response {
+    match call.confirm_token().await {
+        Ok(()) => handle(exchange, route, handler, call).await,
+        Err(problem) => {
+            let answer = exchange.answer_or_error(Err(problem));
+            exchange.finish(route, answer).await
+        }
+    }
 }
 
 async fn handle(

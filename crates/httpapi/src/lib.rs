@@ -7,6 +7,7 @@
 //!
 //! Decisions 0005, 0011, 0012, 0020.
 
+mod access;
 mod admission;
 mod answer;
 pub mod aws;
@@ -33,6 +34,8 @@ mod scheduler;
 mod target;
 mod templates;
 
+pub use access::audit::AuditLog;
+pub use access::{AccessSettings, DownPolicy};
 pub use consul::bodies;
 pub use consul::definitions;
 pub use context::{Context, Identity, Settings};

@@ -1,7 +1,7 @@
 //! The metrics of the HTTP API.
 
 use crate::cache;
-use crate::problem::{Overload, Problem};
+use crate::problem::{Overload, Problem, Unverified};
 use crate::routes::{Endpoint, Routes, Verb};
 use net::http::{Limit, Traffic};
 use prometheus_client::collector::Collector;
@@ -26,6 +26,8 @@ pub struct Meters {
     traffic: Traffic,
     cache: cache::Meters,
     rejected: Rejected,
+    denied: Family<DenialLabels, Counter>,
+    over_quota: Family<QuotaLabels, Counter>,
 }
 
 /// The counters for responses with status 200, by endpoint and method. They are looked up once, because a
@@ -58,6 +60,8 @@ impl Default for Meters {
             traffic: Traffic::default(),
             cache: cache::Meters::default(),
             rejected: Rejected::default(),
+            denied: Family::default(),
+            over_quota: Family::default(),
         }
     }
 }
@@ -85,6 +89,17 @@ struct WakeLabels {
     result: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct DenialLabels {
+    reason: &'static str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct QuotaLabels {
+    quota: String,
+    limit: &'static str,
+}
+
 /// Why a blocking query woke.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wake {
@@ -99,6 +114,12 @@ pub enum Wake {
 impl Meters {
     /// Registers the metrics; `docs/manual/metrics.md` describes them.
     pub fn register(&self, registry: &mut Registry) {
+        registry.register(
+            "acl_denied",
+            "Requests refused because of their token",
+            self.denied.clone(),
+        );
+        registry.register("acl_over_quota", "Writes refused by a quota", self.over_quota.clone());
         registry.register(
             "http_requests",
             "Requests by route, method and status",
@@ -127,7 +148,15 @@ impl Meters {
 
     /// Counts a request that was rejected temporarily. The server in `net` counts its own rejections.
     pub(crate) fn count_rejection(&self, problem: &Problem) {
+        let denied = |reason| self.denied.get_or_create(&DenialLabels { reason }).inc();
         match problem {
+            Problem::Denied { .. } => denied("permission"),
+            Problem::Unverified(Unverified::Unknown) => denied("unknown_token"),
+            Problem::Unverified(Unverified::NoLeader) => denied("no_leader"),
+            Problem::OverQuota { quota, limit, .. } => self
+                .over_quota
+                .get_or_create(&QuotaLabels { quota: quota.to_string(), limit })
+                .inc(),
             Problem::Overloaded(Overload::QueueFull) => self.rejected.lists.inc(),
             Problem::Overloaded(Overload::TimedOut) => self.rejected.lists_time.inc(),
             Problem::Write(WriteError::Busy) => self.rejected.writes.inc(),

@@ -26,6 +26,19 @@ pub enum Problem {
         right: &'static str,
         /// The name that the right was required for.
         name: String,
+        /// Which token lacks it, once the request's caller has added that.
+        denial: Option<Box<Denial>>,
+    },
+    /// The token is not accepted.
+    Unverified(Unverified),
+    /// The write would exceed a quota of the token.
+    OverQuota {
+        /// The quota's name.
+        quota: model::Text,
+        /// The key of the limit.
+        limit: &'static str,
+        /// The message.
+        text: String,
     },
     /// A body is larger than a setting allows.
     OverLimit {
@@ -76,6 +89,24 @@ pub enum Problem {
     Register(RegisterError),
 }
 
+/// Which token lacks a right, and why.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Denial {
+    /// Its public id, if it has one.
+    pub accessor: Option<uuid::Uuid>,
+    /// The deciding rule, for those who may read ACLs.
+    pub reason: Option<String>,
+}
+
+/// Why a token is not accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unverified {
+    /// It does not exist, or has expired.
+    Unknown,
+    /// No leader can confirm it.
+    NoLeader,
+}
+
 /// Why a request for a large response was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overload {
@@ -106,7 +137,7 @@ impl Problem {
 
     /// The token lacks a right.
     pub fn denied(right: &'static str, name: &str) -> Problem {
-        Problem::Denied { right, name: name.to_owned() }
+        Problem::Denied { right, name: name.to_owned(), denial: None }
     }
 
     /// Returns an error unless the right is there.
@@ -114,10 +145,16 @@ impl Problem {
         if allowed { Ok(()) } else { Err(Problem::denied(right, name)) }
     }
 
+    /// Whether the request is refused because of its token.
+    pub fn is_about_token(&self) -> bool {
+        matches!(self, Problem::Denied { .. } | Problem::Unverified(_) | Problem::OverQuota { .. })
+    }
+
     /// Whether the server is overloaded, so that the same request may succeed later.
     pub fn is_temporary(&self) -> bool {
         let write = matches!(self, Problem::Write(WriteError::Busy));
-        write || matches!(self, Problem::Overloaded(_) | Problem::Body(BodyError::Busy))
+        let rate = matches!(self, Problem::OverQuota { limit: "writes_per_second", .. });
+        write || rate || matches!(self, Problem::Overloaded(_) | Problem::Body(BodyError::Busy))
     }
 }
 

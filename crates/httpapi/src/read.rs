@@ -11,7 +11,7 @@ use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache, WaiterGroup};
 use crate::call::Call;
 use crate::long::{LongList, Recipients};
 use crate::meters::Wake;
-use crate::problem::{Problem, Stop};
+use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
 use bytes::Bytes;
 use catalog::{Authorizer, View, Watch};
@@ -333,7 +333,10 @@ impl ReadRequest<'_> {
         loop {
             // The order is subscribe, evaluate, wait, so that no change is missed. If no view was published
             // since the last evaluation, that one is still valid.
-            let subscription = reader.subscribe(&previous.watches);
+            let mut subscription = reader.subscribe(&previous.watches);
+            if self.call.caller.is_some() {
+                subscription.extend(&[self.call.token.watch()]);
+            }
             let mut must_evaluate = reader.view().index() != previous.at;
             let mut is_touched = false;
             let mut group = self.join_group(&previous, reader);
@@ -544,6 +547,9 @@ impl ReadRequest<'_> {
 
     fn evaluate(&self, view: &Arc<View>) -> Result<ReadOutput, Stop> {
         let auth = view.authorizer(&self.call.token);
+        if auth.is_unknown() && !self.call.dialect().is_open(self.call.endpoint) {
+            return Err(Problem::Unverified(Unverified::Unknown).into());
+        }
         let input = ReadInput { view, auth: &auth, call: &self.call };
         (self.read.evaluate)(&input)
     }
@@ -553,6 +559,12 @@ impl ReadRequest<'_> {
     }
 
     fn failed(&self, problem: &Problem) -> Answer {
+        let explained = self
+            .call
+            .caller
+            .as_ref()
+            .map(|caller| caller.explain(problem.clone(), &self.call.context));
+        let problem = explained.as_ref().unwrap_or(problem);
         self.call.context.meters.count_rejection(problem);
         self.read.format.failed(&self.call, &self.options, problem)
     }

@@ -37,7 +37,7 @@ impl Recent {
             query.pairs().filter(|(name, _)| !IGNORED_PARAMETERS.contains(name)).collect();
         // The order of different names is irrelevant, that of one name's values is not.
         pairs.sort_by_key(|(name, _)| *name);
-        let hash = self.hasher.hash_one((path, pairs, token)) | 1;
+        let hash = self.hasher.hash_one((path, pairs, token.digest())) | 1;
         let slot = usize::try_from(hash >> 32).unwrap_or_default() % SLOTS;
         self.slots[slot].swap(hash, Ordering::Relaxed) == hash
     }

@@ -34,6 +34,7 @@ use crate::dialect::{Dialect, Hints, Matched, Routing};
 use crate::problem::Problem;
 use crate::routes::{HandlerFuture, Routes};
 use crate::target::{Query, decode};
+use catalog::acl::{Access, Resource};
 use http::{HeaderValue, StatusCode};
 use input::Input;
 use jiff::Timestamp;
@@ -109,6 +110,11 @@ impl Dialect for Route53 {
         }
     }
 
+    /// The token is that of the key, which is known when the signature has been verified.
+    fn is_open(&self, _: crate::routes::Endpoint) -> bool {
+        true
+    }
+
     fn owner(&self) -> Owner {
         Owner::cloud_map("")
     }
@@ -128,8 +134,10 @@ where
         let verified =
             aws::verify(&settings, "route53", &call.request.head, &body, Timestamp::now());
         verified.map_err(error::unsigned)?;
+        call.act_as(aws::token_of(&settings, &call.request.head)).await?;
         let view = call.here().reader.current(Consistency::Default).await?;
         let auth = view.authorizer(&call.token);
+        Problem::unless(auth.allows_any(Resource::Service, Access::Read), "service:read", "")?;
         let document = operation(Input { call, settings, body, view, auth }).await?;
         Ok(xml_answer(StatusCode::OK, document))
     })

@@ -94,9 +94,11 @@ impl Dialect for ForTemplate {
             Problem::Bad(text) => (StatusCode::BAD_REQUEST, text.as_str()),
             Problem::NoEndpoint(_) => (StatusCode::NOT_FOUND, "404 page not found"),
             Problem::WrongMethod(_) => (StatusCode::METHOD_NOT_ALLOWED, "method not allowed"),
-            Problem::Blocked | Problem::Restricted | Problem::Denied { .. } => {
-                (StatusCode::FORBIDDEN, "permission denied")
-            }
+            Problem::Blocked
+            | Problem::Restricted
+            | Problem::Denied { .. }
+            | Problem::Unverified(_) => (StatusCode::FORBIDDEN, "permission denied"),
+            Problem::OverQuota { text, .. } => (StatusCode::FORBIDDEN, text.as_str()),
             Problem::Body(_) | Problem::OverLimit { .. } => {
                 (StatusCode::BAD_REQUEST, "the body is incomplete or too large")
             }
@@ -122,6 +124,7 @@ fn ok(text: impl Into<bytes::Bytes>) -> Answer {
 /// A page of the sink.
 async fn page(call: &Call, name: &str) -> Result<String, Problem> {
     call.must_read_agent()?;
+    call.must_read_registry()?;
     let sink = &call.dialect_as::<ForTemplate>().sink;
     let found = call.context.sinks.as_ref().and_then(|sinks| sinks.find("template", sink));
     let page = if let Some(found) = found { found.page(name).await } else { None };

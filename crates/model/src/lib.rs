@@ -9,6 +9,7 @@
 //!
 //! Decision 0000.
 
+pub mod acl;
 mod author;
 mod autopilot;
 mod character;

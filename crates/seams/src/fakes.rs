@@ -146,6 +146,20 @@ impl FakeCatalog {
         self.write_as(Owner::http(), commands)
     }
 
+    /// Adds a token with this secret, and a policy of the same name with these rules. Returns the id of both.
+    pub fn add_token(&self, secret: &str, rules: &str) -> SessionId {
+        use catalog::acl::Change::Create;
+        use model::acl::{Links, Object, Policy, Secret, Token};
+        let id = SessionId::from_u128(catalog::acl::digest(secret).0[0]);
+        let policy = Policy { id, name: secret.into(), rules: rules.into(), ..Policy::default() };
+        let links = Links { policies: vec![id], ..Links::default() };
+        let token = Object::Token(Token { accessor: id, links, ..Token::default() });
+        let changes =
+            [Create(Object::Policy(policy), None), Create(token, Some(Secret(secret.into())))];
+        self.write(changes.map(|change| Command::Acl(Box::new(change))).into());
+        id
+    }
+
     /// Applies commands immediately, to rows of this owner.
     pub fn write_as(&self, owner: Owner, commands: Vec<Command>) -> Committed {
         self.apply(Proposal {
@@ -531,6 +545,14 @@ impl FakeProcess {
 }
 
 impl Lifecycle for FakeProcess {
+    fn set_token(
+        &self,
+        _: crate::TokenUse,
+        _: model::acl::Secret,
+    ) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Err("this process has no tokens".to_owned()) })
+    }
+
     fn leave(&self) {
         lock(&self.asked).leaves += 1;
     }

@@ -26,6 +26,7 @@ mod registrar;
 mod sessions;
 mod sink;
 mod source;
+mod tokens;
 mod vips;
 mod waiters;
 mod writer;
@@ -60,6 +61,7 @@ pub use source::{
     CloudMapInstance, CloudMapSet, Complaint, EventError, Inbox, Listed, NamedService, Published,
     Publisher, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, publishing,
 };
+pub use tokens::{AgentTokens, TokenUse};
 pub use vips::{LocalEndpoint, LocalFront, LocalVips};
 pub use waiters::{Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};

@@ -15,4 +15,11 @@ pub trait Lifecycle: Send + Sync {
     /// Reads the whole configuration again, and then applies the settings that can be changed at
     /// runtime.
     fn reload(&self) -> BoxFuture<'_, Result<(), ReloadError>>;
+
+    /// Replaces one of the agent's tokens. After an error, which an operator must act on, nothing has changed.
+    fn set_token(
+        &self,
+        of: crate::TokenUse,
+        secret: model::acl::Secret,
+    ) -> BoxFuture<'_, Result<(), String>>;
 }

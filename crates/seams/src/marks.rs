@@ -77,11 +77,14 @@ impl Marks {
     fn slot(&self, watch: &Watch) -> &AtomicU64 {
         match watch {
             Watch::KvPrefix(row) => self.prefixes(row.tenant),
-            Watch::Node(_) | Watch::Service(_) | Watch::Kv(_) => at(&self.keys, self.hash(watch)),
+            Watch::Node(_) | Watch::Service(_) | Watch::Kv(_) | Watch::Rights(_) => {
+                at(&self.keys, self.hash(watch))
+            }
             Watch::Nodes(_)
             | Watch::Services(_)
             | Watch::Checks(_)
             | Watch::Sessions(_)
+            | Watch::Acl(_)
             | Watch::Queries(_)
             | Watch::ConfigEntries(_)
             | Watch::Coordinates(_)

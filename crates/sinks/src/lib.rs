@@ -8,6 +8,7 @@ mod gauges;
 mod haproxy;
 mod meters;
 mod plug;
+mod rights;
 mod running;
 pub mod template;
 mod vip;
@@ -15,6 +16,7 @@ mod vip;
 pub use haproxy::standalone;
 pub use meters::{Meters, Reload, ServerState, Way};
 pub use plug::{Configured, Plug, Tools, conflicts};
+pub use rights::Tokens;
 pub use running::Running;
 pub use vip::vip_names;
 

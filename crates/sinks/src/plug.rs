@@ -34,6 +34,8 @@ pub struct Tools {
     pub address: Option<std::net::IpAddr>,
     /// Writes the catalog.
     pub writer: Option<std::sync::Arc<dyn seams::Writer>>,
+    /// The agent's tokens.
+    pub tokens: crate::Tokens,
     /// The metrics of the sink.
     pub meters: Meters,
     /// What the sinks for templates share.

@@ -109,6 +109,9 @@ impl Running {
             label: label(configured),
             reader: Arc::clone(&self.reader),
             watches,
+            rights: self.tools.tokens.of_sink(&configured.settings),
+            applied_with: None,
+            is_denied: false,
             position: Arc::clone(&position),
             progress: sender,
             sink,
@@ -209,6 +212,11 @@ struct Follower {
     label: String,
     reader: Arc<dyn Reader>,
     watches: Vec<Watch>,
+    rights: crate::rights::Rights,
+    /// The rights with which the last view was applied.
+    applied_with: Option<catalog::Authorizer>,
+    /// Whether its token may read nothing, so that it is not applied.
+    is_denied: bool,
     position: Arc<Position>,
     progress: watch::Sender<Progress>,
     sink: Box<dyn Sink>,
@@ -227,6 +235,11 @@ impl Follower {
         let mut subscription = self.reader.subscribe(&self.watches);
         loop {
             let began = Instant::now();
+            let other_token = self.rights.changed();
+            // The second key is touched when the leader enables or disables ACLs.
+            let other_rights = self
+                .reader
+                .subscribe(&[self.rights.token().watch(), catalog::Token::default().watch()]);
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
             let Applied { is_complete, complaints } = self.apply(&view).await;
@@ -243,7 +256,9 @@ impl Follower {
             if !may_have_missed {
                 tokio::select! {
                     () = subscription.changed() => {}
-                    () = self.sink.changed() => {}
+                    () = self.sink.changed(), if !self.is_denied => {}
+                    () = other_token => {}
+                    () = other_rights.changed() => {}
                 }
             }
         }
@@ -279,7 +294,27 @@ impl Follower {
     }
 
     async fn apply(&mut self, view: &Arc<View>) -> Applied {
-        let mut applying = self.sink.apply(view);
+        let fetches_rows = self.sink.fetches_rows();
+        let rights = match self.rights.of(view, fetches_rows) {
+            Ok(rights) => rights,
+            Err(complaint) => {
+                self.is_denied = true;
+                return Applied { is_complete: false, complaints: vec![complaint] };
+            }
+        };
+        self.is_denied = false;
+        if self.applied_with.replace(rights.clone()).is_some_and(|before| before != rights) {
+            self.sink.rights_changed();
+        }
+        let mut view = Arc::clone(view);
+        // A sink that fetches rows hides them itself.
+        if rights.is_enforced() && !fetches_rows {
+            let (own, whole) = (self.rights.clone(), Arc::clone(&view));
+            let visible = tokio::task::spawn_blocking(move || own.visible(&whole, &rights)).await;
+            let Ok(visible) = visible else { return Applied::default() };
+            view = visible;
+        }
+        let mut applying = self.sink.apply(&view);
         tokio::select! {
             applied = &mut applying => return applied,
             () = tokio::time::sleep(LONGEST_APPLY) => {

@@ -28,6 +28,8 @@ const QUERIES: u32 = 8;
 const VIPS: u32 = 9;
 /// The format since which the configuration of autopilot is stored.
 const AUTOPILOT: u32 = 10;
+/// The format since which there are tokens and policies.
+const ACL: u32 = 11;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -41,6 +43,7 @@ fn of_command(command: &Command) -> u32 {
         Command::HoldInstance(..) | Command::EndHolds(_) => HOLDS,
         Command::TakeLease(_) => SERVERS,
         Command::CloudMap(_) => CLOUD_MAP,
+        Command::Acl(_) => ACL,
         Command::CreateQuery(_)
         | Command::UpdateQuery(_)
         | Command::RemoveQuery(_)
@@ -113,6 +116,9 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if state.tables.acl > Index(0) {
+        return ACL;
+    }
     if state.autopilot.is_some() {
         return AUTOPILOT;
     }

@@ -7,6 +7,7 @@
 //!
 //! Decision 0006.
 
+mod acl;
 mod claims;
 mod cloud_map;
 mod digest;
@@ -31,4 +32,4 @@ pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 10;
+pub const FORMAT: u32 = 11;

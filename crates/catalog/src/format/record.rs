@@ -258,6 +258,16 @@ impl Key for (Tenant, Owner) {
     }
 }
 
+impl Key for (Tenant, model::acl::Key) {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (self.0, wire::Key { name: self.1.0.to_string(), ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((tenant, model::acl::Key(Text::new(&key.name))))
+    }
+}
+
 impl Key for (Tenant, Text) {
     fn write(&self) -> (Tenant, wire::Key) {
         (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
@@ -282,6 +292,7 @@ impl From<&TableIndexes> for wire::TableIndexes {
             queries: tables.queries.0,
             config_entries: tables.config_entries.0,
             coordinates: tables.coordinates.0,
+            acl: tables.acl.0,
         }
     }
 }
@@ -300,6 +311,7 @@ impl From<wire::TableIndexes> for TableIndexes {
             queries: Index(tables.queries),
             config_entries: Index(tables.config_entries),
             coordinates: Index(tables.coordinates),
+            acl: Index(tables.acl),
         }
     }
 }

@@ -9,11 +9,12 @@ use crate::state::State;
 use crate::tables::history::{HistoryEntry, PastRow};
 use crate::tables::{Before, Listed, RowKey};
 use crate::tables::{
-    checks, cloud_map, config_entries, coordinates, holds, leases, nodes, queries, services,
+    acl, checks, cloud_map, config_entries, coordinates, holds, leases, nodes, queries, services,
     sessions, vips,
 };
 use crate::{View, Watch};
 use imbl::ordmap::DiffItem;
+use model::acl::Kind;
 use model::{Index, Instance, Row, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,6 +41,7 @@ impl View {
         let near = if is_whole { Vec::new() } else { rows.changed_since(from.index) };
         if is_whole {
             rows.table::<leases::Leases>();
+            rows.table::<acl::Objects>();
             held.iter().for_each(|interest| rows.interest(interest));
         }
         wanted.iter().for_each(|interest| rows.interest(interest));
@@ -186,6 +188,10 @@ impl Collector<'_> {
             }
         };
         let now = state.row_now(before);
+        // The agent may have been of a version without ACLs while they were disabled.
+        if matches!(before, Before::Acl((_, key), None) if *key == Kind::Enabled.key("")) {
+            self.table::<acl::Objects>();
+        }
         if !self.needs.row(&now) {
             if was_needed {
                 self.rows.insert(now.key(), now.without_row());
@@ -239,6 +245,7 @@ impl Collector<'_> {
             Interest::Queries(_) => self.table::<queries::Queries>(),
             Interest::ConfigEntries(_) => self.table::<config_entries::ConfigEntries>(),
             Interest::Coordinates(_) => self.table::<coordinates::Coordinates>(),
+            Interest::Secrets(_) => self.table::<acl::Secrets>(),
             Interest::History => {}
             Interest::Everything => state.rows().for_each(|row| self.add(row)),
         }

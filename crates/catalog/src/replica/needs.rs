@@ -40,6 +40,9 @@ impl Needs<'_> {
             Before::Session((tenant, id), _) => self.has(Interest::Session(*tenant, *id)),
             // They are few, and decide whether a source may write.
             Before::Lease(..) => true,
+            // Every request is authorized by them, also while no server responds.
+            Before::Acl(..) => true,
+            Before::Secret((tenant, _), _) => self.has(Interest::Secrets(*tenant)),
             Before::Namespace((tenant, _), _)
             | Before::CloudMapService((tenant, _), _)
             | Before::Revision((tenant, _), _)

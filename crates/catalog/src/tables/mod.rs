@@ -32,11 +32,14 @@ macro_rules! each_table {
             24 VipRange: crate::tables::vips::Ranges;
             25 VipAddress: crate::tables::vips::Addresses;
             26 Autopilot: crate::tables::autopilot::Configuration;
+            27 Acl: crate::tables::acl::Objects;
+            28 Secret: crate::tables::acl::Secrets;
         }
     };
 }
 pub(crate) use each_table;
 
+pub(crate) mod acl;
 pub(crate) mod autopilot;
 pub(crate) mod checks;
 pub(crate) mod cloud_map;

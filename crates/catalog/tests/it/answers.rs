@@ -71,6 +71,8 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
     const HELD: &str = "a server holds everything";
     let mut answer = Answer::default();
     match watch {
+        // `acl.rs` has their test.
+        Watch::Acl(_) | Watch::Rights(_) => {}
         Watch::Nodes(tenant) => {
             let nodes = view.nodes(*tenant).expect(HELD);
             answer.nodes = nodes.value.into_iter().cloned().collect();

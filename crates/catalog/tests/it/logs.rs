@@ -464,6 +464,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::CloudMap(_) => "CloudMap",
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",
+        Command::Acl(_) => "Acl",
         Command::PutCoordinates(_) => "PutCoordinates",
         Command::PutVipRange(..) => "PutVipRange",
         Command::PutAutopilot(..) => "PutAutopilot",

@@ -1,6 +1,7 @@
 //! Tests the public interface of the catalog, mostly by properties that must hold for every log, on
 //! random logs with fixed seeds.
 
+mod acl;
 mod alloc;
 mod answers;
 mod autopilot;

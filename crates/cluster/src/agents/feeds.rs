@@ -126,7 +126,7 @@ impl Feeds {
         if feeds.len() >= MOST_AGENTS {
             return Err(unavailable(format!("the server has {MOST_AGENTS} agents; add a server")));
         }
-        let feed = Feed::new(self.reader.subscribe(&[]));
+        let feed = Feed::new(&*self.reader);
         Ok(Arc::clone(feeds.entry(agent).or_insert(Arc::new(feed.into()))))
     }
 
@@ -232,7 +232,9 @@ impl Feeds {
 }
 
 impl Feed {
-    fn new(subscription: Subscription) -> Feed {
+    fn new(reader: &dyn Reader) -> Feed {
+        // Every agent holds the objects of access control.
+        let subscription = reader.subscribe(&[catalog::Watch::Acl(Tenant::DEFAULT)]);
         let (interests, sent, unsent) = Default::default();
         Feed { sequence: 0, interests, subscription, sent, unsent, permit: None, is_used: true }
     }
@@ -251,7 +253,7 @@ impl Feed {
         }
         if request.is_first || !released.is_empty() {
             released.iter().for_each(|interest| kept.remove(interest));
-            *self = Feed::new(reader.subscribe(&[]));
+            *self = Feed::new(reader);
             self.add(kept.iter());
         }
         self.add(&added);

@@ -46,7 +46,11 @@ impl Handler for Agents {
 
 impl Agents {
     async fn execute(&self, request: Bytes) -> Result<Response, Failure> {
-        let operation = Request::decode(request).ok().and_then(|request| request.operation);
+        let Request { operation, enforces_acls } = Request::decode(request).unwrap_or_default();
+        if !enforces_acls && self.access.reader.view().acl_settings().is_some() {
+            let text = "the cluster has ACLs, which this agent cannot enforce; upgrade it";
+            return Err(Failure::new(wire::Cause::Unsupported, text));
+        }
         match operation.ok_or_else(Failure::too_new)? {
             Operation::Follow(follow) => self.feeds.follow(follow).await,
             Operation::NextPage(agent) => self.feeds.next_page(agent).await,

@@ -12,6 +12,9 @@ use std::time::Duration;
 pub(crate) struct Request {
     #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
     pub operation: Option<Operation>,
+    /// Whether the agent authorizes its clients; those of versions without ACLs do not.
+    #[prost(bool, tag = "100")]
+    pub enforces_acls: bool,
 }
 
 #[derive(Clone, PartialEq, Oneof)]

@@ -151,7 +151,8 @@ impl Link {
         operation: Operation,
         limit: Duration,
     ) -> Result<Response, Failure> {
-        let request = Request { operation: Some(operation) }.encode_to_vec().into();
+        let request =
+            Request { operation: Some(operation), enforces_acls: true }.encode_to_vec().into();
         let bytes = match timeout(limit, self.peers.call(server, Kind::Agent as u8, request)).await
         {
             Ok(Ok(bytes)) => bytes,

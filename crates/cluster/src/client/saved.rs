@@ -117,6 +117,12 @@ fn read(path: &Path, holding: &mut Holding) -> Result<(), String> {
 
 /// Writes the file completely or not at all. Only its owner may read it, because it has values of keys.
 fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime) -> io::Result<()> {
+    let mut replica = replica.clone();
+    // An operator has listed tokens through this agent; their secrets stay off its disk.
+    let secrets = catalog::Interest::Secrets(model::Tenant::DEFAULT);
+    if replica.interests().contains(&secrets) {
+        replica.release(&[secrets]);
+    }
     let interests = encode_interests(replica.interests().iter());
     let rows = format::encode_changes(&replica.as_changes()).into();
     let bytes = Contents { cluster, interests, rows }.encode_to_vec();

@@ -4,6 +4,7 @@
 //! is lost, all timers are dropped; a new leader starts them again. While another server leads, the task only
 //! keeps this server's own node up to date.
 
+pub(crate) mod acl;
 mod critical;
 mod holds;
 pub(crate) mod members;
@@ -162,6 +163,8 @@ impl Runner {
         while self.access.reader.current(Consistency::Default).await.is_err() {
             tokio::time::sleep(RETRY).await;
         }
+        // Before this server is ready, so that its first clients find the initial token.
+        let has_acl = self.correct_acl(true).await;
         let servers = async {
             match &self.roster.log {
                 Some(log) => LogServers::new(log.clone(), &self.roster).follow().await,
@@ -171,6 +174,7 @@ impl Runner {
         tokio::select! {
             () = self.run_schedule() => {}
             () = servers => {}
+            () = self.follow_acl(!has_acl) => {}
         }
     }
 

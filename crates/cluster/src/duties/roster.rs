@@ -35,6 +35,8 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(72 * 3600);
 pub(crate) struct Roster {
     /// This server.
     pub own: ServerRow,
+    /// What it needs to set up access control.
+    pub acl: super::acl::AclSetup,
     /// All members, with this server; empty if it is alone.
     pub members: watch::Receiver<Arc<Vec<Member>>>,
     /// The log, with its servers; `None` if this server is always alone.
@@ -85,7 +87,7 @@ impl Roster {
     #[cfg(test)]
     pub fn alone(own: ServerRow) -> Roster {
         let members = watch::channel(Arc::default()).1;
-        Roster { own, members, log: None, changing: Arc::default() }
+        Roster { own, acl: Default::default(), members, log: None, changing: Arc::default() }
     }
 
     /// The members now.

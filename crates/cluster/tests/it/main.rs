@@ -18,7 +18,15 @@ async fn start(data: Option<PathBuf>, projections: Vec<Arc<dyn Projection>>) -> 
     let node = Node { name: "n1".into(), address: "127.0.0.1".into(), ..Node::default() };
     let server = ServerRow { node, port: 8300, version: "1.22.0".into() };
     let limits = consensus::Limits { disk_reserve_bytes: 0, ..Default::default() };
-    let options = Options { data, server, acl: Acl::Off, limits, projections, network: None };
+    let options = Options {
+        data,
+        server,
+        acl: Acl::Off,
+        acl_setup: Default::default(),
+        limits,
+        projections,
+        network: None,
+    };
     let cluster = cluster::start(options).await.expect("starts");
     cluster.ready().await;
     cluster

@@ -114,6 +114,7 @@ async fn start(
         data: Some(data.to_owned()),
         server: ServerRow { node, port, version: "1.22.0".into() },
         acl: Acl::Off,
+        acl_setup: Default::default(),
         limits: consensus::Limits { disk_reserve_bytes: 0, ..Default::default() },
         projections: Vec::new(),
         network: Some(network),

@@ -75,9 +75,7 @@ impl ServerFlags {
 impl ClientFlags {
     /// A client configured by the flags and the environment.
     pub fn client(&self) -> Result<Client, Failure> {
-        self.settings(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
-            .and_then(Client::new)
-            .map_err(|error| Failure::from(format!("Error connecting to Consul agent: {error}")))
+        connect(self.settings(&variable))
     }
 
     /// The client's settings; `env` looks up an environment variable.
@@ -100,6 +98,7 @@ impl ClientFlags {
         Ok(Settings {
             transport: Transport::parse(&address, encrypted)?,
             token: self.token(env)?,
+            explain_token: None,
             auth,
             namespace: or(&self.namespace, "CONSUL_NAMESPACE"),
             partition: or(&self.partition, "CONSUL_PARTITION"),
@@ -112,6 +111,12 @@ impl ClientFlags {
                 verify: boolean("CONSUL_HTTP_SSL_VERIFY").unwrap_or(true),
             },
         })
+    }
+
+    /// A client that also sends the token of the environment, if a flag has replaced that.
+    pub fn explaining_client(&self) -> Result<Client, Failure> {
+        let explain_token = ClientFlags::default().token(&variable).ok().flatten();
+        connect(self.settings(&variable).map(|settings| Settings { explain_token, ..settings }))
     }
 
     /// The first of `-token-file`, `-token`, `CONSUL_HTTP_TOKEN_FILE` and `CONSUL_HTTP_TOKEN` that is set.
@@ -127,6 +132,15 @@ impl ClientFlags {
             None => Ok(env("CONSUL_HTTP_TOKEN")),
         }
     }
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn connect(settings: Result<Settings, String>) -> Result<Client, Failure> {
+    let client = settings.and_then(Client::new);
+    client.map_err(|error| Failure::from(format!("Error connecting to Consul agent: {error}")))
 }
 
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.

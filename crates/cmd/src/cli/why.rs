@@ -17,7 +17,8 @@ use std::fmt;
 #[derive(Args)]
 #[command(
     after_help = "Examples:\n  $ rutter why web\n  $ rutter why web@n1\n  $ rutter why -passing -tag=v1 web\n  \
-                        $ rutter why v1.web.service.consul\n  $ rutter why -as=dns -type=A -edns=512 web"
+                        $ rutter why v1.web.service.consul\n  $ rutter why -as=dns -type=A -edns=512 web\n  \
+                        $ rutter why -token=SECRET web"
 )]
 pub struct Why {
     /// Explain a query for instances with this tag
@@ -72,7 +73,7 @@ impl Why {
                     .into(),
             );
         };
-        let client = self.client.client()?;
+        let client = self.client.explaining_client()?;
         let protocol = self.protocol.map(|protocol| match protocol {
             Protocol::Dns => "dns",
             Protocol::Http => "http",

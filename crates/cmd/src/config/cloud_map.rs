@@ -140,7 +140,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMap {
         account,
         region,
         signatures: errors.take(keys::SIGNATURES, mode.map(Some)).unwrap_or(Signatures::Strict),
-        access_keys: errors.take(keys::ACCESS_KEYS, each(given_keys, access_key)),
+        access_keys: access_keys(settings, given_keys, errors),
         aws_compat: settings.truth(&keys::AWS_COMPAT),
         has_modelled_statuses: status == "trait",
         operation_delay_ms: number(&keys::OPERATION_DELAY),
@@ -192,6 +192,25 @@ fn each<T>(
     lists.iter().map(one).collect()
 }
 
+/// The access keys, each with its token.
+fn access_keys(
+    settings: &Settings,
+    given: &BTreeMap<String, Vec<String>>,
+    errors: &mut Errors,
+) -> BTreeMap<String, AccessKey> {
+    let mut keys = errors.take(keys::ACCESS_KEYS, each(given, access_key));
+    let assigned = settings.texts_by_name(&keys::ACL_TOKENS).iter().try_for_each(|(id, secret)| {
+        let key = keys.get_mut(id).ok_or_else(|| format!("{id} is not one of access_keys"))?;
+        let [secret] = &secret[..] else {
+            return Err(format!("{id} must be the secret of one token"));
+        };
+        key.acl_token = Some(catalog::Token::new(secret));
+        Ok(())
+    });
+    errors.take(keys::ACL_TOKENS, assigned);
+    keys
+}
+
 fn access_key(parts: &[String]) -> Result<AccessKey, &'static str> {
     if !(1..=3).contains(&parts.len()) || parts[0].is_empty() {
         return Err("a secret, or a list of secret, session token and time of expiry");
@@ -200,7 +219,7 @@ fn access_key(parts: &[String]) -> Result<AccessKey, &'static str> {
     let expires =
         expires.map_err(|_| "a list whose third item is a time such as 2030-01-31T12:00:00Z")?;
     let token = parts.get(1).filter(|token| !token.is_empty()).cloned();
-    Ok(AccessKey { secret: parts[0].clone(), token, expires })
+    Ok(AccessKey { secret: parts[0].clone(), token, expires, acl_token: None })
 }
 
 fn ipv4(parts: &[String]) -> Result<Ipv4Addr, &'static str> {

@@ -137,7 +137,8 @@ impl Inputs {
     /// Reads all files and resolves them with the flags. An error lists everything that is wrong, one a line.
     pub fn load(&self) -> anyhow::Result<Loaded> {
         let mut all = self.gather();
-        all.complaints.extend(refusals(&all.guards));
+        let (access, wrong) = super::acl::resolve(&all.guards, &mut all.warnings);
+        all.complaints.extend(wrong.into_iter().chain(refusals(&all.guards)));
         let (own, wrong) = blocks::resolve(&all.own);
         all.complaints.extend(wrong);
         all.warnings.extend(own.watches.warnings.iter().cloned());
@@ -171,7 +172,7 @@ impl Inputs {
         if !all.complaints.is_empty() {
             bail!("{}", complaints::together(all.complaints));
         }
-        let mut config = resolved?;
+        let mut config = super::Config { access, ..resolved? };
         let mesos = own.mesos_dns.as_ref().map(|block| &block.zone.domain);
         let domains = [Some(&config.dns.domain), config.dns.alt_domain.as_ref(), mesos];
         let domains: Vec<&str> = domains.into_iter().flatten().map(String::as_str).collect();
@@ -187,6 +188,7 @@ impl Inputs {
         let mut typed = serde_json::to_value(&all.raw)?;
         if let Some(typed) = typed.as_object_mut() {
             typed.extend(blocks::json(&all.own));
+            typed.insert("acl".to_owned(), config.access.fixed().into());
         }
         let definitions = all.definitions;
         let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, definitions };
@@ -472,12 +474,8 @@ mod tests {
         let (on, off) = (at("on.hcl"), at("off.hcl"));
         std::fs::write(&on, "acl { enabled = true\ndefault_policy = \"deny\" }").unwrap();
         std::fs::write(&off, "acl { enabled = false }").unwrap();
-        assert!(inputs(&[&on, &off]).load().is_ok());
-        let error = inputs(&[&off, &on]).load().map(|_| ()).unwrap_err().to_string();
-        let lines: Vec<&str> = error.lines().collect();
-        assert_eq!(lines.len(), 2, "{error}");
-        assert!(lines[0].contains("on.hcl:1: acl.enabled enables protection"), "{error}");
-        assert!(lines[1].contains("on.hcl:2: acl.default_policy enables protection"), "{error}");
+        let acl = |files: &[_]| inputs(files).load().unwrap().config.access.acl;
+        assert_eq!([acl(&[&on, &off]), acl(&[&off, &on])], [catalog::Acl::Off, catalog::Acl::DENY]);
     }
 
     #[test]

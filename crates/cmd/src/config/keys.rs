@@ -62,15 +62,11 @@ pub(super) const APPLIED: &[&str] = &[
 /// Keys of features that do not exist yet: accepted, with a warning.
 pub(super) const LATER: &[&str] = &[
     "acl_disabled_ttl",
-    "acl_down_policy",
-    "acl_enable_key_list_policy",
     "acl_enforce_version_8",
     "acl_policy_ttl",
     "acl_role_ttl",
     "acl_token_ttl",
-    "acl_ttl",
     "advertise_reconnect_timeout",
-    "audit",
     "build_date",
     "autopilot",
     "cache",
@@ -137,16 +133,24 @@ pub(super) const LATER: &[&str] = &[
     "xds",
 ];
 
-/// Keys that can enable protection. If `protection` finds that they do, the agent does not start.
-pub(super) const PROTECTION: &[&str] = &[
+/// The keys of access control, which `acl` reads.
+pub(super) const ACCESS: &[&str] = &[
     "acl",
     "acl_agent_master_token",
     "acl_agent_token",
     "acl_datacenter",
     "acl_default_policy",
+    "acl_down_policy",
+    "acl_enable_key_list_policy",
     "acl_master_token",
     "acl_replication_token",
     "acl_token",
+    "acl_ttl",
+    "audit",
+];
+
+/// Keys that can enable protection. If `protection` finds that they do, the agent does not start.
+pub(super) const PROTECTION: &[&str] = &[
     "auto_config",
     "auto_encrypt",
     "ca_file",

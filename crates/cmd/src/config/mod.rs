@@ -3,6 +3,7 @@
 //! A key is applied, or accepted with a warning because its feature does not exist yet, or rejected, because it is
 //! unknown or enables protection that this version does not have (law 11).
 
+mod acl;
 mod addresses;
 mod block;
 mod blocks;
@@ -28,6 +29,7 @@ mod sockaddr;
 mod sort;
 pub mod watches;
 
+pub use acl::AccessControl;
 pub use blocks::Own;
 pub use inputs::{Format, Inputs};
 pub use listed::read as read_definitions;

@@ -37,17 +37,12 @@ pub(super) fn refusals(guards: &[Guard]) -> Vec<String> {
 /// unless it is empty or disabled.
 fn enables(key: &str, tree: &Tree) -> bool {
     match key {
-        "acl.default_policy" | "acl_default_policy" => {
-            !is_off_or_empty(tree) && tree.value != Value::Text("allow".to_owned())
-        }
-        "acl.enabled" | "auto_config.enabled" | "auto_config.authorization.enabled" => {
-            !is_off_or_empty(tree)
-        }
-        "auto_encrypt.tls" | "auto_encrypt.allow_tls" => !is_off_or_empty(tree),
-        _ if key.starts_with("acl.tokens") => !is_off_or_empty(tree),
-        _ if ["acl.", "auto_config.", "auto_encrypt."].iter().any(|of| key.starts_with(of)) => {
+        _ if key.split('.').next().is_some_and(|block| super::keys::ACCESS.contains(&block)) => {
             false
         }
+        "auto_config.enabled" | "auto_config.authorization.enabled" => !is_off_or_empty(tree),
+        "auto_encrypt.tls" | "auto_encrypt.allow_tls" => !is_off_or_empty(tree),
+        _ if ["auto_config.", "auto_encrypt."].iter().any(|of| key.starts_with(of)) => false,
         _ if key.starts_with("tls.") && shapes_only(key) => false,
         _ => !is_off_or_empty(tree),
     }
@@ -59,10 +54,10 @@ fn shapes_only(key: &str) -> bool {
     last.is_some_and(|last| ["server_name", "tls_cipher_suites", "tls_min_version"].contains(&last))
 }
 
-/// Whether the block is disabled, whatever its other keys are: `acl { enabled = false default_policy = "deny" }`.
+/// Whether the block is disabled, whatever its other keys are: `auto_config { enabled = false … }`.
 fn is_off(key: &str, guards: &[Guard]) -> bool {
     let block = key.split('.').next().filter(|block| *block != key);
-    let switch = block.filter(|block| ["acl", "auto_config"].contains(block));
+    let switch = block.filter(|block| *block == "auto_config");
     let switch = switch.map(|block| format!("{block}.enabled"));
     let last = switch.and_then(|switch| guards.iter().rev().find(|guard| guard.key == switch));
     last.is_some_and(|last| last.tree.value == Value::Bool(false))

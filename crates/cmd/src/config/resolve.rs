@@ -19,6 +19,8 @@ use uuid::Uuid;
 /// The settings of a server or a client agent.
 #[derive(Debug, Clone)]
 pub struct Config {
+    /// Access control.
+    pub access: super::AccessControl,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
     /// The file for the process id.
@@ -203,6 +205,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         members.expect = Expect::Alone;
     }
     Ok(Config {
+        access: super::AccessControl::default(),
         warnings: warnings(&raw, &name, dev),
         members,
         server,

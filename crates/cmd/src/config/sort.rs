@@ -6,7 +6,7 @@
 use super::complaints::MOST_COMPLAINTS;
 use super::definitions::{self, Definition, is_key_of_service, same};
 use super::keys::{
-    APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LATER, LISTS, PROTECTION, RENAMED,
+    ACCESS, APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LATER, LISTS, PROTECTION, RENAMED,
 };
 use super::kind;
 use super::own;
@@ -102,7 +102,13 @@ impl Sorted {
         let Member { key, place, tree } = member;
         let blocks = || BLOCKS.iter().map(|(name, ..)| name);
         let own = || own::KEYS.iter().map(|key| &key.name).chain(own::BLOCKS);
-        let all = APPLIED.iter().chain(LATER).chain(PROTECTION).chain(DEFINITIONS).chain(blocks());
+        let all = APPLIED
+            .iter()
+            .chain(LATER)
+            .chain(PROTECTION)
+            .chain(ACCESS)
+            .chain(DEFINITIONS)
+            .chain(blocks());
         let all = all.chain(own()).chain(RENAMED.iter().map(|(old, _)| old));
         let Some(key) = spelled(&key, all.clone()) else {
             return self.misspelt(place, &key, all);
@@ -118,8 +124,13 @@ impl Sorted {
         } else if DEFINITIONS.contains(&key) {
             self.definitions.extend(definitions::read(key, tree, &mut self.complaints));
         } else {
-            self.look_into(key, place, &tree, PROTECTION.contains(&key));
-            if !is_nothing(&tree) {
+            self.look_into(key, place, &tree, PROTECTION.contains(&key) || ACCESS.contains(&key));
+            if ACCESS.contains(&key) {
+                let instead = DEPRECATED.iter().filter(|(old, _)| *old == key);
+                self.warnings.extend(instead.map(|(_, new)| {
+                    format!("The '{key}' field is deprecated. Use the '{new}' field instead.")
+                }));
+            } else if !is_nothing(&tree) {
                 self.warn(key);
             }
         }

@@ -185,7 +185,7 @@ fn a_key_of_a_missing_feature_is_accepted_with_a_warning() {
         (r#"{"retry_join_wan": ["a"]}"#, "retry_join_wan"),
         (r#"{"ui_config": {"enabled": true}}"#, "ui_config"),
         (r#"{"ports": {"grpc": 8502}}"#, "ports.grpc"),
-        (r#"{"acl": {"enabled": false, "default_policy": "deny"}}"#, "acl"),
+        (r#"{"auto_config": {"enabled": false}}"#, "auto_config"),
     ] {
         let (_, warnings) = resolved(text).expect(text);
         assert_eq!(warnings.len(), 1, "{text}: {warnings:?}");
@@ -196,8 +196,6 @@ fn a_key_of_a_missing_feature_is_accepted_with_a_warning() {
 #[test]
 fn missing_protection_is_rejected() {
     for text in [
-        r#"{"acl": {"enabled": true}}"#,
-        r#"{"acl": [{"tokens": {"default": "x"}}]}"#,
         r#"{"tls": {"defaults": {"verify_incoming": true}}}"#,
         r#"{"verify_outgoing": true}"#,
         r#"{"serf_lan_allowed_cidrs": ["10.0.0.0/8"]}"#,
@@ -210,20 +208,7 @@ fn missing_protection_is_rejected() {
 #[test]
 fn a_protection_is_checked_after_all_files_were_read() {
     for (text, asking) in [
-        (
-            "acl { enabled = true tokens { agent = \"t\" } }",
-            &["acl.enabled", "acl.tokens.agent"][..],
-        ),
-        ("ACL { Tokens { Agent = \"t\" } }", &["acl.tokens.agent"]),
-        ("acl { default_policy = \"deny\" }", &["acl.default_policy"]),
-        ("acl { default_policy = \"deny\" } acl { Enabled = false }", &[]),
-        ("acl { enabled = true } acl { enabled = false }", &[]),
-        ("acl { enabled = false } acl { enabled = true }", &["acl.enabled"]),
-        ("acl { default_policy = \"allow\" down_policy = \"deny\" token_ttl = \"1s\" }", &[]),
-        ("acl { enable_token_persistence = true policy_ttl = \"9s\" role_ttl = \"9s\" }", &[]),
-        ("acl_default_policy = \"allow\"", &[]),
-        ("acl_default_policy = \"deny\"", &["acl_default_policy"]),
-        ("tls { defaults { tls_min_version = \"TLSv1_2\" tls_cipher_suites = \"x\" } }", &[]),
+        ("tls { defaults { tls_min_version = \"TLSv1_2\" tls_cipher_suites = \"x\" } }", &[][..]),
         ("tls { internal_rpc { server_name = \"x\" } }", &[]),
         (
             "tls { https { ca_file = \"x\" } grpc { use_auto_cert = true } }",

@@ -3,7 +3,6 @@
 use crate::cli::CONSUL_VERSION;
 use crate::config::{Config, Own};
 use anyhow::{Context, anyhow};
-use catalog::Acl;
 use cluster::{Client, ClientOptions, Cluster, Network, ServerRow};
 use httpapi::Identity;
 use net::connections::Connections;
@@ -61,7 +60,7 @@ pub async fn start(
         let options = ClientOptions {
             data,
             node: config.node.clone(),
-            acl: Acl::Off,
+            acl: config.access.acl,
             projections,
             gossip: gossip::Options {
                 name: config.node.name.to_string(),
@@ -81,6 +80,8 @@ pub async fn start(
         };
         return Ok(Role::Client(cluster::start_client(options).await?));
     };
+    let mut tags = identity.tags();
+    tags.insert("acls".to_owned(), u8::from(config.access.acl != catalog::Acl::Off).to_string());
     let network = Network {
         listener,
         connections,
@@ -88,7 +89,7 @@ pub async fn start(
         gossip_address,
         datacenter: config.datacenter.clone(),
         keys,
-        tags: identity.tags(),
+        tags,
         timing: members.timing.clone(),
         expect: members.expect,
         join: members.join.clone(),
@@ -102,7 +103,10 @@ pub async fn start(
         ..consensus::Limits::default()
     };
     let network = Some(network);
-    let options = cluster::Options { data, server, acl: Acl::Off, limits, projections, network };
+    let (acl, initial_management) = (config.access.acl, config.access.initial_management.clone());
+    let acl_setup =
+        cluster::AclSetup { datacenter: config.datacenter.as_str().into(), initial_management };
+    let options = cluster::Options { data, server, acl, acl_setup, limits, projections, network };
     Ok(Role::Server(cluster::start(options).await?))
 }
 

@@ -49,10 +49,9 @@ pub(super) struct ReadableView<'v> {
 }
 
 impl<'v> ReadableView<'v> {
-    /// DNS clients have the rights of the agent's default token.
-    fn new(view: &'v View, terms: &Terms) -> ReadableView<'v> {
-        let judge = Judge::new(terms.clone(), view, TENANT);
-        let authorizer = view.authorizer(&Token::default());
+    fn new(view: &'v View, encoder: &Encoder) -> ReadableView<'v> {
+        let judge = Judge::new(encoder.terms.clone(), view, TENANT);
+        let authorizer = encoder.rights(view);
         ReadableView { view, authorizer, judge, with_same_task: false }
     }
 }
@@ -133,6 +132,16 @@ impl Encoder {
         encoder
     }
 
+    /// The rights of DNS clients.
+    pub fn rights(&self, view: &View) -> Authorizer {
+        view.authorizer(&self.config.token)
+    }
+
+    /// The settings with another token.
+    pub fn config_with(&self, token: Token) -> Config {
+        Config { token, ..self.config.clone() }
+    }
+
     /// The same encoder with `only_passing` set.
     pub fn only_passing(&self) -> Encoder {
         let config = Config { only_passing: true, ..self.config.clone() };
@@ -178,7 +187,7 @@ impl Encoder {
         (encoded.is_complete, encoded.has_all_nodes) = holds(view);
         encoded.index = view.index();
         encoded.zones = self.zones(view);
-        let readable = ReadableView::new(view, &self.terms);
+        let readable = ReadableView::new(view, self);
         for row in view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default() {
             self.put_node(&mut encoded, &readable, row);
         }
@@ -196,7 +205,7 @@ impl Encoder {
         let mut encoded = self.empty();
         (encoded.is_complete, encoded.has_all_nodes) = (true, true);
         (encoded.index, encoded.zones) = (view.index(), self.zones(view));
-        let readable = ReadableView::new(view, &self.terms);
+        let readable = ReadableView::new(view, self);
         self.put_service(&mut encoded, &readable, scheme, &Folded::new(key))?;
         Ok(encoded)
     }
@@ -210,8 +219,7 @@ impl Encoder {
         key: &str,
         on: Option<&str>,
     ) -> impl Iterator<Item = (&'v Row<Instance>, Vec<Draft>)> {
-        let readable =
-            ReadableView { with_same_task: true, ..ReadableView::new(view, &self.terms) };
+        let readable = ReadableView { with_same_task: true, ..ReadableView::new(view, self) };
         let key = Folded::new(key);
         let entities = self.entities(view, scheme, &key, on).unwrap_or_default();
         entities.into_iter().filter_map(move |entity| {

@@ -205,7 +205,7 @@ fn a_renamed_node_keeps_its_services() {
 
 #[test]
 fn without_read_permission_no_name_exists() {
-    let world = World::under(Config::default(), Acl::DenyAll);
+    let world = World::under(Config::default(), Acl::DENY);
     world.lines("node n1 10.0.0.1 meta=a:b | web w n1:80 address=10.9.9.9");
     let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
     for name in

@@ -52,6 +52,13 @@ struct Authorization<'h> {
     signature: &'h str,
 }
 
+/// The token of the key that has signed a request which [`verify`] has accepted.
+pub fn token_of<'s>(settings: &'s Settings, head: &Parts) -> Option<&'s catalog::Token> {
+    let given =
+        Authorization::of(head).ok().filter(|_| settings.signatures == Signatures::Strict)?;
+    settings.access_keys.get(given.key)?.acl_token.as_ref()
+}
+
 /// Checks a request to a service, such as `route53`, as the settings demand. Returns the region of its signature.
 pub fn verify<'h>(
     settings: &Settings,
@@ -220,7 +227,8 @@ mod tests {
     /// `expected` is the region, or the beginning of the error.
     #[track_caller]
     fn check(change: impl FnOnce(&mut Case), expected: &str) {
-        let key = AccessKey { secret: "secret".to_owned(), token: None, expires: None };
+        let key =
+            AccessKey { acl_token: None, secret: "secret".to_owned(), token: None, expires: None };
         let access_keys = [("AKIDEXAMPLE".to_owned(), key)].into();
         let settings =
             Settings { signatures: Signatures::Strict, access_keys, ..Settings::default() };

@@ -57,7 +57,7 @@ fn the_key_of_a_response_has_everything_that_it_depends_on() {
     for (path, query, acl, is_found) in [
         ("/a", "tag=x&passing", Acl::Off, true),
         ("/a", "tag=x&index=7&wait=1s&passing&pretty&stale&token=t", Acl::Off, true),
-        ("/a", "tag=x&passing", Acl::DenyAll, false),
+        ("/a", "tag=x&passing", Acl::DENY, false),
         ("/a", "passing&tag=x", Acl::Off, false),
         ("/a", "tag=y&passing", Acl::Off, false),
         ("/a", "tag=x", Acl::Off, false),

@@ -64,7 +64,7 @@ pub fn service(scope: &Scope<'_>, namespace: &Namespace, name: &str) -> Option<S
         true => offers(scope, &service).next().is_some(),
         false => named.iter().any(|known| Folded::same(known, name.as_str())),
     };
-    is_shown.then(|| row(service))
+    (is_shown && scope.may_read(&service)).then(|| row(service))
 }
 
 pub fn instances(scope: &Scope<'_>, service: &Service) -> Vec<Listed> {
@@ -85,10 +85,12 @@ fn offers<'s>(
     scope: &'s Scope<'_>,
     service: &Service,
 ) -> impl Iterator<Item = Offer<'s>> + use<'s> {
-    let (view, tenant) = (scope.view, scope.tenant);
+    let (view, tenant, rights) = (scope.view, scope.tenant, scope.rights);
     let all = view.service(&key(scope, service)).unwrap_or_default().into_iter();
     all.filter(move |Offer { instance, .. }| {
-        instance.cloud_map.is_none() && view.served_instead(tenant, instance).is_none()
+        rights.node_read(instance.node.as_str())
+            && instance.cloud_map.is_none()
+            && view.served_instead(tenant, instance).is_none()
     })
 }
 

@@ -26,10 +26,13 @@ const CACHE_BYTES: usize = 32 << 20;
 #[derive(Default)]
 pub struct Cache(Mutex<Cached>);
 
+/// The rights count only in Consul's namespace, where they may hide nodes.
+type Key = (Tenant, Text, Text, Protocol, Option<catalog::Authorizer>);
+
 #[derive(Default)]
 struct Cached {
     /// By the name of the namespace and the id of the service.
-    services: HashMap<(Tenant, Text, Text, Protocol), Arc<Prepared>>,
+    services: HashMap<Key, Arc<Prepared>>,
     bytes: usize,
 }
 
@@ -113,7 +116,9 @@ impl Encoded {
 fn prepared(scope: &Scope<'_>, namespace: &NamespaceRow, service: &ServiceRow) -> Arc<Prepared> {
     let mark = scope.view.service_mark(&ServiceKey::new(scope.tenant, &service.consul_name));
     let valid_for = (service.modified, mark.map_or(scope.view.index(), |mark| mark.health));
-    let key = (scope.tenant, namespace.http_name.clone(), service.id.clone(), scope.protocol);
+    let rights = super::consul_namespace::has(service).then(|| scope.rights.clone());
+    let key =
+        (scope.tenant, namespace.http_name.clone(), service.id.clone(), scope.protocol, rights);
     let cache = || scope.api.prepared.0.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = cache().services.get(&key).filter(|known| known.valid_for == valid_for) {
         return Arc::clone(known);

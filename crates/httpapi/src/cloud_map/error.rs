@@ -226,9 +226,10 @@ impl From<&Problem> for Error {
                 ..Error::new(Code::SerializationException, error.to_string())
             },
             Problem::Body(error) => Error::new(Code::SerializationException, error.to_string()),
-            Problem::Denied { right, .. } => {
-                denied(&format!("The request lacks the permission {right}"))
+            Problem::OverQuota { text, .. } => {
+                Error::new(Code::ResourceLimitExceeded, text.clone())
             }
+            _ if problem.is_about_token() => denied(&crate::consul::error::text(problem)),
             Problem::Blocked => denied("The endpoint is blocked by the server's configuration"),
             Problem::Restricted => denied("The server does not accept writes from this address"),
             Problem::Read(error @ (ReadError::NoLeader | ReadError::Stopped)) => {

@@ -96,7 +96,10 @@ pub fn running_deletion(scope: &Scope<'_>, namespace: &str) -> Option<Error> {
 }
 
 fn is_visible(scope: &Scope<'_>, operation: &Operation) -> bool {
-    operation.kind != OperationKind::ChangeVpcs && scope.sees(&operation.region)
+    let service = scope.directory.service(&operation.service);
+    operation.kind != OperationKind::ChangeVpcs
+        && scope.sees(&operation.region)
+        && service.is_none_or(|service| scope.may_read(service))
 }
 
 /// The status, and the time since which the operation has it.

@@ -7,6 +7,7 @@ use super::input::Input;
 use super::protocol::Protocol;
 use super::{Api, consul_namespace};
 use crate::aws::Settings;
+use crate::problem::Problem;
 use bytes::Bytes;
 use catalog::View;
 use catalog::cloud_map::{Change, Directory, Revision};
@@ -27,6 +28,8 @@ pub struct Scope<'s> {
     pub settings: &'s Settings,
     pub view: &'s View,
     pub directory: Directory<'s>,
+    /// The caller's rights. A service that it may not read does not exist for it.
+    pub rights: &'s catalog::Authorizer,
     pub tenant: Tenant,
     /// The region of the signature.
     pub region: Option<&'s str>,
@@ -78,6 +81,31 @@ pub struct Listed {
 }
 
 impl Scope<'_> {
+    /// Whether the caller may read a service and its instances.
+    pub fn may_read(&self, service: &Service) -> bool {
+        self.rights.service_read(service.consul_name.as_str())
+    }
+
+    /// Rejects a change that the caller may not make. A namespace is a zone of DNS, so it is for operators.
+    pub fn must_write(&self, change: &Change) -> Result<(), Problem> {
+        let stored = |id: &Text| self.directory.service(id).map(|row| &row.consul_name);
+        let service = match change {
+            Change::CreateService(service) => Some(&service.consul_name),
+            Change::Register(instance) => Some(&instance.service),
+            Change::UpdateService { id, .. }
+            | Change::DeleteService(id)
+            | Change::ChangeAttributes { id, .. }
+            | Change::ChangeTags { id, .. }
+            | Change::Deregister(id, _)
+            | Change::SetHealth { service: id, .. } => stored(id),
+            _ => None,
+        };
+        match service.map(|name| name.as_str()) {
+            Some(name) => Problem::unless(self.rights.service_write(name), "service:write", name),
+            None => Problem::unless(self.rights.operator_write(), "operator:write", ""),
+        }
+    }
+
     /// The region in which namespaces are created.
     pub fn own_region(&self) -> &str {
         self.region.unwrap_or(&self.settings.region)
@@ -135,7 +163,12 @@ impl Scope<'_> {
     pub fn services_in(&self, namespace: &Namespace) -> Vec<ServiceRow> {
         match consul_namespace::is_it(namespace) {
             true => consul_namespace::services(self, namespace).collect(),
-            false => self.directory.services_in(&namespace.id).cloned().collect(),
+            false => self
+                .directory
+                .services_in(&namespace.id)
+                .filter(|row| self.may_read(row))
+                .cloned()
+                .collect(),
         }
     }
 
@@ -143,6 +176,7 @@ impl Scope<'_> {
     pub fn service_count(&self, namespace: &Namespace) -> usize {
         match consul_namespace::is_it(namespace) {
             true => consul_namespace::services(self, namespace).count(),
+            false if self.rights.is_enforced() => self.services_in(namespace).len(),
             false => self.directory.service_ids(&namespace.id).count(),
         }
     }
@@ -150,9 +184,13 @@ impl Scope<'_> {
     /// A service by its id or ARN, with its namespace.
     pub fn service(&self, given: &str) -> Result<(NamespaceRow, ServiceRow), Error> {
         let id = id_in(given);
-        let stored = self.directory.service(id).and_then(|service| {
-            Some((Arc::clone(self.directory.namespace(&service.namespace)?), Arc::clone(service)))
-        });
+        let stored =
+            self.directory.service(id).filter(|row| self.may_read(row)).and_then(|service| {
+                Some((
+                    Arc::clone(self.directory.namespace(&service.namespace)?),
+                    Arc::clone(service),
+                ))
+            });
         let found = stored.or_else(|| {
             let namespace = consul_namespace::namespace(self)?;
             let service = consul_namespace::services(self, &namespace).find(|row| row.id == *id)?;
@@ -167,7 +205,11 @@ impl Scope<'_> {
     pub fn service_named(&self, namespace: &Namespace, name: &str) -> Result<ServiceRow, Error> {
         let found = match consul_namespace::is_it(namespace) {
             true => consul_namespace::service(self, namespace, name),
-            false => self.directory.service_named(namespace, name).cloned(),
+            false => self
+                .directory
+                .service_named(namespace, name)
+                .filter(|row| self.may_read(row))
+                .cloned(),
         };
         found.ok_or_else(|| {
             let text =

@@ -4,11 +4,11 @@ use super::error::{Code, Error};
 use super::input::Input;
 use super::scope::{Evaluate, Response, Scope, Step, Write};
 use super::{Api, CloudMap, shapes};
-use crate::admission::Class;
 use crate::answer::Answer;
 use crate::aws::{self, Settings};
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::acl::{Access, Resource};
 use catalog::cloud_map::Request;
 use catalog::{NotHeld, Outcome, Refusal, Reply, View};
 use http::StatusCode;
@@ -58,17 +58,16 @@ pub async fn serve(
     if body.len() > aws::BODY_MAX {
         return Err(BodyError::TooLarge(body.len() as u64).into());
     }
-    let dialect: &CloudMap = call.dialect_as();
-    let api = dialect.api.as_deref().expect("a disabled API routes nothing");
-    match respond(&call, api, &body, freshness, evaluate).await {
+    let api = call.dialect_as::<CloudMap>().api.clone().expect("a disabled API routes nothing");
+    match respond(&mut call, &api, &body, freshness, evaluate).await {
         Ok(answer) => Ok(answer),
-        Err(Failure::Own(error)) => Ok(dialect.error(&error)),
+        Err(Failure::Own(error)) => Ok(call.dialect_as::<CloudMap>().error(&error)),
         Err(Failure::Common(problem)) => Err(problem),
     }
 }
 
 async fn respond(
-    call: &Call,
+    call: &mut Call,
     api: &Api,
     body: &[u8],
     freshness: Freshness,
@@ -77,12 +76,13 @@ async fn respond(
     let (protocol, settings) = (call.dialect_as::<CloudMap>().protocol, api.settings.load_full());
     let now = Timestamp::now();
     let region = aws::verify(&settings, "servicediscovery", &call.request.head, body, now);
-    let region = region.map_err(Error::from)?;
+    let region = region.map_err(Error::from)?.map(model::Text::new);
+    call.act_as(aws::token_of(&settings, &call.request.head)).await?;
+    let (call, region) = (&*call, region.as_deref());
     let authorizer = call.authorizer();
-    match call.class {
-        Class::Write => Problem::unless(authorizer.service_write(""), "service:write", "")?,
-        _ => Problem::unless(authorizer.service_read(""), "service:read", "")?,
-    }
+    let has_any =
+        authorizer.allows_any(Resource::Service, Access::Read) || authorizer.operator_read();
+    Problem::unless(has_any, "service:read", "")?;
     let input = protocol.decode(body)?;
     shapes::validate(call.endpoint.pattern, &input)?;
     let input = Input(&input);
@@ -91,12 +91,25 @@ async fn respond(
     let tenant = authorizer.tenant();
     let directory = view.cloud_map(tenant).map_err(not_held)?;
     let settings = &*settings;
-    let scope =
-        Scope { api, settings, view: &view, directory, tenant, region, now, protocol, input };
+    let scope = Scope {
+        api,
+        settings,
+        view: &view,
+        directory,
+        rights: &authorizer,
+        tenant,
+        region,
+        now,
+        protocol,
+        input,
+    };
     let body = match evaluate(&scope)? {
         Step::Respond(value) => protocol.encode(value),
         Step::Encoded(body) => body,
-        Step::Write(write) => protocol.encode(propose(call, settings, input, *write).await?),
+        Step::Write(write) => {
+            scope.must_write(&write.change)?;
+            protocol.encode(propose(call, settings, input, *write).await?)
+        }
     };
     let answer = protocol.answer(StatusCode::OK, body);
     Ok(match age {

@@ -6,8 +6,8 @@
 use super::checks::{DefinedIn, Definition};
 use super::filter::{self, CheckRow, InstanceRow};
 use super::json::{FieldPath, members};
-use super::mesh::destination;
 use super::names::{check_check, check_registration};
+use super::rights;
 use super::services::agent_service;
 use super::shapes::{AgentService, CheckShape};
 use super::sidecar;
@@ -30,19 +30,18 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     registrations.iter().flatten().try_for_each(check_registration)?;
     let authorizer = call.authorizer();
     for registration in registrations.iter().flatten() {
-        let name = registration.instance.service.as_str();
-        Problem::unless(authorizer.service_write(name), "service:write", name)?;
-        // Clients of the service find the proxy in its place, so this requires the right to write the
-        // service.
-        if let Some(to) = destination(&registration.instance) {
-            Problem::unless(authorizer.service_write(&to), "service:write", &to)?;
-        }
+        rights::allow_with_agent(&call, &authorizer, registration)?;
     }
+    let node = &call.context.identity.node_name;
+    let counted =
+        authorizer.quotas().next().into_iter().flat_map(|_| registrations.iter().flatten());
+    let counted = counted.map(|given| Instance { node: node.clone(), ..given.instance.clone() });
+    let counted: Vec<_> = counted.map(|it| catalog::Command::PutInstance(Box::new(it))).collect();
+    let _reserved = call.reserve(call.here(), &authorizer, &counted).await?;
     let existing = match call.query.first("replace-existing-checks") {
         Some("" | "true") => ExistingChecks::Replace,
         _ => ExistingChecks::Keep,
     };
-    let node = &call.context.identity.node_name;
     // These are two separate writes, as in Consul. If the sidecar's fails, the service stays registered.
     for mut registration in registrations.into_iter().flatten() {
         registration.instance.node = node.clone();
@@ -96,6 +95,7 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     allow_check(&call, &call.authorizer(), instance.as_ref().map(|is| is.service.as_str()))?;
     let mut check = definition.into_check_of_request();
     check_check(&check)?;
+    rights::allow_replacing(&call, &call.authorizer(), &check)?;
     check.node = call.context.identity.node_name.clone();
     if let Some(instance) = instance {
         check.instance = instance.id;
@@ -107,13 +107,11 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
 }
 
 fn allow_check(call: &Call, authorizer: &Authorizer, service: Option<&str>) -> Result<(), Problem> {
-    match service.filter(|service| !service.is_empty()) {
-        Some(name) => Problem::unless(authorizer.service_write(name), "service:write", name),
-        None => {
-            let node = call.context.identity.node_name.as_str();
-            Problem::unless(authorizer.node_write(node), "node:write", node)
-        }
-    }
+    rights::must_write_check(
+        authorizer,
+        call.context.identity.node_name.as_str(),
+        service.unwrap_or_default(),
+    )
 }
 
 /// The id of the check in the path, if it exists and the caller may write it.

@@ -18,6 +18,7 @@ use crate::call::Call;
 use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
+use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Command, ConfigEntryKey, Watch};
 use entry::{Entry, undecodable};
 use http::header::{HeaderName, HeaderValue};
@@ -69,21 +70,39 @@ impl ReadFormat for Format {
     }
 }
 
-/// The rights for entries about one service are those for the service; others need an operator's.
-fn is_of_service(kind: &str) -> bool {
-    kind.starts_with("service-")
+/// The right that reading an entry needs; `None` for those that every proxy reads.
+fn to_read(kind: &str) -> Option<(Resource, &'static str)> {
+    match kind {
+        "proxy-defaults" | "mesh" => None,
+        "service-intentions" => Some((Resource::Intention, "intention:read")),
+        _ if kind.starts_with("service-") || kind.ends_with("-gateway") => {
+            Some((Resource::Service, "service:read"))
+        }
+        _ => Some((Resource::Mesh, "mesh:read")),
+    }
 }
 
 /// Whether a token may read an entry.
 pub(super) fn may_read(auth: &Authorizer, kind: &str, name: &str) -> bool {
-    if is_of_service(kind) { auth.service_read(name) } else { auth.operator_read() }
+    to_read(kind).is_none_or(|(resource, _)| allows(auth, resource, name, Access::Read))
 }
 
 /// Returns an error unless a token may write an entry.
 pub(super) fn must_write(auth: &Authorizer, kind: &str, name: &str) -> Result<(), Problem> {
-    match is_of_service(kind) {
-        true => Problem::unless(auth.service_write(name), "service:write", name),
-        false => Problem::unless(auth.operator_write(), "mesh:write", name),
+    let (resource, right) = match kind {
+        "service-intentions" => (Resource::Intention, "intention:write"),
+        _ if kind.starts_with("service-") => (Resource::Service, "service:write"),
+        _ => (Resource::Mesh, "mesh:write"),
+    };
+    Problem::unless(allows(auth, resource, name, Access::Write), right, name)
+}
+
+/// The intentions of `*` concern every service: they are shown with those of any, and changed only with those of all.
+fn allows(auth: &Authorizer, resource: Resource, name: &str, access: Access) -> bool {
+    match (resource, name, access) {
+        (Resource::Intention, "*", Access::Read) => auth.allows_any(resource, access),
+        (Resource::Intention, "*", _) => auth.allows_all(resource, "", access),
+        _ => auth.allows(resource, name, access),
     }
 }
 
@@ -96,7 +115,7 @@ fn read(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
     let watches = vec![Watch::ConfigEntries(input.tenant())];
     let Some(name) = name else { return list(input, kind, watches) };
-    let right = if is_of_service(kind) { "service:read" } else { "mesh:read" };
+    let right = to_read(kind).map_or("", |(_, right)| right);
     Problem::unless(may_read(input.auth, kind, name), right, name)?;
     let found = input.view.config_entry(&ConfigEntryKey::new(input.tenant(), kind, name))?;
     let body = found.value.map_or(Body::Absent, |row| {

@@ -3,7 +3,7 @@
 //! Clients match on these texts, so they are exactly Consul's where they are known.
 
 use crate::answer::Answer;
-use crate::problem::{Overload, Problem};
+use crate::problem::{Denial, Overload, Problem, Unverified};
 use catalog::Refusal;
 use http::StatusCode;
 use http::header::{HeaderValue, RETRY_AFTER};
@@ -20,6 +20,9 @@ pub fn text(problem: &Problem) -> String {
 pub fn answer(problem: &Problem) -> Answer {
     let (status, text) = status_and_text(problem);
     let answer = Answer::text(status, text);
+    if let Problem::Unverified(why) = problem {
+        return answer.with(REASON, HeaderValue::from_static(unverified(*why).1));
+    }
     match problem.is_temporary() {
         true => answer.with(RETRY_AFTER, HeaderValue::from_static("1")),
         false => answer,
@@ -36,10 +39,14 @@ fn status_and_text(problem: &Problem) -> (StatusCode, String) {
         Problem::Absent(text) => (StatusCode::NOT_FOUND, text.clone()),
         Problem::Disabled(what) => (StatusCode::UNAUTHORIZED, format!("{what} support disabled")),
         Problem::Unsupported(text) => (StatusCode::NOT_IMPLEMENTED, text.clone()),
-        Problem::Denied { right, name } => (
-            StatusCode::FORBIDDEN,
-            format!("Permission denied: token lacks permission '{right}' on {}", quote(name)),
-        ),
+        Problem::Denied { right, name, denial } => {
+            (StatusCode::FORBIDDEN, denied(right, name, denial.as_deref()))
+        }
+        Problem::Unverified(why) => (StatusCode::FORBIDDEN, unverified(*why).0.to_owned()),
+        Problem::OverQuota { text, .. } => match problem.is_temporary() {
+            true => (StatusCode::TOO_MANY_REQUESTS, text.clone()),
+            false => (StatusCode::FORBIDDEN, text.clone()),
+        },
         Problem::TooLarge(text) => (StatusCode::PAYLOAD_TOO_LARGE, text.clone()),
         Problem::OverLimit { size, limit, setting } => (
             StatusCode::PAYLOAD_TOO_LARGE,
@@ -83,6 +90,43 @@ fn status_and_text(problem: &Problem) -> (StatusCode, String) {
         }
         Problem::Register(error) => register_error(error),
     }
+}
+
+/// The sentence for the operator, where clients compare the whole body.
+const REASON: http::HeaderName = http::HeaderName::from_static("x-rutter-reason");
+
+/// Consul's text, and the sentence for the operator.
+fn unverified(why: Unverified) -> (&'static str, &'static str) {
+    match why {
+        Unverified::Unknown => (
+            "ACL not found",
+            "the token was never created, was deleted or has expired; send the SecretID of a token, not its AccessorID",
+        ),
+        Unverified::NoLeader => (
+            "Permission denied: no leader can confirm the token",
+            "this agent reaches no leader; retry when the servers are back, or see acl.down_policy",
+        ),
+    }
+}
+
+fn denied(right: &str, name: &str, denial: Option<&Denial>) -> String {
+    let accessor = denial.and_then(|denial| denial.accessor);
+    let (token, hint) = match accessor {
+        Some(model::acl::ANONYMOUS) => (
+            "anonymous token".to_owned(),
+            ". The anonymous token is used implicitly when a request does not specify a token.",
+        ),
+        Some(id) => (format!("token with AccessorID '{id}'"), ""),
+        None => ("token".to_owned(), ""),
+    };
+    let resource = right.split(':').next().and_then(catalog::acl::Resource::named);
+    let on = match resource.is_none_or(catalog::acl::Resource::has_names) {
+        true => format!(" on {}", quote(name)),
+        false => String::new(),
+    };
+    let reason = denial.and_then(|denial| denial.reason.as_deref());
+    let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    format!("Permission denied: {token} lacks permission '{right}'{on}{reason}{hint}")
 }
 
 /// Formats several errors as Go's libraries do.

@@ -26,6 +26,10 @@ const PREFIX: &str = "raft apply failed: ";
 /// `GET`: one key; with `?recurse` all keys below it, with `?keys` only their names.
 pub fn get(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let query = &input.call.query;
+    if query.has("keys") || query.has("recurse") {
+        let prefix = to_text(&input.call.rest);
+        Problem::unless(input.auth.key_list(&prefix), "key:list", &prefix)?;
+    }
     if query.has("keys") {
         return keys(input);
     }

@@ -36,7 +36,7 @@ pub async fn own(call: Call) -> Result<Answer, Problem> {
             "BuildDate": is.build_date,
         },
         "DebugConfig": {
-            "ACLsEnabled": false,
+            "ACLsEnabled": call.authorizer().is_enforced(),
             "Bootstrap": is.bootstrap,
             "DataDir": is.data_dir,
             "DevMode": is.dev_mode,
@@ -185,6 +185,7 @@ fn stats(call: &Call, members: &[Member]) -> Value {
     let checks = registrar.checks();
     let of_ttl = checks.iter().filter(|check| check.kind == "ttl").count();
     let pool = call.context.pool.as_ref().map(|pool| pool.stats());
+    let acl = if call.authorizer().is_enforced() { "enabled" } else { "disabled" };
     let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     let mut stats = json!({
         "agent": {
@@ -200,7 +201,7 @@ fn stats(call: &Call, members: &[Member]) -> Value {
             "version_metadata": "",
         },
         "consul": {
-            "acl": "disabled",
+            "acl": acl,
             "bootstrap": is.bootstrap.to_string(),
             "known_datacenters": call.context.datacenters.names().len().to_string(),
             "leader": leadership.is_leader.to_string(),
@@ -226,7 +227,7 @@ fn stats(call: &Call, members: &[Member]) -> Value {
             |member: &&Member| member.tags.get("role").is_some_and(|role| role == "consul");
         let known = members.iter().filter(is_alive).filter(is_server).count().to_string();
         stats.retain(|name, _| !["raft", "serf_wan"].contains(&name.as_str()));
-        stats["consul"] = json!({ "acl": "disabled", "known_servers": known, "server": "false" });
+        stats["consul"] = json!({ "acl": acl, "known_servers": known, "server": "false" });
     }
     stats
 }

@@ -37,6 +37,7 @@ mod paths;
 mod proxy;
 pub mod query;
 pub mod register;
+mod rights;
 pub mod routes;
 mod services;
 pub mod session;
@@ -74,6 +75,23 @@ impl Dialect for Consul {
 
     fn add_headers(&self, answer: Answer, _: &HeaderValue) -> Answer {
         paths::with_acl_policy(answer)
+    }
+
+    fn report_acls(&self, answer: &mut Answer, context: &Context) {
+        paths::correct_acl_policy(answer, context);
+    }
+
+    fn is_open(&self, endpoint: crate::routes::Endpoint) -> bool {
+        matches!(
+            endpoint.pattern,
+            "/v1/status/leader"
+                | "/v1/status/peers"
+                | "/v1/catalog/datacenters"
+                | "/v1/acl/bootstrap"
+                | "/v1/acl/login"
+                | "/v1/acl/replication"
+                | "/v1/sources/ecs/"
+        )
     }
 
     fn owner(&self) -> Owner {

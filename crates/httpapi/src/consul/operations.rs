@@ -3,10 +3,11 @@
 //! Source: Consul, "Agent HTTP API"; recorded answers, with the texts of Go's dialer and resolver.
 
 use super::error::format_errors;
+use super::json::{FieldPath, members};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
-use http::StatusCode;
+use model::Text;
 use seams::{LEAVE_LIMIT, MembershipError, ReadError};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -167,9 +168,24 @@ pub async fn reload(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
-/// `PUT token/:type`: there are no tokens, so all types get the same response.
-pub async fn token(_: Call) -> Result<Answer, Problem> {
-    Ok(Answer::text(StatusCode::UNAUTHORIZED, "ACL support disabled"))
+/// `PUT token/:type`: replaces one of the agent's tokens.
+pub async fn token(mut call: Call) -> Result<Answer, Problem> {
+    let (rights, name) = (call.authorizer(), call.name());
+    if !rights.is_enforced() {
+        return Err(Problem::Disabled("ACL"));
+    }
+    let node = call.context.identity.node_name.as_str();
+    Problem::unless(rights.agent_write(node), "agent:write", node)?;
+    let (body, path, mut secret) = (call.json().await?, FieldPath::root(""), Text::default());
+    members(&body, "api.AgentToken", true, &mut |key, value| match key {
+        "token" => path.text("Token", value, &mut secret).map(|()| true),
+        _ => Ok(false),
+    })?;
+    let unknown = || Problem::Absent(format!("Token {} is unknown", lang::quote(&name)));
+    let of = seams::TokenUse::named(&name).ok_or_else(unknown)?;
+    let set = call.context.lifecycle.set_token(of, model::acl::Secret(secret)).await;
+    set.map(|()| Answer::empty())
+        .map_err(|why| Problem::Invalid(format!("{why}; the token is unchanged")))
 }
 
 #[cfg(test)]

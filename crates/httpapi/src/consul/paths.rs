@@ -26,6 +26,15 @@ pub fn with_acl_policy(answer: Answer) -> Answer {
     answer.with(POLICY, ALLOW_ALL)
 }
 
+/// Corrects that header, if a response has it, for an agent that has ACLs.
+pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
+    let settings = context.datacenters.here().reader.view().acl_settings();
+    if settings.is_some_and(|settings| !settings.default_allows) {
+        let policy = answer.headers.iter_mut().filter(|(name, _)| *name == POLICY);
+        policy.for_each(|(_, value)| *value = HeaderValue::from_static("deny"));
+    }
+}
+
 /// Finds the endpoint of a request.
 pub fn route(routes: &Routes, context: &Context, request: &Request) -> Routing {
     let settings = &context.settings;

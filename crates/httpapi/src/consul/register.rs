@@ -5,20 +5,19 @@
 
 use super::checks::{DefinedIn, kind, run_member};
 use super::json::{FieldPath, each_member, members};
-use super::mesh::destination;
 use super::names::{check_check, check_instance, check_node};
+use super::rights::allow_in_catalog;
 use super::services::{catalog_service, locality};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
-use catalog::{Authorizer, Command, NodeKey, View};
+use catalog::Command;
 use lang::json::Json;
 use model::{
     Check, CheckDefinition, CheckId, Instance, InstanceId, Node, NodeId, NodeName, PathError,
     Status, Text, check_in_path,
 };
 use seams::RegisterError;
-use std::sync::Arc;
 
 /// A parsed registration.
 #[derive(Default)]
@@ -54,8 +53,9 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     check_names(&given)?;
     // The view is dropped here. If it were kept during the write, it would keep replaced rows in memory.
     let authorizer = access.reader.view().authorizer(&call.token);
-    allow(&authorizer, &given)?;
-    call.write(&access, &authorizer, commands(given), "").await?;
+    let commands = commands(given);
+    allow_in_catalog(&call, &access, &authorizer, &commands).await?;
+    call.write(&access, &authorizer, commands, "").await?;
     Ok(Answer::json(&true))
 }
 
@@ -210,22 +210,6 @@ pub(super) fn node_id(text: &str) -> Result<NodeId, &'static str> {
     text.parse().map_err(|_| "uuid is improperly formatted")
 }
 
-fn allow(authorizer: &Authorizer, given: &Registration) -> Result<(), Problem> {
-    let node = given.node.name.as_str();
-    Problem::unless(authorizer.node_write(node), "node:write", node)?;
-    match &given.service {
-        None => Ok(()),
-        Some(service) => {
-            let name = service.service.as_str();
-            Problem::unless(authorizer.service_write(name), "service:write", name)?;
-            match destination(service) {
-                Some(to) => Problem::unless(authorizer.service_write(&to), "service:write", &to),
-                None => Ok(()),
-            }
-        }
-    }
-}
-
 fn commands(given: Registration) -> Vec<Command> {
     let node = match given.skip_node {
         true => Command::EnsureNode(given.node.name),
@@ -271,10 +255,8 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
     } else {
         Command::RemoveNode(node)
     };
-    let view = access.reader.view();
-    let authorizer = view.authorizer(&call.token);
-    allow_removal(&view, &authorizer, &command)?;
-    drop(view);
+    let authorizer = access.reader.view().authorizer(&call.token);
+    allow_in_catalog(&call, &access, &authorizer, std::slice::from_ref(&command)).await?;
     remove_from_agent(&call, &command).await?;
     call.write(&access, &authorizer, vec![command], "").await?;
     Ok(Answer::json(&true))
@@ -301,29 +283,4 @@ async fn remove_from_agent(call: &Call, command: &Command) -> Result<(), Problem
         Err(RegisterError::UnknownInstance(_) | RegisterError::UnknownCheck(_)) => Ok(()),
         removed => Ok(removed?),
     }
-}
-
-/// The right to write a service includes removing its instances and their checks. Everything else requires
-/// the right to write the node.
-fn allow_removal(
-    view: &Arc<View>,
-    authorizer: &Authorizer,
-    command: &Command,
-) -> Result<(), Problem> {
-    let tenant = authorizer.tenant();
-    let (node, service) = match command {
-        Command::RemoveInstance(node, id) => {
-            let row = view.instance(&NodeKey::new(tenant, node).instance(id));
-            (node, row.ok().flatten().map(|row| row.service.clone()))
-        }
-        Command::RemoveCheck(node, id) => {
-            let row = view.check(&NodeKey::new(tenant, node).check(id)).ok().flatten();
-            (node, row.map(|row| row.service.clone()).filter(|service| !service.is_empty()))
-        }
-        Command::RemoveNode(node) => (node, None),
-        _ => return Ok(()),
-    };
-    let by_service = service.is_some_and(|name| authorizer.service_write(name.as_str()));
-    let name = node.as_str();
-    Problem::unless(by_service || authorizer.node_write(name), "node:write", name)
 }

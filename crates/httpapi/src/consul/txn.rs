@@ -116,9 +116,15 @@ pub(super) fn command_of(body: &[u8], view: &View, auth: &Authorizer) -> Result<
 
 async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
     let access = call.access()?;
-    let view = access.reader.view();
+    let (mut view, settings) = (access.reader.view(), &call.context.settings);
     let auth = view.authorizer(&call.token);
-    let settings = &call.context.settings;
+    if auth.is_enforced() {
+        let holding = |view: &View| {
+            ops.iter().try_for_each(|op| plan::holds_replaced(op, view, &auth))?;
+            Ok(Arc::new(view.clone()))
+        };
+        view = seams::evaluate(&*access.reader, view, settings.hold_limit, holding).await?;
+    }
     let prepared = prepare(&mut ops, &view, &auth).and_then(|()| check_names(&ops, settings));
     if let Err(errors) = prepared {
         return Ok(Report::failed(errors, None).answer());

@@ -114,12 +114,18 @@ impl Dialect for MesosDns {
             Problem::NoEndpoint(_) => return Answer::text(NOT_FOUND, "404: Page Not Found"),
             Problem::Bad(_) => StatusCode::BAD_REQUEST,
             Problem::WrongMethod(_) => StatusCode::METHOD_NOT_ALLOWED,
-            Problem::Blocked | Problem::Restricted => StatusCode::FORBIDDEN,
+            Problem::Blocked | Problem::Restricted | Problem::Unverified(_) => {
+                StatusCode::FORBIDDEN
+            }
             problem if problem.is_temporary() => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
         let reason = status.canonical_reason().unwrap_or_default();
         Answer::text(status, format!("{}: {reason}", status.as_str()))
+    }
+
+    fn token_use(&self) -> seams::TokenUse {
+        seams::TokenUse::Dns
     }
 
     /// Nothing is written through this API.

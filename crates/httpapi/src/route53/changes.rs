@@ -59,8 +59,7 @@ pub async fn disassociate(input: Input) -> Output {
 /// Makes a change of a zone. Returns the id of its operation, if it has one.
 pub async fn write(input: &Input, zone: Zone<'_>, change: Change) -> Result<Option<Text>, Problem> {
     let Input { call, auth, .. } = input;
-    let name = zone.namespace.name.as_str();
-    Problem::unless(auth.service_write(name), "service:write", name)?;
+    Problem::unless(auth.operator_write(), "operator:write", zone.namespace.name.as_str())?;
     match call.propose(call.here(), auth, vec![change.into()]).await? {
         Outcome::Done(replies) => Ok(replies.into_iter().find_map(|reply| match reply {
             Reply::Id(id) => Some(id),

@@ -30,11 +30,10 @@ fn status_and_code(problem: &Problem) -> (StatusCode, &'static str) {
     match problem {
         Problem::Own { status, code, .. } => (*status, code),
         Problem::NoEndpoint(_) => (StatusCode::NOT_FOUND, "UnknownOperationException"),
-        Problem::Denied { .. } | Problem::Blocked | Problem::Restricted => {
-            (StatusCode::FORBIDDEN, "AccessDenied")
-        }
+        Problem::Blocked | Problem::Restricted => (StatusCode::FORBIDDEN, "AccessDenied"),
         // SDKs repeat the request after a pause.
         problem if problem.is_temporary() => (StatusCode::BAD_REQUEST, "Throttling"),
+        problem if problem.is_about_token() => (StatusCode::FORBIDDEN, "AccessDenied"),
         Problem::Bad(_) | Problem::Body(_) => (StatusCode::BAD_REQUEST, "InvalidInput"),
         Problem::Read(ReadError::NoLeader) | Problem::Write(WriteError::NoLeader) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable")

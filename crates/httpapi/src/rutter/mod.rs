@@ -1,5 +1,6 @@
 //! Our own endpoints.
 
+mod access;
 pub mod allow_join;
 mod complaints;
 pub mod converge;
@@ -27,6 +28,10 @@ const WHY: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, why::why)
 /// It examines everything.
 const DIGEST: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, digest::digest) };
 
+/// They examine the history, and the keys that quotas count.
+const AUDIT: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access::audit) };
+const QUOTAS: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access::quotas) };
+
 const SINK_PAGE: Handler = Handler::Act(|call| Box::pin(sinks::page(call)));
 
 /// Our own endpoints.
@@ -36,6 +41,8 @@ pub static ROUTES: &[Route] = &[
         Class::Write,
         &[(Put, Handler::Act(|call| Box::pin(allow_join::allow_join(call))))],
     ),
+    Route::new("/v1/rutter/audit", Class::Bulk, &[(Get, Handler::Read(AUDIT))]),
+    Route::new("/v1/rutter/quotas", Class::Bulk, &[(Get, Handler::Read(QUOTAS))]),
     Route::new(
         "/v1/rutter/converge",
         Class::Read,

@@ -6,6 +6,7 @@
 use crate::answer::{Answer, Content};
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::acl::{Access, Resource};
 use catalog::format::{decode_interest, encode_changes};
 use catalog::{Interest, Interests, Position, View};
 use http::StatusCode;
@@ -18,12 +19,17 @@ const FETCH_LIMIT: Duration = Duration::from_secs(10);
 /// Returns the rows of the interests, all at one index.
 pub async fn rows(call: Call) -> Result<Answer, Problem> {
     let rights = call.authorizer();
-    Problem::unless(rights.operator_read(), "operator:read", "")?;
+    let reads = |resource| rights.allows_any(resource, Access::Read);
+    Problem::unless(
+        reads(Resource::Service) || reads(Resource::Node) || reads(Resource::Key),
+        "service:read",
+        "",
+    )?;
     let given = call.request.head.uri.query().unwrap_or_default().split('&');
     let given = given.filter_map(|pair| pair.strip_prefix("interest=")).map(interest);
     let wanted: Vec<Interest> = given.collect::<Result<_, _>>()?;
     for one in &wanted {
-        if let Interest::Key(row) | Interest::Kv(row) = one {
+        if let Interest::Key(row) = one {
             let key = row.key.to_string();
             Problem::unless(rights.key_read(&key), "key:read", &key)?;
         }
@@ -40,7 +46,9 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
     if let Some(one) = missing(&view) {
         return Err(Problem::Read(seams::ReadError::NotHeld(one)));
     }
-    let changes = move || view.changes(Position::default(), None, &Interests::default(), &wanted);
+    let changes = move || {
+        view.visible_to(&rights).changes(Position::default(), None, &Interests::default(), &wanted)
+    };
     let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
     let bytes = bytes.map_err(|_| Problem::Read(seams::ReadError::Stopped))?;
     Ok(Answer::new(StatusCode::OK, Content::Typed("application/octet-stream", bytes.into())))

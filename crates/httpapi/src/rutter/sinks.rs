@@ -55,6 +55,7 @@ pub async fn page(call: Call) -> Result<Answer, Problem> {
         let node = call.context.identity.node_name.as_str();
         Problem::unless(call.authorizer().agent_write(node), "agent:write", node)?;
     }
+    call.must_read_registry()?;
     let path = call.name();
     let mut parts = path.splitn(3, '/');
     let [kind, name, page] = [(); 3].map(|()| parts.next().unwrap_or_default());

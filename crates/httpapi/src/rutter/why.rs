@@ -4,6 +4,7 @@
 //! the conditions are those that its endpoints filter by. Everything else is read from the view and the log's
 //! history.
 
+mod denied;
 mod options;
 mod outcome;
 mod quoting;
@@ -106,6 +107,7 @@ impl Explainer<'_, '_> {
             self.missing(&mut answer, query, &key, dns_absence)?;
         }
         (answer.unsynced, answer.more_unsynced) = self.unsynced(&key);
+        answer.denied = denied::of(input, &key)?;
         answer.gone = self.gone(&key, query.node.as_deref());
         (answer.instances, answer.more_instances) = render_instances(input, judged);
         answer.protocols = protocols;

@@ -127,12 +127,13 @@ async fn a_response_too_large_for_the_cache_is_made_once() {
 
 async fn made_once(cache_bytes: usize) {
     const WAITERS: usize = 40;
-    let face = start_with(Acl::DenyAnonymous, |context| {
+    let face = start_with(Acl::DENY, |context| {
         context.settings.cache_bytes = cache_bytes;
         let mut registry = Registry::default();
         context.meters.register(&mut registry);
         context.metrics = httpapi::Metrics::new(registry);
     });
+    face.catalog.add_token("secret", &catalog::acl::templates::built_in_policies()[0].rules);
     many_instances(&face);
     let before = rows_rendered(&face).await;
     let first = face.ask("GET", WEB, TOKEN, "").await;
@@ -149,7 +150,8 @@ async fn made_once(cache_bytes: usize) {
     };
     let waiting: Vec<_> = (0..WAITERS).map(|_| wait(TOKEN)).collect();
     let denied: Vec<_> = (0..WAITERS).map(|_| wait("")).collect();
-    until("all wait", || face.catalog.waiters().waiting() == 2 * WAITERS).await;
+    // Each waits for its rows and for the rights of its token.
+    until("all wait", || face.catalog.waiters().waiting() == 4 * WAITERS).await;
     let before = rows_rendered(&face).await;
     face.catalog.write(vec![put_web("node-0007", 9999)]);
     for waiting in waiting {

@@ -10,7 +10,7 @@ const SESSION: Uuid = Uuid::from_u128(7);
 
 /// A server without any rights for clients, and a catalog with an object of each kind.
 fn deny_all() -> Face {
-    let face = start_with(Acl::DenyAll, |_| {});
+    let face = start_with(Acl::DENY, |_| {});
     let write = KvWrite {
         key: KvKey::new(b"k"),
         value: Arc::from(*b"v"),
@@ -164,6 +164,7 @@ async fn without_rights_every_endpoint_rejects_or_returns_nothing() {
 #[tokio::test]
 async fn omitted_rows_are_only_reported_to_requests_with_a_token() {
     let face = deny_all();
+    face.catalog.add_token("t", "");
     let header = "X-Consul-Results-Filtered-By-ACLs";
     let reply = face.get("/v1/catalog/nodes").await;
     assert_eq!((reply.body.as_str(), reply.header(header)), ("[]", None));

@@ -453,7 +453,7 @@ async fn a_read_obtains_missing_data_and_writes_no_entry() {
 
 /// A server without any rights for clients, and a catalog with a key and a service.
 fn deny_all() -> Face {
-    let face = start_with(Acl::DenyAll, |_| {});
+    let face = start_with(Acl::DENY, |_| {});
     let key = KvKey::new(b"k");
     let write = KvWrite { key, value: (*b"v").into(), flags: 0, condition: KvCondition::Always };
     let instance = Instance {

@@ -164,6 +164,7 @@ pub const KEYS: &[Key] = &[
     RUN_DIR,
     HARD_STOP_AFTER,
     RELOAD_INTERVAL,
+    crate::rights::TOKEN,
 ];
 
 /// The keys whose values two sinks cannot share: the files that they write, and the ports that they open.

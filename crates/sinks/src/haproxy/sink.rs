@@ -89,6 +89,10 @@ impl Sink for HaproxySink {
         })
     }
 
+    fn rights_changed(&mut self) {
+        self.edge.iter_mut().for_each(Edge::forget_index);
+    }
+
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             match &mut self.edge {

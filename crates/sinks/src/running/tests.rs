@@ -15,7 +15,7 @@ const SIZE: Key = Key::whole("size", "a number", 1, 0, 9);
 static PLUG: Plug = Plug {
     kind: "fake",
     about: "a test",
-    keys: &[SIZE],
+    keys: &[SIZE, crate::rights::TOKEN],
     exclusive: |_| Vec::new(),
     check: |_| Vec::new(),
     open,

@@ -13,6 +13,7 @@ use super::reading::{self, Reading};
 use super::settings::{Options, Syntax};
 use super::source::{self, Rendered};
 use super::{Shared, lock, sink};
+use crate::rights::Rights;
 use catalog::InstanceKey;
 use lang::template::{Dialect, JsonStyle, Value, time};
 use seams::{BoxFuture, Complaint, Page, SinkAccess};
@@ -32,6 +33,7 @@ const BUCKETS: [f64; 10] = [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6]
 pub struct Pages {
     options: Arc<Options>,
     shared: Shared,
+    pub rights: Rights,
     /// Where its API is served.
     address: Option<SocketAddr>,
     pub status: Mutex<Status>,
@@ -97,14 +99,21 @@ impl Status {
 }
 
 impl Pages {
-    pub fn new(name: &str, options: &Arc<Options>, shared: &Shared) -> Pages {
+    pub fn new(name: &str, options: &Arc<Options>, shared: &Shared, rights: Rights) -> Pages {
         let mut apis = shared.agent.apis.iter();
         let api = apis.find(|(api, _)| {
             api.sink == name && Some((api.dialect, api.address)) == options.listen
         });
         let (options, shared, address) =
             (Arc::clone(options), shared.clone(), api.map(|(_, bound)| *bound));
-        Pages { options, shared, address, status: Mutex::default(), requested: Notify::new() }
+        Pages {
+            options,
+            shared,
+            rights,
+            address,
+            status: Mutex::default(),
+            requested: Notify::new(),
+        }
     }
 
     /// The complaint if its API was configured after the start.
@@ -156,7 +165,7 @@ impl Pages {
             self.shared.agent.reader.as_ref().map(|reader| reader.view()).unwrap_or_default();
         let reading =
             Reading::new(view, &self.options, &self.shared.agent.identity, reading::now());
-        let rendered = sink::with_rows(&self.shared, reading, move |reading| {
+        let rendered = sink::with_rows((&self.shared, &self.rights), reading, move |reading| {
             let text = lang::template::json(
                 &value(reading),
                 JsonStyle { is_pretty: false, escapes_html: true },

@@ -100,6 +100,7 @@ pub const KEYS: &[Key] = &[
     REALM,
     XPROXY,
     LISTEN,
+    crate::rights::TOKEN,
 ];
 
 /// The language of a template.

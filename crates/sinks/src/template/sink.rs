@@ -7,6 +7,7 @@ use super::settings::Options;
 use super::shared::blocking;
 use super::source::{self, Rendered, Source};
 use super::{Shared, lock};
+use crate::rights::Rights;
 use crate::{Meters, Reload, Tools, Way};
 use catalog::{Interest, View, Watch};
 use lang::settings::Settings;
@@ -58,7 +59,12 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
     let options = Arc::new(Options::read(settings).expect("the settings were checked"));
     Box::new(TemplateSink {
         name: name.into(),
-        pages: Arc::new(Pages::new(name, &options, &tools.templates)),
+        pages: Arc::new(Pages::new(
+            name,
+            &options,
+            &tools.templates,
+            tools.tokens.of_sink(settings),
+        )),
         options,
         shared: tools.templates.clone(),
         meters: tools.meters.clone(),
@@ -78,14 +84,18 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
 
 /// Evaluates a function of the catalog, and on a client agent again with the rows that it lacked.
 pub async fn with_rows(
-    shared: &Shared,
+    (shared, rights): (&Shared, &Rights),
     mut reading: Reading,
     function: impl Fn(&Reading) -> Rendered + Clone + Send + 'static,
 ) -> Rendered {
     let mut fetches = 0;
     loop {
-        let (function, given) = (function.clone(), reading.clone());
-        let mut rendered = blocking(&shared.renderings, move || function(&given)).await;
+        let (function, mut given, rights) = (function.clone(), reading.clone(), rights.clone());
+        let render = move || {
+            given.view = rights.visible(&given.view, &given.view.authorizer(&rights.token()));
+            function(&given)
+        };
+        let mut rendered = blocking(&shared.renderings, render).await;
         if !rendered.reads.is_partial {
             return rendered;
         }
@@ -244,7 +254,10 @@ impl TemplateSink {
             self.shown_time,
         );
         let Rendered { text, reads } =
-            with_rows(&self.shared, reading, move |reading| source.render(reading)).await;
+            with_rows((&self.shared, &self.pages.rights), reading, move |reading| {
+                source.render(reading)
+            })
+            .await;
         let Reads { rows, mut files, has_time, warnings, .. } = reads;
         let watches = rows.iter().filter(|rows| !matches!(rows, Interest::Coordinates(_)));
         self.watches =

@@ -64,6 +64,13 @@ impl Planner {
         Planner { options, node, own, has_new_own: false, zone: None, table, owners, view, planned }
     }
 
+    /// Reads the next view whole.
+    pub fn forget_view(&mut self) {
+        (self.table, self.view) =
+            (Table::new(self.options.service_ports.is_some()), Arc::default());
+        self.has_new_own = true;
+    }
+
     /// Sets the addresses of this machine, at which no virtual IP may be.
     pub fn set_own(&mut self, own: BTreeSet<IpAddr>) {
         self.has_new_own |= own != self.own;

@@ -136,6 +136,7 @@ pub const KEYS: &[Key] = &[
     UDP_IDLE_TIMEOUT,
     MAX_CONNECTIONS,
     THREADS,
+    crate::rights::TOKEN,
 ];
 
 /// Which datapath serves the addresses outside of 127.0.0.0/8.

@@ -89,6 +89,10 @@ impl Sink for VipSink {
         Box::pin(self.follow(view))
     }
 
+    fn rights_changed(&mut self) {
+        self.planner.forget_view();
+    }
+
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             if let Some(monitor) = self.monitor.as_mut().filter(|_| !self.is_table_foreign) {

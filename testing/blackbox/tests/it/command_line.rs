@@ -225,8 +225,7 @@ fn invalid_arguments_are_rejected_with_a_reason() -> Result<()> {
 
 #[test]
 fn a_file_that_enables_missing_protection_is_rejected() -> Result<()> {
-    let cases: [(Value, &str); 7] = [
-        (json!({ "acl": { "enabled": true } }), "acl"),
+    let cases: [(Value, &str); 6] = [
         (json!({ "verify_incoming": true }), "verify_incoming"),
         (json!({ "verify_outgoing": true }), "verify_outgoing"),
         (json!({ "tls": { "defaults": { "verify_incoming": true } } }), "tls"),

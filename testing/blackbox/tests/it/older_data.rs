@@ -153,6 +153,15 @@ fn data_of_format_8_is_served_unchanged_with_its_queries_config_entries_and_coor
 }
 
 #[test]
+fn data_of_format_11_is_served_unchanged_to_its_token_only() -> Result<()> {
+    let server = check_with(
+        11,
+        r#"acl { enabled = true default_policy = "deny" tokens { default = "golden" } }"#,
+    )?;
+    server.client().get("/v1/kv/a?token=other")?.expect_status(403).map(drop)
+}
+
+#[test]
 fn data_of_format_10_is_served_unchanged_with_the_configuration_of_autopilot() -> Result<()> {
     check(10).map(drop)
 }

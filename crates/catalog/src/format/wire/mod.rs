@@ -5,6 +5,7 @@
 //! distinguished if the model does so. Maps are B-trees, so that equal values have the same bytes on
 //! every server.
 
+pub(super) mod acl;
 pub(super) mod autopilot;
 pub(super) mod cloud_map;
 mod log;

@@ -55,6 +55,9 @@ pub(in crate::format) struct TableIndexes {
     pub config_entries: u64,
     #[prost(uint64, tag = "11")]
     pub coordinates: u64,
+    /// Since format 11.
+    #[prost(uint64, tag = "12")]
+    pub acl: u64,
 }
 
 /// The owner and the indexes of a row.
@@ -86,7 +89,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
     pub claim: Option<Claim>,
 }
@@ -152,6 +155,11 @@ pub(in crate::format) enum Claim {
     /// Since format 10.
     #[prost(message, tag = "23")]
     Autopilot(Box<super::autopilot::Configuration>),
+    /// Since format 11, like the next one.
+    #[prost(message, tag = "24")]
+    Acl(Box<super::acl::Object>),
+    #[prost(string, tag = "25")]
+    Secret(String),
 }
 
 /// A value that a record can contain.
@@ -189,6 +197,8 @@ claims! {
     model::cloud_map::Operation: Operation(it) = Box::new(it.into()), (*it).try_into();
     crate::cloud_map::Revision: Revision(it) = it.into(), Ok(it.into());
     model::PreparedQuery: Query(it) = Box::new(it.into()), (*it).try_into();
+    model::acl::Object: Acl(it) = Box::new(it.into()), (*it).try_into();
+    model::acl::Secret: Secret(it) = it.0.to_string(), Ok(model::acl::Secret(it.into()));
     model::ConfigEntry: ConfigEntry(it) = it.into(), Ok(it.into());
     Arc<model::NodeCoordinate>: Coordinate(it) = (&**it).into(), it.try_into().map(Arc::new);
     model::Nanos: Nanos(time) = time.0, Ok(model::Nanos(time));

@@ -39,6 +39,8 @@ pub struct Settings {
     pub transport: Transport,
     /// The token for `X-Consul-Token`.
     pub token: Option<String>,
+    /// A second token, which may learn why the first is refused.
+    pub explain_token: Option<String>,
     /// User and password for a proxy in front of the agent.
     pub auth: Option<(String, String)>,
     /// The query parameter `ns`.
@@ -252,6 +254,11 @@ impl Client {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
         if let Some(token) = self.settings.token.as_ref().filter(|_| to.is_trusted) {
             headers.insert("x-consul-token", secret_header(token, "token")?);
+            if let Some(other) =
+                self.settings.explain_token.as_ref().filter(|other| *other != token)
+            {
+                headers.insert("x-rutter-explain-token", secret_header(other, "token")?);
+            }
         }
         if let Some((user, password)) = self.settings.auth.as_ref().filter(|_| to.is_trusted) {
             let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));

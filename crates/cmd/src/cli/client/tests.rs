@@ -7,8 +7,16 @@ use tokio::time::Instant;
 fn client(address: &str) -> Client {
     let transport = Transport::parse(address, false).expect("an address");
     let (tls, token, auth) = (Tls::default(), None, None);
-    Client::new(Settings { transport, token, auth, namespace: None, partition: None, tls })
-        .expect("no files are read")
+    Client::new(Settings {
+        transport,
+        explain_token: None,
+        token,
+        auth,
+        namespace: None,
+        partition: None,
+        tls,
+    })
+    .expect("no files are read")
 }
 
 #[tokio::test(start_paused = true)]

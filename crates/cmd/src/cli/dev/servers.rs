@@ -189,6 +189,7 @@ impl Server {
     fn client(&self) -> anyhow::Result<Client> {
         let settings = Settings {
             transport: Transport::parse(&self.http.to_string(), false).map_err(|e| anyhow!(e))?,
+            explain_token: None,
             token: None,
             auth: None,
             namespace: None,

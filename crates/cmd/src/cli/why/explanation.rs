@@ -51,6 +51,12 @@ impl Display for Explanation<'_> {
         for protocol in list(self.response, "Doors") {
             self.protocol(f, protocol)?;
         }
+        for denied in list(self.response, "Denied") {
+            let whose = if denied["Protocol"] == "dns" { "the token of DNS" } else { "this token" };
+            let reason = Some(text(denied, "Reason")).filter(|reason| !reason.is_empty());
+            let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+            writeln!(f, "  withheld: {whose} lacks {}{reason}", text(denied, "Right"))?;
+        }
         // Withheld instances first: they are what the user is looking for.
         let mut instances: Vec<&Value> = list(self.response, "Instances").iter().collect();
         instances.sort_by_key(|instance| is_served(instance));

@@ -27,6 +27,11 @@ pub const ACCESS_KEYS: Key = Key::texts_by_name(
     "the secret of each access key: `access_keys { AKIDEXAMPLE = \"secret\" }`; for a temporary key a list of \
      secret, session token and time of expiry",
 );
+pub const ACL_TOKENS: Key = Key::texts_by_name(
+    "acl_tokens",
+    "with ACLs, the token whose rights each access key has: `acl_tokens { AKIDEXAMPLE = \"secret\" }`; other requests \
+     have those of the agent's default token",
+);
 pub const SIGNATURES: Key = Key::text_or(
     "signatures",
     "`strict` verifies them, `lenient` only takes their region, `off` ignores them; `auto` is `strict` if there are \
@@ -109,6 +114,7 @@ pub const KEYS: &[Key] = &[
     ACCOUNT,
     REGION,
     ACCESS_KEYS,
+    ACL_TOKENS,
     SIGNATURES,
     AWS_COMPAT,
     HTTP_STATUS,

@@ -30,7 +30,7 @@ impl Encoder {
         }
         let mut encoded = before.clone();
         encoded.index = view.index();
-        let readable = ReadableView::new(view, &self.terms);
+        let readable = ReadableView::new(view, self);
         if is_complete {
             self.follow(&mut encoded, &readable, touched);
         } else {

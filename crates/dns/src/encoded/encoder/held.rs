@@ -42,7 +42,7 @@ impl Encoder {
         key: &str,
     ) -> Held<()> {
         if scheme == CONSUL {
-            let readable = ReadableView::new(view, &self.terms);
+            let readable = ReadableView::new(view, self);
             return self.put_service(encoded, &readable, scheme, &Folded::new(key));
         }
         view.require(Interest::Registry(TENANT))?;
@@ -52,7 +52,7 @@ impl Encoder {
 
     /// Adds a node. If there is none, it adds all others, because their names may end in this one.
     pub fn add_node(&self, encoded: &mut EncodedView, view: &View, name: &str) -> Held<()> {
-        let readable = ReadableView::new(view, &self.terms);
+        let readable = ReadableView::new(view, self);
         let found = view.node_row(&NodeKey { tenant: TENANT, node: Folded::new(name) })?;
         let found = found.filter(|row| readable.authorizer.node_read(row.name.as_str()));
         let rows = match found {
@@ -66,7 +66,7 @@ impl Encoder {
 
     /// Adds the names of an address.
     pub fn add_address(&self, encoded: &mut EncodedView, view: &View, ip: IpAddr) -> Held<()> {
-        let readable = ReadableView::new(view, &self.terms);
+        let readable = ReadableView::new(view, self);
         let (nodes, offers) = view.at_address(TENANT, ip)?;
         nodes.into_iter().for_each(|row| self.put_node(encoded, &readable, row));
         for offer in offers {

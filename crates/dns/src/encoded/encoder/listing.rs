@@ -12,7 +12,7 @@ impl Encoder {
     /// The records of a scheme, sorted by name; `None` if its zones cannot be listed. A record that an instance
     /// has twice is listed once.
     pub fn records(&self, view: &View, scheme: usize) -> Option<Vec<ZoneRecord>> {
-        let readable = ReadableView::new(view, &self.terms);
+        let readable = ReadableView::new(view, self);
         let (mut records, mut fallback) = (BTreeSet::new(), Vec::new());
         let mut facts = Arc::clone(&self.no_node);
         for entity in all_entities(view).unwrap_or_default() {

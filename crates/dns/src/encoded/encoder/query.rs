@@ -11,7 +11,7 @@ use crate::encoded::view::{CONSUL, EncodedView};
 use crate::naming::{RowInput, Rows, Selection, Subject};
 use catalog::query::{self, Caller, Execution, Unresolved};
 use catalog::why::{Absence, Cause};
-use catalog::{Health, Held, Offer, Token, View};
+use catalog::{Health, Held, Offer, View};
 use dnswire::Edns;
 use model::Folded;
 use std::hash::{BuildHasher, RandomState};
@@ -55,7 +55,7 @@ impl Encoder {
         };
         let subnet = request.edns.and_then(|edns| edns.subnet);
         let execution = found.execute(&Caller {
-            token: &Token::default(),
+            token: &self.config.token,
             agent: &self.config.node,
             address: subnet.map(|subnet| subnet.address()).or(request.client),
             near: "",

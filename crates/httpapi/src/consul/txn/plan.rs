@@ -19,6 +19,19 @@ use catalog::{
 use lang::quote;
 use model::{Check, Index, Instance, InstanceId, KvKey, Node, NodeName, SessionId};
 
+/// Checks that a view holds the rows whose rights an operation needs.
+pub fn holds_replaced(op: &Op, view: &View, auth: &Authorizer) -> catalog::Held<()> {
+    let on = |node| view.node(&NodeKey::new(auth.tenant(), node)).map(drop);
+    match &op.subject {
+        Subject::Node { id, .. } if !id.is_empty() => {
+            view.require(catalog::Interest::Nodes(auth.tenant()))
+        }
+        Subject::Service(instance) => on(&instance.node),
+        Subject::Check(check) => on(&check.node),
+        Subject::Kv(_) | Subject::Node { .. } => Ok(()),
+    }
+}
+
 /// Validates an operation and fills in defaults. The error is Consul's text.
 pub fn prepare(op: &mut Op, before: &[Op], view: &View, auth: &Authorizer) -> Result<(), String> {
     let verb = op.verb.as_str();
@@ -57,7 +70,8 @@ fn prepare_kv(verb: &str, kv: &Kv, auth: &Authorizer) -> Result<(), String> {
     let key = kv.key.as_str();
     match verb {
         // Objects that the token may not read are omitted from the results.
-        "get" | "get-or-empty" | "get-tree" => Ok(()),
+        "get" | "get-or-empty" => Ok(()),
+        "get-tree" => allowed(auth.key_list(key), "key:list", key),
         "check-index" | "check-session" => allowed(auth.key_read(key), "key:read", key),
         "set" | "cas" | "lock" | "unlock" | "delete" | "delete-cas" | "check-not-exists" => {
             allowed(auth.key_write(key), "key:write", key)
@@ -158,7 +172,8 @@ fn prepare_check(
         }
         _ => None,
     });
-    right(held.map(|row| row.service.as_str()).or(made))
+    right(held.map(|row| row.service.as_str()).or(made))?;
+    made.map_or(Ok(()), |service| right(Some(service)))
 }
 
 /// Rejects an operation that would write a name which does not fit into a path. Such objects can still be

@@ -59,6 +59,9 @@ pub struct Explanation {
     /// For a node: its owner.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub owner: String,
+    /// The rights that tokens lack for its instances.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub denied: Vec<super::denied::DeniedShape>,
     #[serde(rename = "Doors")]
     pub protocols: Vec<ProtocolShape>,
     pub instances: Vec<Box<RawValue>>,
@@ -90,6 +93,7 @@ impl Explanation {
             elsewhere: None,
             registered: None,
             owner: String::new(),
+            denied: Vec::new(),
             protocols: Vec::new(),
             instances: Vec::new(),
             more_instances: 0,

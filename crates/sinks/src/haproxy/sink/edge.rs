@@ -210,6 +210,11 @@ impl Edge {
         }
     }
 
+    /// Builds the next view even if it has the index of the last.
+    pub fn forget_index(&mut self) {
+        self.built.iter_mut().for_each(|(index, _)| *index = Index(0));
+    }
+
     /// Gives the definitions that HAProxy has rejected another chance.
     fn try_refused_again(&mut self) {
         Arc::make_mut(&mut self.memory).forget_refusals();

@@ -47,6 +47,7 @@ async fn request(address: &str, tls: Tls) -> Result<bool, String> {
     let transport = Transport::parse(address, true)?;
     let client = Client::new(Settings {
         transport,
+        explain_token: None,
         token: None,
         auth: None,
         namespace: None,

@@ -1,0 +1,76 @@
+//! Finds tokens, policies, roles, auth methods and binding rules. Every agent holds all of them, without secrets.
+
+use super::Token;
+use crate::tables::acl::Tables;
+use crate::{Held, Interest, View};
+use model::acl::{Enabled, Key, Kind, Object, Secret};
+use model::{Index, Row, Tenant, Timestamp};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// An object with its indexes.
+pub type Stored = Arc<Row<Object>>;
+
+/// The objects of access control of one tenant in a view.
+#[derive(Debug, Clone, Copy)]
+pub struct Directory<'v> {
+    tables: &'v Tables,
+    tenant: Tenant,
+    index: Index,
+}
+
+impl View {
+    /// The objects of access control. `Watch::Acl` is touched when one changes.
+    pub fn acl(&self, tenant: Tenant) -> Directory<'_> {
+        Directory { tables: &self.state().acl, tenant, index: self.tables().acl.max(Index(1)) }
+    }
+
+    /// The secret of a token.
+    pub fn secret_of(&self, tenant: Tenant, accessor: Uuid) -> Held<Option<&Secret>> {
+        self.holds(|| Interest::Secrets(tenant))?;
+        Ok(self.state().acl.secrets.get(&(tenant, accessor)))
+    }
+}
+
+impl<'v> Directory<'v> {
+    /// The index of the last change of any object.
+    pub fn index(self) -> Index {
+        self.index
+    }
+
+    /// The leader's settings; `None` if it has ACLs disabled.
+    pub fn enabled(self) -> Option<&'v Enabled> {
+        self.tables.enabled.as_ref()
+    }
+
+    /// An object by its key. A token may have expired.
+    pub fn get(self, key: Key) -> Option<&'v Stored> {
+        self.tables.objects.get(&(self.tenant, key))
+    }
+
+    /// A policy or a role by its name, in any case.
+    pub fn named(self, kind: Kind, name: &str) -> Option<&'v Stored> {
+        self.get(self.tables.names.get(&(self.tenant, kind.key(name)))?.clone())
+    }
+
+    /// The token with a secret, which may have expired.
+    pub fn presented(self, token: &Token) -> Option<&'v Stored> {
+        self.get(Kind::Token.key(self.tables.grants.get(&token.digest)?.accessor))
+    }
+
+    /// All objects of a kind, by id.
+    pub fn all(self, kind: Kind) -> impl Iterator<Item = &'v Stored> {
+        self.tables.of_kind(self.tenant, kind)
+    }
+
+    /// The index of the last bootstrap; 0 if there was none.
+    pub fn bootstrapped(self) -> Index {
+        self.get(Object::Bootstrapped.key()).map_or(Index(0), |row| row.modified)
+    }
+
+    /// The tokens that expire, the earliest first.
+    pub fn expiries(self) -> impl Iterator<Item = (Timestamp, Uuid)> + 'v {
+        let all = self.tables.expiries.iter().filter(move |(_, tenant, _)| *tenant == self.tenant);
+        all.map(|(time, _, accessor)| (*time, *accessor))
+    }
+}

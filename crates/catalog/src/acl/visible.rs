@@ -1,0 +1,70 @@
+//! A view without the rows that a token may not read, for readers that do not check rights themselves.
+
+use super::{Access, Authorizer, Resource};
+use crate::View;
+use crate::state::State;
+use crate::tables::history::History;
+use crate::tables::{Listed, Rows};
+use crate::tables::{checks, coordinates, holds, kv, nodes, services, vips};
+use model::Instance;
+
+impl Authorizer {
+    /// Whether the token may read an instance: its service and its node.
+    pub fn instance_read(&self, instance: &Instance) -> bool {
+        self.service_read(instance.service.as_str()) && self.node_read(instance.node.as_str())
+    }
+
+    /// Whether the token may read all nodes and services.
+    pub fn reads_registry(&self) -> bool {
+        [Resource::Node, Resource::Service]
+            .iter()
+            .all(|all| self.allows_all(*all, "", Access::Read))
+    }
+}
+
+impl View {
+    /// This view without the rows that a token may not read, without tokens and without the history. Reads all rows of
+    /// the tables of which the token may read only a part.
+    pub fn visible_to(&self, rights: &Authorizer) -> View {
+        let mut state = self.state().clone();
+        if !rights.reads_registry() {
+            hide_registry(self.state(), rights, &mut state);
+        }
+        let text = String::from_utf8_lossy;
+        if !rights.allows_all(Resource::Key, "", Access::Read) {
+            keep::<kv::Values>(&mut state, |key, _| rights.key_read(&text(key.key.as_bytes())));
+            keep::<kv::Tombstones>(&mut state, |key, _| rights.key_read(&text(key.key.as_bytes())));
+        }
+        // No such reader uses these.
+        (state.sessions, state.queries, state.config_entries, state.cloud_map) = Default::default();
+        (state.acl, state.leases) = Default::default();
+        state.history = History { dropped: state.index, ..History::default() };
+        self.replaced_by(state)
+    }
+}
+
+fn hide_registry(whole: &State, rights: &Authorizer, state: &mut State) {
+    let is_shown =
+        |key: &crate::InstanceKey| whole.instance(key).is_some_and(|it| rights.instance_read(it));
+    keep::<checks::Checks>(state, |key, row| match row.instance.is_empty() {
+        true => rights.node_read(row.node.as_str()),
+        false => is_shown(&key.node_key().instance(&row.instance)),
+    });
+    keep::<holds::Holds>(state, |key, _| is_shown(key));
+    keep::<services::Instances>(state, |_, row| rights.instance_read(row));
+    keep::<nodes::Nodes>(state, |key, _| rights.node_read(key.node.as_str()));
+    keep::<nodes::NodeMarks>(state, |key, _| rights.node_read(key.node.as_str()));
+    keep::<coordinates::Coordinates>(state, |(key, _), _| rights.node_read(key.node.as_str()));
+    let left = state.clone();
+    keep::<services::Services>(state, |key, _| left.instances_of_service(key).next().is_some());
+    keep::<vips::Addresses>(state, |((tenant, _), name), _| {
+        left.declaring(*tenant, model::vip::Host::Name(name.clone())).next().is_some()
+    });
+}
+
+/// Removes the other rows of a table.
+fn keep<T: Listed>(state: &mut State, is_kept: impl Fn(&T::Key, &T::Row) -> bool) {
+    let hidden = T::all(state).filter(|(key, row)| !is_kept(key, row)).map(|(key, _)| key);
+    let hidden: Vec<T::Key> = hidden.collect();
+    hidden.iter().for_each(|key| <T as Rows>::put(state, key, None));
+}

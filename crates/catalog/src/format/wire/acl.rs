@@ -1,0 +1,135 @@
+//! The messages of access control. Since format 11.
+
+use prost::{Message, Oneof};
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Change {
+    /// 1 creates, 2 updates, 3 removes, 4 bootstraps.
+    #[prost(uint32, tag = "1")]
+    pub verb: u32,
+    #[prost(message, optional, tag = "2")]
+    pub object: Option<Object>,
+    #[prost(string, optional, tag = "3")]
+    pub secret: Option<String>,
+    #[prost(string, tag = "4")]
+    pub key: String,
+    #[prost(uint64, tag = "5")]
+    pub reset: u64,
+}
+
+/// Any object. Fields that its kind does not have are empty.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Object {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(string, tag = "3")]
+    pub description: String,
+    #[prost(message, optional, tag = "4")]
+    pub links: Option<Links>,
+    #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11")]
+    pub kind: Option<Kind>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(in crate::format) enum Kind {
+    #[prost(message, tag = "5")]
+    Token(Token),
+    #[prost(message, tag = "6")]
+    Policy(Policy),
+    #[prost(message, tag = "7")]
+    Role(()),
+    #[prost(message, tag = "8")]
+    AuthMethod(AuthMethod),
+    #[prost(message, tag = "9")]
+    BindingRule(BindingRule),
+    #[prost(message, tag = "10")]
+    Bootstrapped(()),
+    /// The name is that of the datacenter.
+    #[prost(message, tag = "11")]
+    Enabled(Enabled),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Token {
+    #[prost(bytes = "vec", tag = "1")]
+    pub digest: Vec<u8>,
+    #[prost(bool, tag = "2")]
+    pub is_local: bool,
+    #[prost(string, tag = "3")]
+    pub auth_method: String,
+    #[prost(uint64, tag = "4")]
+    pub created: u64,
+    #[prost(uint64, optional, tag = "5")]
+    pub expires: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Policy {
+    #[prost(string, tag = "1")]
+    pub rules: String,
+    #[prost(string, repeated, tag = "2")]
+    pub datacenters: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct AuthMethod {
+    #[prost(string, tag = "1")]
+    pub kind: String,
+    #[prost(string, tag = "2")]
+    pub display_name: String,
+    #[prost(int64, tag = "3")]
+    pub max_token_ttl_ns: i64,
+    #[prost(string, tag = "4")]
+    pub token_locality: String,
+    #[prost(string, tag = "5")]
+    pub config: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct BindingRule {
+    #[prost(string, tag = "1")]
+    pub auth_method: String,
+    #[prost(string, tag = "2")]
+    pub selector: String,
+    #[prost(string, tag = "3")]
+    pub bind_type: String,
+    #[prost(string, tag = "4")]
+    pub bind_name: String,
+    #[prost(string, optional, tag = "5")]
+    pub bind_variable: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Enabled {
+    #[prost(bool, tag = "1")]
+    pub default_allows: bool,
+    #[prost(bool, tag = "2")]
+    pub checks_key_lists: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Links {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub policies: Vec<Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub roles: Vec<Vec<u8>>,
+    #[prost(message, repeated, tag = "3")]
+    pub services: Vec<Identity>,
+    #[prost(message, repeated, tag = "4")]
+    pub nodes: Vec<Identity>,
+    #[prost(message, repeated, tag = "5")]
+    pub templated: Vec<Identity>,
+}
+
+/// An identity, or with a template a templated policy.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Identity {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(string, repeated, tag = "2")]
+    pub datacenters: Vec<String>,
+    #[prost(string, tag = "3")]
+    pub template: String,
+}

@@ -1,0 +1,295 @@
+//! The objects of access control in one table, and the secrets of tokens in another, which agents need not hold.
+
+use super::rows::{Rows, pairs, replace};
+use crate::Watch;
+use crate::acl::grants::{Grants, Source};
+use crate::acl::{Change, Stored};
+use crate::entry::Reply;
+use crate::state::{State, Tx};
+use imbl::{OrdMap, OrdSet};
+use model::acl::{
+    ANONYMOUS, Enabled, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Key, Kind, Object, Secret,
+    SecretDigest, Token,
+};
+use model::{Folded, Index, Tenant, Timestamp};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The key of an object.
+pub(crate) type ObjectKey = (Tenant, Key);
+
+/// Both tables, and what is derived from them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Tables {
+    pub objects: OrdMap<ObjectKey, Stored>,
+    pub secrets: OrdMap<(Tenant, Uuid), Secret>,
+    /// The key of each policy and role, by a key that has its name instead of its id.
+    pub names: OrdMap<ObjectKey, Key>,
+    /// A policy or a role, and a role or a token that links it.
+    links: OrdSet<(ObjectKey, Key)>,
+    pub policies: OrdMap<ObjectKey, Arc<Source>>,
+    /// The rules of each token. The anonymous one has the digest 0.
+    pub grants: OrdMap<SecretDigest, Arc<Grants>>,
+    pub expiries: OrdSet<(Timestamp, Tenant, Uuid)>,
+    pub enabled: Option<Enabled>,
+}
+
+impl Tables {
+    /// All objects of a kind.
+    pub fn of_kind(&self, tenant: Tenant, kind: Kind) -> impl Iterator<Item = &Stored> {
+        let rows = self.objects.range((tenant, kind.key(""))..);
+        rows.take_while(move |(key, row)| key.0 == tenant && row.kind() == kind).map(|(_, row)| row)
+    }
+
+    /// The tokens whose rights depend on an object, which need not exist.
+    fn tokens_of(&self, key: &ObjectKey) -> Vec<&Token> {
+        let users = |key: ObjectKey| {
+            let all = self.links.range((key.clone(), Key::default())..);
+            all.take_while(move |(linked, _)| *linked == key).map(|(_, user)| user)
+        };
+        let keys: BTreeSet<&Key> = users(key.clone())
+            .flat_map(|user| users((key.0, user.clone())).chain([user]))
+            .chain([&key.1])
+            .collect();
+        let rows: Vec<&Stored> = match key.1 == Kind::Enabled.key("") {
+            true => self.of_kind(key.0, Kind::Token).collect(),
+            false => {
+                keys.iter().filter_map(|one| self.objects.get(&(key.0, (*one).clone()))).collect()
+            }
+        };
+        rows.into_iter().filter_map(|row| row.token()).collect()
+    }
+
+    /// What a change of an object touches.
+    pub fn watches(&self, key: &ObjectKey, row: Option<&Stored>) -> Vec<Watch> {
+        let tokens = self.tokens_of(key).into_iter().chain(row.and_then(|row| row.token()));
+        tokens.map(|token| Watch::rights(token.digest)).chain([Watch::Acl(key.0)]).collect()
+    }
+
+    /// Adds an object to what is derived from it alone, or removes it.
+    fn derive(&mut self, key: &ObjectKey, object: &Object, is_added: bool) {
+        let tenant = key.0;
+        if let Some(name) = name_key(object) {
+            replace(&mut self.names, &(tenant, name), is_added.then(|| key.1.clone()));
+        }
+        if let Some(links) = object.links() {
+            let policies = links.policies.iter().map(|id| Kind::Policy.key(id));
+            for linked in policies.chain(links.roles.iter().map(|id| Kind::Role.key(id))) {
+                set(&mut self.links, ((tenant, linked), key.1.clone()), is_added);
+            }
+        }
+        match object {
+            Object::Policy(policy) => {
+                replace(
+                    &mut self.policies,
+                    key,
+                    is_added.then(|| Source::of_policy(policy).into()),
+                );
+            }
+            Object::Token(token) => {
+                self.grants.remove(&token.digest);
+                if let Some(end) = token.expires {
+                    set(&mut self.expiries, (end, tenant, token.accessor), is_added);
+                }
+            }
+            Object::Enabled(enabled) => self.enabled = is_added.then(|| enabled.clone()),
+            Object::Role(_) | Object::AuthMethod(_) | Object::BindingRule(_) => {}
+            Object::Bootstrapped => {}
+        }
+    }
+}
+
+fn set<T: Ord + Clone>(set: &mut OrdSet<T>, item: T, is_added: bool) {
+    let _before = if is_added { set.insert(item) } else { set.remove(&item) };
+}
+
+fn name_key(object: &Object) -> Option<Key> {
+    match object {
+        Object::Policy(policy) => Some(Kind::Policy.key(&policy.name)),
+        Object::Role(role) => Some(Kind::Role.key(&role.name)),
+        _ => None,
+    }
+}
+
+/// The auth method that a token or a binding rule belongs to.
+fn method_of(object: &Object) -> Option<&str> {
+    match object {
+        Object::Token(token) => Some(token.auth_method.as_str()).filter(|name| !name.is_empty()),
+        Object::BindingRule(rule) => Some(&rule.auth_method),
+        _ => None,
+    }
+}
+
+/// The objects by key. In this order, all that a token links comes before it.
+pub(crate) struct Objects;
+
+impl Rows for Objects {
+    type Key = ObjectKey;
+    type Row = Stored;
+    const COUNTED: Option<&'static str> = Some("acl_objects");
+
+    fn get(state: &State, key: &ObjectKey) -> Option<Stored> {
+        state.acl.objects.get(key).cloned()
+    }
+
+    fn put(state: &mut State, key: &ObjectKey, row: Option<Stored>) {
+        let tables = Arc::make_mut(&mut state.acl);
+        if let Some(old) = replace(&mut tables.objects, key, row.clone()) {
+            // Rows from a server come in any order, so the name or the secret may be another's already.
+            let name = name_key(&old).map(|name| (key.0, name));
+            let name = name.and_then(|name| Some((tables.names.get(&name)?.clone(), name)));
+            let grants = old.token().and_then(|old| tables.grants.get(&old.digest).cloned());
+            tables.derive(key, &old, false);
+            if let Some((other, name)) = name.filter(|(holder, _)| *holder != key.1) {
+                tables.names.insert(name, other);
+            }
+            if let Some((old, other)) = old.token().zip(grants)
+                && other.accessor != old.accessor
+            {
+                tables.grants.insert(old.digest, other);
+            }
+        }
+        if let Some(row) = row {
+            tables.derive(key, &row, true);
+        }
+        let grants = |token: &Token| (token.digest, Arc::new(Grants::of(tables, key.0, token)));
+        let changed: Vec<_> = tables.tokens_of(key).into_iter().map(grants).collect();
+        tables.grants.extend(changed);
+    }
+
+    fn all(state: &State) -> impl Iterator<Item = (ObjectKey, Stored)> {
+        pairs(&state.acl.objects)
+    }
+
+    fn count(state: &State) -> usize {
+        state.acl.objects.len()
+    }
+
+    fn weight(_: &ObjectKey, row: Option<&Stored>) -> u64 {
+        row.map_or(0, |row| match &row.claim {
+            Object::Policy(policy) => 256 + policy.rules.len() as u64,
+            Object::AuthMethod(method) => 256 + method.config.len() as u64,
+            _ => 256,
+        })
+    }
+}
+
+/// The secrets of tokens by accessor. A secret never changes, so the history has only those of removed tokens.
+pub(crate) struct Secrets;
+
+impl Rows for Secrets {
+    type Key = (Tenant, Uuid);
+    type Row = Secret;
+    const COUNTED: Option<&'static str> = None;
+
+    fn get(state: &State, key: &(Tenant, Uuid)) -> Option<Secret> {
+        state.acl.secrets.get(key).cloned()
+    }
+
+    fn put(state: &mut State, key: &(Tenant, Uuid), row: Option<Secret>) {
+        replace(&mut Arc::make_mut(&mut state.acl).secrets, key, row);
+    }
+
+    fn all(state: &State) -> impl Iterator<Item = ((Tenant, Uuid), Secret)> {
+        pairs(&state.acl.secrets)
+    }
+
+    fn count(state: &State) -> usize {
+        state.acl.secrets.len()
+    }
+}
+
+impl Tx<'_> {
+    /// Changes the objects of access control.
+    pub fn change_acl(&mut self, change: Change) -> Reply {
+        let done = match change {
+            Change::Create(object, secret) => self.create_object(object, secret),
+            Change::Update(object) => self.update_object(object),
+            Change::Remove(key) => self.remove_object(key),
+            Change::Bootstrap { token, secret, reset } => self.bootstrap(token, secret, reset),
+        };
+        done.map_or(Reply::ConditionFailed, |()| Reply::Done)
+    }
+
+    fn object(&self, key: Key) -> Option<Stored> {
+        Objects::get(self.state, &(self.tenant, key))
+    }
+
+    fn has_name_of_other(&self, object: &Object) -> bool {
+        let holder =
+            name_key(object).and_then(|name| self.state.acl.names.get(&(self.tenant, name)));
+        holder.is_some_and(|key| *key != object.key())
+    }
+
+    fn create_object(&mut self, mut object: Object, secret: Option<Secret>) -> Option<()> {
+        let lacks_method = method_of(&object)
+            .is_some_and(|name| self.object(Kind::AuthMethod.key(name)).is_none());
+        if self.object(object.key()).is_some() || self.has_name_of_other(&object) || lacks_method {
+            return None;
+        }
+        if let Object::Token(token) = &mut object {
+            let secret = secret?;
+            let presented = crate::Token::new(&secret.0);
+            token.digest = presented.digest();
+            let is_taken = self.state.acl.grants.contains_key(&token.digest);
+            if is_taken || presented.is_anonymous() != (token.accessor == ANONYMOUS) {
+                return None;
+            }
+            self.write::<Secrets>(&(self.tenant, token.accessor), Some(secret));
+        }
+        self.write_object(object.key(), Some(object));
+        Some(())
+    }
+
+    fn update_object(&mut self, mut object: Object) -> Option<()> {
+        let old = self.object(object.key()).filter(|_| !self.has_name_of_other(&object))?;
+        if let (Object::Token(new), Some(old)) = (&mut object, old.token()) {
+            new.digest = old.digest;
+        }
+        self.write_object(object.key(), Some(object));
+        Some(())
+    }
+
+    fn remove_object(&mut self, key: Key) -> Option<()> {
+        match &self.object(key.clone())?.claim {
+            Object::Token(token) if token.accessor == ANONYMOUS => return None,
+            Object::Policy(it) if [GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY].contains(&it.id) => {
+                return None;
+            }
+            Object::Token(token) => self.write::<Secrets>(&(self.tenant, token.accessor), None),
+            Object::AuthMethod(method) => {
+                let all = |kind| self.state.acl.of_kind(self.tenant, kind);
+                let is_its =
+                    |row: &&Stored| method_of(row).is_some_and(|of| Folded::same(of, &method.name));
+                let rows = all(Kind::BindingRule).chain(all(Kind::Token)).filter(is_its);
+                let keys: Vec<Key> = rows.map(|row| row.key()).collect();
+                keys.into_iter().for_each(|key| _ = self.remove_object(key));
+            }
+            _ => {}
+        }
+        self.write_object(key, None);
+        Some(())
+    }
+
+    fn bootstrap(&mut self, token: Token, secret: Secret, reset: Index) -> Option<()> {
+        let key = Object::Bootstrapped.key();
+        if self.object(key.clone()).map_or(Index(0), |row| row.modified) != reset {
+            return None;
+        }
+        self.create_object(Object::Token(token), Some(secret))?;
+        self.write_object(key, Some(Object::Bootstrapped));
+        Some(())
+    }
+
+    fn write_object(&mut self, key: Key, object: Option<Object>) {
+        let old = self.object(key.clone());
+        let row = object.map(|object| Arc::new(self.row(object, old.as_deref())));
+        let key = (self.tenant, key);
+        for watch in self.state.acl.watches(&key, row.as_ref()) {
+            self.touched.touch(watch);
+        }
+        self.replace::<Objects>(&key, old, row);
+        self.state.tables.acl = self.index;
+    }
+}

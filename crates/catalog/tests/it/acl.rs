@@ -1,0 +1,339 @@
+//! Rules decide as Consul's do, and tokens follow their policies through every change, snapshot and replica.
+
+use crate::bytes::{load, save};
+use crate::golden::check_bytes;
+use crate::samples::entry;
+use catalog::acl::{Access, Change, Resource, Rules, templates};
+use catalog::format::{decode_entry, encode_entry};
+use catalog::{Acl, Authorizer, Command, Entry, Interests, Outcome, Replica, Reply, View, apply};
+use model::acl::{
+    AuthMethod, BindingRule, Enabled, Identity, Kind, Links, Object, Policy, Role, Secret,
+    Settings, Templated, Token,
+};
+use model::{Index, Nanos, Tenant, Timestamp};
+use proptest::prelude::*;
+use uuid::Uuid;
+
+fn id(number: u8) -> Uuid {
+    Uuid::from_u128(100 + u128::from(number))
+}
+
+fn policy(number: u8, rules: &str) -> Object {
+    let name = format!("p{number}").into();
+    Object::Policy(Policy { id: id(number), name, rules: rules.into(), ..Policy::default() })
+}
+
+fn links(policies: &[u8], roles: &[u8]) -> Links {
+    let ids = |numbers: &[u8]| numbers.iter().copied().map(id).collect();
+    Links { policies: ids(policies), roles: ids(roles), ..Links::default() }
+}
+
+fn create(token: Token, secret: &str) -> Change {
+    Change::Create(Object::Token(token), Some(Secret(secret.into())))
+}
+
+fn token(number: u8, links: Links) -> Change {
+    create(Token { accessor: id(number), links, ..Token::default() }, &format!("s{number}"))
+}
+
+fn enabled(default_allows: bool) -> Change {
+    let settings = Settings { default_allows, checks_key_lists: true };
+    Change::Create(Object::Enabled(Enabled { settings, datacenter: "dc1".into() }), None)
+}
+
+fn entry_of(changes: impl IntoIterator<Item = Change>) -> Entry {
+    let commands = changes.into_iter().map(|change| Command::Acl(Box::new(change))).collect();
+    Entry { request: None, ..entry(commands) }
+}
+
+fn after(view: &View, changes: impl IntoIterator<Item = Change>) -> View {
+    apply(view, [(Index(view.index().0 + 1), entry_of(changes))]).view
+}
+
+fn rights(view: &View, number: u8) -> Authorizer {
+    view.authorizer(&catalog::Token::new(&format!("s{number}")))
+}
+
+/// The rights of a token with these policies.
+fn with(default_allows: bool, policies: &[&str]) -> Authorizer {
+    let numbers: Vec<u8> = (0..).take(policies.len()).collect();
+    let all =
+        numbers.iter().zip(policies).map(|(n, rules)| Change::Create(policy(*n, rules), None));
+    let all = all.chain([enabled(default_allows), token(0, links(&numbers, &[]))]);
+    rights(&after(&View::default(), all), 0)
+}
+
+#[test]
+fn hcl_and_both_forms_of_json_are_the_same_rules() {
+    let hcl = "\u{feff}# a comment\r\nKey_Prefix \"a/\" {\r\n Policy = \"WRITE\"\r\n}\r\noperator = \"read\"";
+    let map = r#"{"key_prefix": {"a/": {"policy": "write"}}, "operator": "read", "acl": ""}"#;
+    let list = r#"{"key_prefix": [{"a/": [{"policy": "write"}]}], "operator": "read"}"#;
+    assert_eq!([hcl, list].map(Rules::parse), [map, map].map(Rules::parse));
+    assert!(with(false, &[hcl]).key_write("a/b"));
+    let misspelt = Rules::parse(r#"servce "web" { policy = "deny" }"#).expect("accepted");
+    assert_eq!(misspelt.ignored(), ["servce"]);
+}
+
+#[test]
+fn invalid_rules_are_refused_with_their_place() {
+    for (text, expected) in [
+        (
+            "\nnode \"a\" { policy = \"list\" }",
+            "line 2, column 21: Invalid node policy: \"list\" is not",
+        ),
+        ("key \"a\" { }", "Invalid key policy: \"a\" has none"),
+        ("acl = true", "Invalid acl policy: a bool is not read, write or deny"),
+        ("service = \"read\"", "expected a block"),
+        ("key \"a\" {", "line 1"),
+        ("quota \"q\" { keys = -1 }", "keys of quota \"q\" must be a whole number"),
+        ("quota \"q\" { key = 1 }", "quota \"q\" has no key \"key\""),
+        ("quota \"a b\" { }", "the name of quota \"a b\""),
+    ] {
+        let error = Rules::parse(text).expect_err(text).to_string();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn the_default_policy_never_gives_acls_and_mesh_follows_operator() {
+    let open = with(true, &[]);
+    assert!(open.operator_write() && !open.acl_read() && !open.acl_write());
+    assert!(with(false, &["operator = \"write\""]).mesh_write());
+    assert!(!with(false, &["operator = \"write\"", "mesh = \"read\""]).mesh_write());
+    let [management, read_only] =
+        templates::built_in_policies().map(|it| with(false, &[&it.rules]));
+    for resource in Resource::ALL {
+        assert!(management.allows_all(resource, "", Access::Write), "{resource:?}");
+        assert!(read_only.allows_all(resource, "", Access::Read), "{resource:?}");
+        assert!(!read_only.allows_any(resource, Access::Write), "{resource:?}");
+    }
+}
+
+#[test]
+fn another_case_evades_no_rule_for_a_service_and_the_reason_names_the_rule() {
+    let rights = with(true, &[r#"service "Db" { policy = "deny" } key "a" { policy = "deny" }"#]);
+    assert!(!rights.service_read("dB") && !rights.intention_read("db") && rights.key_read("A"));
+    let reason = rights.reason(Resource::Service, "DB", Access::Read);
+    assert_eq!(reason, r#"policy "p0" has the rule service "db" { policy = "deny" }"#);
+    assert!(
+        rights.reason(Resource::Key, "", Access::Write).ends_with(r#"key "a" { policy = "deny" }"#)
+    );
+}
+
+#[test]
+fn identities_and_policies_apply_only_in_their_datacenters() {
+    let of =
+        |name: &str, place: &str| Identity { name: name.into(), datacenters: vec![place.into()] };
+    let rules = "operator = \"read\"".into();
+    let far = Policy { id: id(0), rules, datacenters: vec!["dc2".into()], ..Policy::default() };
+    let dns = Templated { template: "builtin/dns".into(), ..Templated::default() };
+    let (services, nodes) = (vec![of("web", "dc1"), of("db", "dc2")], vec![of("n1", "dc1")]);
+    let links = Links { services, nodes, templated: vec![dns], ..links(&[0], &[]) };
+    let changes = [Change::Create(Object::Policy(far), None), token(0, links), enabled(false)];
+    let rights = rights(&after(&View::default(), changes), 0);
+    assert!(rights.service_write("web") && rights.service_write("web-sidecar-proxy"));
+    assert!(rights.node_write("n1") && rights.query_read("q") && rights.service_read("db"));
+    assert!(!rights.service_write("db") && !rights.node_write("n2") && !rights.operator_read());
+}
+
+#[test]
+fn a_token_expires_by_the_later_of_two_clocks() {
+    let view = after(&View::default(), [enabled(true)]);
+    let expiring = |number, end| {
+        let token =
+            Token { accessor: id(number), expires: Some(Timestamp(end)), ..Token::default() };
+        create(token, &format!("s{number}"))
+    };
+    let now = view.time().0;
+    let view = after(&view, [expiring(0, now), expiring(1, now + 1)]);
+    assert!(rights(&view, 0).is_unknown() && !rights(&view, 0).key_read("a"));
+    assert!(rights(&view, 1).key_read("a") && rights(&view, 2).is_unknown());
+    let mut late = catalog::Token::new("s1");
+    late.present_at(Timestamp(now + 1));
+    assert!(view.authorizer(&late).is_unknown());
+}
+
+#[test]
+fn the_stricter_of_the_own_and_the_leaders_settings_applies() {
+    let on = |default_allows| Acl::On(Settings { default_allows, checks_key_lists: false });
+    for (own, leader, allows) in [
+        (Acl::Off, false, false),
+        (on(true), false, false),
+        (on(false), true, false),
+        (on(true), true, true),
+    ] {
+        let view = after(&View::new(own), [enabled(leader)]);
+        assert_eq!(view.authorizer(&catalog::Token::default()).key_read("a"), allows, "{own:?}");
+    }
+}
+
+fn everything() -> Vec<Change> {
+    let identity = Identity { name: "web".into(), datacenters: vec!["dc1".into()] };
+    let datacenters = vec!["dc1".into()];
+    let templated = Templated { template: "builtin/node".into(), name: "n1".into(), datacenters };
+    let (services, nodes) = (vec![identity.clone()], vec![identity]);
+    let links = Links { services, nodes, templated: vec![templated], ..links(&[0], &[1]) };
+    let method = AuthMethod {
+        name: "M".into(),
+        kind: "jwt".into(),
+        display_name: "shown".into(),
+        description: "a method".into(),
+        max_token_ttl: Nanos::seconds(60),
+        token_locality: "global".into(),
+        config: "{}".into(),
+    };
+    let rule = BindingRule {
+        id: id(2),
+        description: "a rule".into(),
+        auth_method: "m".into(),
+        selector: "value.a == b".into(),
+        bind_type: "service".into(),
+        bind_name: "web".into(),
+        bind_variable: Some("v".into()),
+    };
+    let role =
+        Role { id: id(1), name: "r".into(), description: "a role".into(), links: links.clone() };
+    let login = Token {
+        accessor: id(3),
+        description: "a login".into(),
+        links,
+        is_local: true,
+        auth_method: "m".into(),
+        created: Timestamp(5),
+        expires: Some(Timestamp(u64::MAX)),
+        ..Token::default()
+    };
+    let first = Token { accessor: id(4), ..Token::default() };
+    let objects =
+        [policy(0, ""), Object::Role(role), Object::AuthMethod(method), Object::BindingRule(rule)];
+    let mut all: Vec<_> = objects.into_iter().map(|it| Change::Create(it, None)).collect();
+    all.extend([enabled(false), create(login, "s3"), token(5, Links::default())]);
+    all.push(Change::Bootstrap { token: first, secret: Secret("s4".into()), reset: Index(0) });
+    all.extend([
+        Change::Update(policy(0, "acl = \"read\"")),
+        Change::Remove(Kind::Token.key(id(5))),
+    ]);
+    all
+}
+
+#[test]
+fn the_entry_and_the_snapshot_keep_their_bytes() {
+    let bytes = encode_entry(&entry_of(everything()));
+    check_bytes(11, "entry-acl.bin", &bytes);
+    assert_eq!(decode_entry(&bytes), Ok(entry_of(everything())));
+    let view = after(&View::default(), everything());
+    check_bytes(11, "snapshot.bin", &save(&view));
+    assert_eq!(&load(&save(&view)).expect("read"), view.state());
+}
+
+#[test]
+fn a_change_against_the_rules_of_the_table_changes_nothing() {
+    let view = after(&View::default(), everything());
+    let Object::Policy(taken) = policy(0, "") else { unreachable!("it is a policy") };
+    let new = Token { accessor: id(9), ..Token::default() };
+    for change in [
+        Change::Create(Object::Policy(Policy { id: id(9), name: "P0".into(), ..taken }), None),
+        Change::Update(policy(9, "")),
+        create(new.clone(), "s3"),
+        create(new.clone(), "anonymous"),
+        create(Token { auth_method: "other".into(), ..new.clone() }, "s9"),
+        Change::Bootstrap { token: new, secret: Secret("s9".into()), reset: Index(0) },
+    ] {
+        let applied = apply(&view, [(Index(9), entry_of([change.clone()]))]);
+        assert_eq!(applied.outcomes, [Outcome::Done(vec![Reply::ConditionFailed])], "{change:?}");
+        assert!(applied.touched.is_empty(), "{change:?}");
+    }
+    let view = after(&view, [Change::Remove(Kind::AuthMethod.key("m"))]);
+    assert!(rights(&view, 3).is_unknown() && !rights(&view, 4).is_unknown());
+    assert_eq!(view.acl(Tenant::DEFAULT).all(Kind::BindingRule).count(), 0);
+}
+
+type Line = (bool, String, Access);
+
+fn lines() -> impl Strategy<Value = Vec<Line>> {
+    let access =
+        proptest::sample::select(&[Access::Read, Access::List, Access::Write, Access::Deny]);
+    proptest::collection::vec((any::<bool>(), "[ab]{0,3}", access), 0..5)
+}
+
+fn text(lines: &[Line]) -> String {
+    let line = |(is_prefix, name, access): &Line| {
+        let kind = if *is_prefix { "key_prefix" } else { "key" };
+        format!("{kind} {name:?} {{ policy = {:?} }}\n", access.as_str())
+    };
+    lines.iter().map(line).collect()
+}
+
+fn changes() -> impl Strategy<Value = Change> {
+    let numbers = || proptest::collection::vec(0..3u8, 0..3);
+    (0..9, 0..3u8, lines(), numbers(), numbers()).prop_map(|(kind, n, lines, policies, roles)| {
+        let name = format!("r{}", policies.len()).into();
+        let role = Role { id: id(n), name, links: links(&policies, &[]), ..Role::default() };
+        match kind {
+            0 | 1 => Change::Create(policy(n, &text(&lines)), None),
+            2 => Change::Update(policy(n, &text(&lines))),
+            3 => Change::Create(Object::Role(role), None),
+            4 => Change::Update(Object::Role(role)),
+            5 | 6 => create(
+                Token { accessor: id(n), links: links(&policies, &roles), ..Token::default() },
+                &format!("s{}", roles.len()),
+            ),
+            _ => Change::Remove([Kind::Policy, Kind::Role, Kind::Token][roles.len()].key(id(n))),
+        }
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..ProptestConfig::with_cases(200)
+    })]
+
+    #[test]
+    fn rules_decide_as_a_search_of_all_of_them_does(
+        policies in proptest::collection::vec(lines(), 0..4),
+        default in any::<bool>(),
+        name in "[ab]{0,3}",
+    ) {
+        let texts: Vec<String> = policies.iter().map(|lines| text(lines)).collect();
+        let rights = with(default, &texts.iter().map(String::as_str).collect::<Vec<_>>());
+        let expected = |name: &str, needed: Access| {
+            let matches = |(is_prefix, of, _): &&Line| if *is_prefix { name.starts_with(of) } else { name == of };
+            let best = policies.iter().flatten().filter(matches).max_by_key(|it| (!it.0, it.1.len(), it.2));
+            best.map_or(default, |it| it.2 != Access::Deny && it.2 >= needed)
+        };
+        for needed in [Access::Read, Access::List, Access::Write] {
+            prop_assert_eq!(rights.allows(Resource::Key, &name, needed), expected(&name, needed));
+        }
+        let mut below = vec![name.clone()];
+        for _ in 0..4 {
+            below = below.iter().flat_map(|it| ["", "a", "b", "c"].map(|more| format!("{it}{more}"))).collect();
+        }
+        prop_assert_eq!(rights.key_write_prefix(&name), below.iter().all(|it| expected(it, Access::Write)));
+    }
+
+    #[test]
+    fn rights_are_the_same_after_a_snapshot_and_on_an_agent_and_their_changes_wake(
+        batches in proptest::collection::vec(proptest::collection::vec(changes(), 1..6), 1..12),
+    ) {
+        let (mut view, mut replica) = (after(&View::default(), [enabled(false)]), Replica::default());
+        for batch in batches {
+            let next = apply(&view, [(Index(view.index().0 + 1), entry_of(batch))]);
+            let changes = next.view.changes(replica.position(), None, &Interests::default(), &[]);
+            let on_agent = replica.apply(changes, &[]);
+            prop_assert_eq!(&load(&save(&next.view)).expect("read"), next.view.state());
+            let held = replica.view(Acl::Off, Interests::default());
+            for number in 0..3 {
+                let (now, there) = (rights(&next.view, number), rights(&held, number));
+                prop_assert_eq!((&now, now.accessor()), (&there, there.accessor()));
+                let watch = catalog::Token::new(&format!("s{number}")).watch();
+                let is_woken = next.touched.concerns(&watch) && on_agent.concerns(&watch);
+                prop_assert!(is_woken || now == rights(&view, number));
+                let secrets = held.restricted(Default::default());
+                prop_assert_eq!(secrets.secret_of(Tenant::DEFAULT, id(number)), Ok(None));
+            }
+            view = next.view;
+        }
+    }
+}

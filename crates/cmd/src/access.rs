@@ -1,0 +1,157 @@
+//! The agent's own tokens from the configuration, the API and the data directory; the audit files; and what is open.
+
+use crate::config::{AccessControl, Config};
+use crate::logs::RotatingFile;
+use anyhow::Context;
+use catalog::{Acl, Token};
+use httpapi::{AccessSettings, AuditLog};
+use model::acl::Secret;
+use seams::{AgentTokens, TokenUse};
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use tracing::warn;
+
+/// The tokens of this agent, and where they come from.
+#[derive(Default)]
+pub struct Tokens {
+    /// The present ones.
+    pub present: AgentTokens,
+    /// Those of the configuration that was applied last.
+    configured: [Secret; TokenUse::ALL.len()],
+    /// `acl-tokens.json`, as Consul keeps it; `None` without `enable_token_persistence`.
+    file: Option<PathBuf>,
+    /// The secrets in that file, by use.
+    kept: BTreeMap<String, String>,
+}
+
+impl Tokens {
+    /// Those of the configuration, and in their place those that were kept in the data directory.
+    pub fn load(access: &AccessControl, data: Option<&Path>) -> anyhow::Result<Tokens> {
+        let file = data.filter(|_| access.keeps_tokens).map(|data| data.join("acl-tokens.json"));
+        let mut tokens = Tokens { file, ..Tokens::default() };
+        if let Some(file) = tokens.file.as_ref().filter(|file| file.exists()) {
+            let bytes =
+                fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+            // The parser's error may quote a secret.
+            tokens.kept = serde_json::from_slice(&bytes).ok().with_context(|| {
+                format!(
+                    "{} is damaged; remove it, and set the agent's tokens again",
+                    file.display()
+                )
+            })?;
+        }
+        for of in TokenUse::ALL {
+            tokens.present.set(of, Token::new(tokens.kept_for(of).unwrap_or_default()));
+        }
+        tokens.follow(access);
+        Ok(tokens)
+    }
+
+    fn kept_for(&self, of: TokenUse) -> Option<&str> {
+        let kept = of.names().iter().find_map(|name| self.kept.get(*name));
+        kept.map(String::as_str).filter(|secret| !secret.is_empty())
+    }
+
+    /// Applies the tokens that have changed in the configuration.
+    pub fn follow(&mut self, access: &AccessControl) {
+        for (of, (old, new)) in
+            TokenUse::ALL.into_iter().zip(self.configured.iter().zip(&access.tokens))
+        {
+            match self.kept_for(of) {
+                _ if old == new => {}
+                None => self.present.set(of, Token::new(&new.0)),
+                Some(kept) if new.0 == *kept => {}
+                Some(_) => warn!(
+                    key = format!("acl.tokens.{}", of.names()[0]),
+                    "token of the configuration is not used, because one that was set by the API is kept"
+                ),
+            }
+        }
+        self.configured = access.tokens.clone();
+    }
+
+    /// Replaces a token. If it cannot be kept, nothing changes.
+    pub fn set(&mut self, of: TokenUse, secret: &Secret) -> Result<(), String> {
+        if let Some(file) = &self.file {
+            let mut kept = self.kept.clone();
+            kept.retain(|name, _| !of.names().contains(&name.as_str()));
+            kept.insert(of.names()[0].to_owned(), secret.0.to_string());
+            write(file, &kept)
+                .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+            self.kept = kept;
+        }
+        self.present.set(of, Token::new(&secret.0));
+        Ok(())
+    }
+}
+
+/// Writes the file completely or not at all, readable by its owner only.
+fn write(file: &Path, secrets: &BTreeMap<String, String>) -> io::Result<()> {
+    let new = file.with_extension("new");
+    let mut out =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+    out.write_all(&serde_json::to_vec(secrets)?)?;
+    out.sync_all()?;
+    fs::rename(&new, file)?;
+    file.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+}
+
+#[derive(Debug)]
+struct AuditFiles(Mutex<Vec<RotatingFile>>);
+
+impl AuditLog for AuditFiles {
+    fn append(&self, line: &[u8]) {
+        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        files.iter_mut().for_each(|file| file.write(line));
+    }
+}
+
+/// The settings for the HTTP APIs. Opens the audit files.
+pub fn settings(access: &AccessControl, tokens: AgentTokens) -> anyhow::Result<AccessSettings> {
+    let open = |(path, rotation): &(PathBuf, _)| {
+        let file = RotatingFile::open(path, "audit.json", *rotation);
+        file.with_context(|| format!("cannot create the audit file {}", path.display()))
+    };
+    let files = access.audit.iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
+    let audit =
+        (!files.is_empty()).then(|| Arc::new(AuditFiles(files.into())) as Arc<dyn AuditLog>);
+    Ok(AccessSettings {
+        tokens,
+        down_policy: access.down_policy,
+        token_ttl: access.token_ttl,
+        audit,
+    })
+}
+
+/// Who may do what over HTTP, in a few words.
+pub fn summary(config: &Config) -> &'static str {
+    match config.access.acl {
+        Acl::Off if config.server => "open: no ACLs",
+        Acl::Off => "open, unless the servers have ACLs",
+        Acl::On(settings) if settings.default_allows => "ACLs, open where no rule denies",
+        Acl::On(_) => "ACLs, denied where no rule allows",
+    }
+}
+
+/// Logs what other machines can reach without a token or a key.
+pub fn warn_of_open_ports(config: &Config, is_encrypted: bool) {
+    let denies = matches!(config.access.acl, Acl::On(settings) if !settings.default_allows);
+    if !denies && config.http.iter().any(|address| !address.is_loopback()) {
+        let hint = "set acl.enabled, and acl.default_policy = \"deny\"";
+        warn!(
+            access = summary(config),
+            hint, "everyone who reaches the HTTP port can change the catalog"
+        );
+    }
+    if !is_encrypted && !config.members.gossip_bind.is_loopback() {
+        let hint = "set encrypt to a key from `rutter keygen`; ACLs do not protect these ports";
+        warn!(
+            hint,
+            "everyone who reaches the ports of gossip and of the servers can join the cluster"
+        );
+    }
+}

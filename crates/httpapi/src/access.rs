@@ -1,0 +1,192 @@
+//! Finds out who sends a request, before its handler runs. What the token may do is decided by `catalog::acl`.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | the limits of a token | `quotas` |
+//! | the line that records a request | `audit` |
+//!
+//! Decision 0028.
+
+pub mod audit;
+pub mod quotas;
+
+use crate::admission::Class;
+use crate::call::Call;
+use crate::context::Context;
+use crate::problem::{Denial, Problem, Unverified};
+use catalog::acl::{Access, Resource};
+use catalog::{Authorizer, Token, View};
+use http::HeaderName;
+use seams::{AgentTokens, Consistency};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// A second token, whose holder may learn which rule withholds something from the first.
+const INSPECTOR: HeaderName = HeaderName::from_static("x-rutter-explain-token");
+
+/// The settings of access control that concern only this agent.
+#[derive(Debug, Clone, Default)]
+pub struct AccessSettings {
+    /// The agent's own tokens.
+    pub tokens: AgentTokens,
+    /// What happens while no leader confirms tokens.
+    pub down_policy: DownPolicy,
+    /// After this time without a leader, the `down_policy` applies to known tokens too.
+    pub token_ttl: Duration,
+    /// Where requests are recorded.
+    pub audit: Option<Arc<dyn audit::AuditLog>>,
+}
+
+/// What happens while no leader confirms tokens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DownPolicy {
+    /// Tokens keep their last known rights, and unknown ones are refused.
+    #[default]
+    ExtendCache,
+    /// All tokens are refused.
+    Deny,
+    /// Everything is allowed, except managing ACLs.
+    Allow,
+}
+
+/// The tokens of a request, for its error and its audit line, which outlive its [`Call`].
+#[derive(Debug, Default)]
+pub struct Caller {
+    /// With the accessor that it had when it was checked; the request may delete it.
+    token: Mutex<(Token, Option<uuid::Uuid>)>,
+    inspector: Option<Token>,
+}
+
+impl Caller {
+    /// The rights of the request's token.
+    pub fn rights(&self, view: &View) -> Authorizer {
+        view.authorizer(&self.token.lock().unwrap_or_else(PoisonError::into_inner).0)
+    }
+
+    /// The public id of the request's token.
+    pub fn accessor(&self) -> Option<uuid::Uuid> {
+        self.token.lock().unwrap_or_else(PoisonError::into_inner).1
+    }
+
+    /// Whether it may learn which rules decide.
+    pub fn may_inspect(&self, view: &View) -> bool {
+        let other = || self.inspector.as_ref().is_some_and(|it| view.authorizer(it).acl_read());
+        self.rights(view).acl_read() || other()
+    }
+
+    /// Adds to a refusal which token lacks the right and, for those who may read ACLs, why.
+    pub fn explain(&self, problem: Problem, context: &Context) -> Problem {
+        let Problem::Denied { right, name, denial: None } = problem else { return problem };
+        let view = context.datacenters.here().reader.view();
+        let rights = self.rights(&view);
+        if rights.is_unknown() {
+            return Problem::Unverified(Unverified::Unknown);
+        }
+        let needed = right
+            .split_once(':')
+            .and_then(|(resource, access)| Resource::named(resource).zip(Access::named(access)));
+        let needed = needed.filter(|_| self.may_inspect(&view));
+        let reason = needed.map(|(resource, access)| rights.reason(resource, &name, access));
+        let denial = Some(Box::new(Denial { accessor: rights.accessor(), reason }));
+        Problem::Denied { right, name, denial }
+    }
+}
+
+fn now() -> model::Timestamp {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    model::Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+}
+
+impl Call {
+    /// Gives a request without a token the agent's, and checks the token if that needs no server. `None` if
+    /// [`Call::confirm_token`] must follow.
+    pub fn check_token(&mut self) -> Option<Result<(), Problem>> {
+        let shared = Arc::clone(&self.shared);
+        let (settings, reader) =
+            (&shared.context.settings.access, &shared.context.datacenters.here().reader);
+        let view = reader.view();
+        let is_known = reader.is_complete() && view.index().0 > 0;
+        if view.acl_settings().is_none() && is_known {
+            return Some(Ok(()));
+        }
+        if self.token.is_anonymous() {
+            self.token = settings.tokens.get(self.dialect().token_use());
+        }
+        self.token.present_at(now());
+        let is_recovery = settings.tokens.is_recovery(&self.token);
+        if is_recovery {
+            self.token.recover(shared.context.identity.node_name.as_str());
+        }
+        let rights = view.authorizer(&self.token);
+        self.remember_token(rights.accessor());
+        let is_open = !self.is_identified && self.dialect().is_open(self.endpoint);
+        if is_recovery || !rights.is_enforced() || is_open {
+            return Some(Ok(()));
+        }
+        let is_down = || {
+            let (has_leader, age) = reader.contact();
+            !has_leader && age > settings.token_ttl
+        };
+        if settings.down_policy != DownPolicy::ExtendCache && is_down() {
+            return Some(self.without_leader());
+        }
+        (!rights.is_unknown()).then(|| self.count_write(&rights))
+    }
+
+    /// Checks a token that this node does not know, and which may just have been created through another.
+    pub async fn confirm_token(&mut self) -> Result<(), Problem> {
+        let reader = Arc::clone(&self.here().reader);
+        let Ok(view) = reader.current(Consistency::Default).await else {
+            return self.without_leader();
+        };
+        let rights = view.authorizer(&self.token);
+        self.must_be_known(&rights)?;
+        self.remember_token(rights.accessor());
+        self.count_write(&rights)
+    }
+
+    /// Goes on with the token that a dialect has found for the request's own credentials; without one, with the
+    /// agent's. For endpoints that are open until then.
+    pub async fn act_as(&mut self, token: Option<&Token>) -> Result<(), Problem> {
+        if let Some(token) = token {
+            self.token = token.clone();
+        }
+        self.is_identified = true;
+        match self.check_token() {
+            Some(checked) => checked,
+            None => self.confirm_token().await,
+        }
+    }
+
+    /// Rejects a token that does not exist or has expired.
+    pub fn must_be_known(&self, rights: &Authorizer) -> Result<(), Problem> {
+        if rights.is_unknown() { Err(Problem::Unverified(Unverified::Unknown)) } else { Ok(()) }
+    }
+
+    fn without_leader(&mut self) -> Result<(), Problem> {
+        if self.context.settings.access.down_policy != DownPolicy::Allow {
+            return Err(Problem::Unverified(Unverified::NoLeader));
+        }
+        self.token.leave_unchecked();
+        self.remember_token(None);
+        Ok(())
+    }
+
+    fn count_write(&self, rights: &Authorizer) -> Result<(), Problem> {
+        if self.class == Class::Write { self.quotas.admit_write(rights) } else { Ok(()) }
+    }
+
+    fn remember_token(&mut self, accessor: Option<uuid::Uuid>) {
+        let inspector = || {
+            let mut token = Token::new(self.request.head.headers.get(INSPECTOR)?.to_str().ok()?);
+            token.present_at(now());
+            Some(token)
+        };
+        let caller = self.caller.take();
+        let caller = caller
+            .unwrap_or_else(|| Arc::new(Caller { inspector: inspector(), ..Caller::default() }));
+        *caller.token.lock().unwrap_or_else(PoisonError::into_inner) =
+            (self.token.clone(), accessor);
+        self.caller = Some(caller);
+    }
+}

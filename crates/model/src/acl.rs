@@ -1,0 +1,284 @@
+//! The objects of access control: tokens, policies, roles, and what a login needs.
+
+use crate::{Nanos, Text, Timestamp};
+use uuid::Uuid;
+
+/// The accessor of the token that requests without one have.
+pub const ANONYMOUS: Uuid = Uuid::from_u128(2);
+
+/// The secret of that token.
+pub const ANONYMOUS_SECRET: &str = "anonymous";
+
+/// The built-in policy that allows everything.
+pub const GLOBAL_MANAGEMENT: Uuid = Uuid::from_u128(1);
+
+/// The built-in policy that allows all reads.
+pub const GLOBAL_READ_ONLY: Uuid = Uuid::from_u128(2);
+
+/// The SHA-256 of a token's secret, by which the token is found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct SecretDigest(pub [u128; 2]);
+
+/// A token's secret, which is never printed.
+#[derive(Clone, PartialEq, Eq, Hash, Default)]
+pub struct Secret(pub Text);
+
+/// A token without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Token {
+    /// Its public id, which logs and errors show.
+    pub accessor: Uuid,
+    /// The digest of its secret.
+    pub digest: SecretDigest,
+    /// What it is for.
+    pub description: Text,
+    /// Where its rights come from.
+    pub links: Links,
+    /// Whether it is valid only in the datacenter that created it.
+    pub is_local: bool,
+    /// The auth method whose login created it; empty for other tokens.
+    pub auth_method: Text,
+    /// When it was created.
+    pub created: Timestamp,
+    /// When it stops being valid.
+    pub expires: Option<Timestamp>,
+}
+
+/// Where the rights of a token or a role come from. A link to an object that was deleted has no effect.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Links {
+    /// The ids of policies.
+    pub policies: Vec<Uuid>,
+    /// The ids of roles; a role has none.
+    pub roles: Vec<Uuid>,
+    /// The services that it acts as.
+    pub services: Vec<Identity>,
+    /// The nodes that it acts as, each in one datacenter.
+    pub nodes: Vec<Identity>,
+    /// Built-in policies with a variable.
+    pub templated: Vec<Templated>,
+}
+
+/// A service or a node that a token acts as.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct Identity {
+    /// Its name.
+    pub name: Text,
+    /// Where this applies; everywhere if empty.
+    pub datacenters: Vec<Text>,
+}
+
+/// A built-in policy with its variable.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub struct Templated {
+    /// The template, such as `builtin/service`.
+    pub template: Text,
+    /// The value of its variable; empty if it has none.
+    pub name: Text,
+    /// Where this applies; everywhere if empty.
+    pub datacenters: Vec<Text>,
+}
+
+/// Rules with a name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Policy {
+    /// Its id.
+    pub id: Uuid,
+    /// Its name, which is unique without regard to case.
+    pub name: Text,
+    /// What it is for.
+    pub description: Text,
+    /// The rules as they were written, in HCL or JSON.
+    pub rules: Text,
+    /// Where it applies; everywhere if empty.
+    pub datacenters: Vec<Text>,
+}
+
+/// Policies and identities with a name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Role {
+    /// Its id.
+    pub id: Uuid,
+    /// Its name, which is unique without regard to case.
+    pub name: Text,
+    /// What it is for.
+    pub description: Text,
+    /// Where its rights come from.
+    pub links: Links,
+}
+
+/// A way to get a token in exchange for the proof of another system.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct AuthMethod {
+    /// Its name, which is its id, without regard to case.
+    pub name: Text,
+    /// Its type, such as `jwt`.
+    pub kind: Text,
+    /// Its name for people.
+    pub display_name: Text,
+    /// What it is for.
+    pub description: Text,
+    /// How long its tokens are valid; 0 for no limit.
+    pub max_token_ttl: Nanos,
+    /// `local`, `global`, or empty for `local`.
+    pub token_locality: Text,
+    /// The settings of its type, as a JSON object.
+    pub config: Text,
+}
+
+/// What a login gets if its proof matches a selector.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct BindingRule {
+    /// Its id.
+    pub id: Uuid,
+    /// What it is for.
+    pub description: Text,
+    /// The name of its auth method.
+    pub auth_method: Text,
+    /// A filter expression; an empty one matches all logins.
+    pub selector: Text,
+    /// `service`, `node`, `role`, `policy` or `templated-policy`.
+    pub bind_type: Text,
+    /// The name of what is linked, which may contain values of the proof.
+    pub bind_name: Text,
+    /// The variable of a templated policy, which may contain such values too.
+    pub bind_variable: Option<Text>,
+}
+
+/// How rules are applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Settings {
+    /// Whether a request without a matching rule is allowed. Managing ACLs never is.
+    pub default_allows: bool,
+    /// Whether listing keys needs the access `list`.
+    pub checks_key_lists: bool,
+}
+
+/// The leader's settings.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Enabled {
+    /// How rules are applied.
+    pub settings: Settings,
+    /// The datacenter, for policies that apply only in some.
+    pub datacenter: Text,
+}
+
+/// Any object of access control.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Object {
+    /// A token.
+    Token(Token),
+    /// A policy.
+    Policy(Policy),
+    /// A role.
+    Role(Role),
+    /// An auth method.
+    AuthMethod(AuthMethod),
+    /// A binding rule.
+    BindingRule(BindingRule),
+    /// Records that the first management token was issued. The index of its row is needed to issue another.
+    Bootstrapped,
+    /// Records that the leader has ACLs enabled, so that all nodes enforce them.
+    Enabled(Enabled),
+}
+
+/// The kinds of objects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// [`Token`].
+    Token,
+    /// [`Policy`].
+    Policy,
+    /// [`Role`].
+    Role,
+    /// [`AuthMethod`].
+    AuthMethod,
+    /// [`BindingRule`].
+    BindingRule,
+    /// [`Object::Bootstrapped`].
+    Bootstrapped,
+    /// [`Enabled`].
+    Enabled,
+}
+
+/// The key of an object: its kind, a slash, and its id in lower case.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Key(pub Text);
+
+impl SecretDigest {
+    /// The digest with these bytes.
+    pub fn from_bytes(bytes: [u8; 32]) -> SecretDigest {
+        let (halves, _) = bytes.as_chunks();
+        SecretDigest([u128::from_be_bytes(halves[0]), u128::from_be_bytes(halves[1])])
+    }
+}
+
+impl Kind {
+    /// Its name, which is stored in keys.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Kind::Token => "token",
+            Kind::Policy => "policy",
+            Kind::Role => "role",
+            Kind::AuthMethod => "auth-method",
+            Kind::BindingRule => "binding-rule",
+            Kind::Bootstrapped => "bootstrap",
+            Kind::Enabled => "enabled",
+        }
+    }
+
+    /// The key of the object of this kind with an id.
+    pub fn key(self, id: impl std::fmt::Display) -> Key {
+        Key(Text::from(format!("{}/{id}", self.as_str()).to_lowercase()))
+    }
+}
+
+impl Object {
+    /// Its key.
+    pub fn key(&self) -> Key {
+        match self {
+            Object::Token(token) => Kind::Token.key(token.accessor),
+            Object::Policy(policy) => Kind::Policy.key(policy.id),
+            Object::Role(role) => Kind::Role.key(role.id),
+            Object::AuthMethod(method) => Kind::AuthMethod.key(&method.name),
+            Object::BindingRule(rule) => Kind::BindingRule.key(rule.id),
+            Object::Bootstrapped => Kind::Bootstrapped.key(""),
+            Object::Enabled(_) => Kind::Enabled.key(""),
+        }
+    }
+
+    /// Its kind.
+    pub fn kind(&self) -> Kind {
+        match self {
+            Object::Token(_) => Kind::Token,
+            Object::Policy(_) => Kind::Policy,
+            Object::Role(_) => Kind::Role,
+            Object::AuthMethod(_) => Kind::AuthMethod,
+            Object::BindingRule(_) => Kind::BindingRule,
+            Object::Bootstrapped => Kind::Bootstrapped,
+            Object::Enabled(_) => Kind::Enabled,
+        }
+    }
+
+    /// The token, if it is one.
+    pub fn token(&self) -> Option<&Token> {
+        match self {
+            Object::Token(token) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// The links of a token or a role.
+    pub fn links(&self) -> Option<&Links> {
+        match self {
+            Object::Token(Token { links, .. }) | Object::Role(Role { links, .. }) => Some(links),
+            _ => None,
+        }
+    }
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Secret(…)")
+    }
+}

@@ -1,0 +1,85 @@
+//! The tokens that an agent uses where a request or a protocol has none.
+
+use catalog::Token;
+use tokio::sync::watch;
+
+/// What a token of an agent is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TokenUse {
+    /// Requests without a token, and DNS and sinks without one of their own.
+    Default,
+    /// DNS, and the HTTP API of Mesos-DNS.
+    Dns,
+    /// A secret that controls this agent also while no server responds.
+    Recovery,
+    /// In Consul, the agent's own writes. Here they need none.
+    Agent,
+    /// In Consul, the services in configuration files. Here they need none.
+    Registration,
+    /// In Consul, the replication between datacenters.
+    Replication,
+}
+
+impl TokenUse {
+    /// All uses.
+    pub const ALL: [TokenUse; 6] = {
+        use TokenUse::*;
+        [Default, Dns, Recovery, Agent, Registration, Replication]
+    };
+
+    /// Its names in `acl.tokens` and in `/v1/agent/token/`: the present one, then older ones.
+    pub fn names(self) -> &'static [&'static str] {
+        match self {
+            TokenUse::Default => &["default", "acl_token"],
+            TokenUse::Dns => &["dns", "dns_token"],
+            TokenUse::Recovery => &["agent_recovery", "agent_master", "acl_agent_master_token"],
+            TokenUse::Agent => &["agent", "acl_agent_token"],
+            TokenUse::Registration => &["config_file_service_registration"],
+            TokenUse::Replication => &["replication", "acl_replication_token"],
+        }
+    }
+
+    /// The use with this name.
+    pub fn named(name: &str) -> Option<TokenUse> {
+        TokenUse::ALL.into_iter().find(|one| one.names().contains(&name))
+    }
+}
+
+/// The present tokens of an agent. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct AgentTokens(watch::Sender<[Token; TokenUse::ALL.len()]>);
+
+impl AgentTokens {
+    /// The token for a use; the anonymous one if none is set. DNS has the default token then.
+    pub fn get(&self, of: TokenUse) -> Token {
+        let all = self.0.borrow();
+        match &all[of as usize] {
+            none if none.is_anonymous() && of == TokenUse::Dns => &all[TokenUse::Default as usize],
+            token => token,
+        }
+        .clone()
+    }
+
+    /// Whether this is the recovery token.
+    pub fn is_recovery(&self, token: &Token) -> bool {
+        !token.is_anonymous()
+            && self.0.borrow()[TokenUse::Recovery as usize].digest() == token.digest()
+    }
+
+    /// Replaces a token.
+    pub fn set(&self, of: TokenUse, token: Token) {
+        self.0.send_if_modified(|all| {
+            std::mem::replace(&mut all[of as usize], token.clone()) != token
+        });
+    }
+
+    /// Completes at the first change after this call.
+    pub fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (mut tokens, kept) = (self.0.subscribe(), self.clone());
+        async move {
+            // It fails only without a sender, and this future has one.
+            let _changed = tokens.changed().await;
+            drop(kept);
+        }
+    }
+}

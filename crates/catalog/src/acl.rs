@@ -118,6 +118,11 @@ impl Token {
         self.digest
     }
 
+    /// When it was presented.
+    pub fn time(&self) -> Timestamp {
+        self.time
+    }
+
     /// Records when it was presented. It has expired if this time or that of the log says so.
     pub fn present_at(&mut self, time: Timestamp) {
         self.time = time;

@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::dialect::{Dialect, Hints};
 use crate::events::Events;
 use crate::face::Mounted;
+use crate::jwt::KeySets;
 use crate::problem::Problem;
 use crate::recent::Recent;
 use crate::routes::Endpoint;
@@ -38,6 +39,8 @@ pub struct Shared {
     pub since: Timestamp,
     /// The reads that were requested with `?cached` before.
     pub recent: Recent,
+    /// The keys of the issuers of JWTs, for logins.
+    pub issuer_keys: KeySets,
     /// The cache of rendered responses and rows.
     pub cache: ResponseCache,
     /// What the quotas of tokens use.

@@ -8,6 +8,7 @@ use crate::call::{Call, Shared};
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
 use crate::events::Events;
+use crate::jwt::KeySets;
 use crate::meters::EndpointMeters;
 use crate::problem::Problem;
 use crate::read;
@@ -72,6 +73,7 @@ pub fn serve(
         scheduler: Scheduler::default(),
         recent: Recent::default(),
         quotas: Default::default(),
+        issuer_keys: KeySets::default(),
         since: Timestamp::now(),
         ending: ending.clone(),
     });

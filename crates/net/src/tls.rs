@@ -8,7 +8,7 @@ use rustls::client::WantsClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, RootCertStore,
     SignatureScheme,
@@ -55,6 +55,22 @@ pub fn authorities(file: &Path) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
     let (added, _) = store.add_parsable_certificates(read);
     if added == 0 { Err(format!("{shown} contains no certificate")) } else { Ok(store) }
+}
+
+/// The certificate authorities in a text in PEM; `None` if it has none.
+pub fn authorities_in(pem: &str) -> Option<RootCertStore> {
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
+    (!store.is_empty()).then_some(store)
+}
+
+/// The `SubjectPublicKeyInfo` in DER of the public key or the certificate in a text in PEM.
+pub fn public_key(pem: &str) -> Option<Vec<u8>> {
+    if let Ok(key) = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()) {
+        return Some(key.to_vec());
+    }
+    let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+    Some(webpki::EndEntityCert::try_from(&certificate).ok()?.subject_public_key_info().to_vec())
 }
 
 /// Begins a client's configuration.

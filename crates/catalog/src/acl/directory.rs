@@ -58,6 +58,11 @@ impl<'v> Directory<'v> {
         self.get(Kind::Token.key(self.tables.grants.get(&token.digest)?.accessor))
     }
 
+    /// The number of objects of all kinds and tenants, without counting them.
+    pub fn count(self) -> usize {
+        self.tables.objects.len()
+    }
+
     /// All objects of a kind, by id.
     pub fn all(self, kind: Kind) -> impl Iterator<Item = &'v Stored> {
         self.tables.of_kind(self.tenant, kind)

@@ -66,6 +66,8 @@ fn sample(pattern: &str) -> (String, &'static str) {
             let body = r#"{"SourceName":"a","DestinationName":"web","Action":"deny"}"#;
             return (format!("{pattern}?source=a&destination=web&by=source&name=a"), body);
         }
+        p if p.starts_with("/v1/acl/") && !p.ends_with('/') => return (pattern.to_owned(), "{}"),
+        p if p.starts_with("/v1/acl/") => return (format!("{pattern}{SESSION}"), "{}"),
         "/v1/health/state/" => "any",
         p if p.contains("/check/") => "c1",
         p if p.contains("/node") => "n1",
@@ -99,13 +101,21 @@ fn sample(pattern: &str) -> (String, &'static str) {
 }
 
 /// Endpoints without access control, because they return nothing that needs protection.
-const OPEN: [&str; 5] = [
+const OPEN: [&str; 11] = [
     "/v1/status/leader",
     "/v1/status/peers",
     "/v1/catalog/datacenters",
     "/v1/agent/token/",
     // It requires the secret of its source instead of a token.
     "/v1/sources/ecs/",
+    "/v1/acl/replication",
+    // They issue tokens to callers that have none.
+    "/v1/acl/bootstrap",
+    "/v1/acl/login",
+    // They concern only the caller's own token.
+    "/v1/acl/logout",
+    "/v1/acl/token/self",
+    "/v1/internal/acl/authorize",
 ];
 
 /// Whether the feature is unsupported or disabled, which is independent of rights.

@@ -246,7 +246,7 @@ fn load(file: &str) -> Result<(Json, String), String> {
 }
 
 /// Converts a file to JSON. Blocks with the same key become a list.
-fn json(tree: Tree) -> Json {
+pub(super) fn json(tree: Tree) -> Json {
     match tree.value {
         Value::List(items) => Json::Array(items.into_iter().map(json).collect()),
         Value::Object(members) => {

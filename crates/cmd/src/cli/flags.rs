@@ -78,6 +78,13 @@ impl ClientFlags {
         connect(self.settings(&variable))
     }
 
+    /// The same without a token, whatever the flags and the environment say.
+    pub fn client_without_token(&self) -> Result<Client, Failure> {
+        let flags = ClientFlags { token: None, token_file: None, ..self.clone() };
+        let env = |name: &str| variable(name).filter(|_| !name.starts_with("CONSUL_HTTP_TOKEN"));
+        connect(flags.settings(&env))
+    }
+
     /// The client's settings; `env` looks up an environment variable.
     fn settings(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
         let or = |flag: &Option<String>, name: &str| {

@@ -4,6 +4,7 @@
 //! on stdout, warnings and errors on stderr. [`go_flags`] rewrites the arguments first, because Go
 //! parses flags differently from clap.
 
+mod acl;
 mod agent;
 mod catalog;
 pub mod child;
@@ -29,6 +30,7 @@ mod keygen;
 mod kv;
 mod leave;
 mod lock;
+mod login;
 mod maint;
 mod manual_pages;
 mod members;
@@ -76,6 +78,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Manage access control: tokens, policies, roles and logins
+    Acl(Box<acl::Acl>),
     /// Run an agent, which serves HTTP and DNS
     Agent(Box<agent::AgentFlags>),
     /// List the datacenters, nodes and services of the catalog
@@ -110,6 +114,10 @@ enum Command {
     Leave(leave::Leave),
     /// Run a program while holding a lock
     Lock(lock::Lock),
+    /// Get a token from an auth method
+    Login(login::Login),
+    /// Delete the token of a login
+    Logout(login::Logout),
     /// Enable or disable maintenance mode for a node or a service
     Maint(maint::Maint),
     /// Write a page for `man` about each command
@@ -152,6 +160,7 @@ impl Command {
         match self {
             Command::Agent(flags) => agent::run(*flags, invoked_as).map_err(Into::into),
             Command::Dev(flags) => dev::run(flags).map_err(Into::into),
+            Command::Acl(command) => command.run(),
             Command::Catalog(command) => command.run(),
             Command::Completion(command) => command.run(tree(invoked_as), invoked_as),
             Command::Config(command) => command.run(),
@@ -167,6 +176,8 @@ impl Command {
             Command::Kv(command) => command.run(),
             Command::Leave(command) => command.run(),
             Command::Lock(command) => command.run(),
+            Command::Login(command) => command.run(),
+            Command::Logout(command) => command.run(),
             Command::Maint(command) => command.run(),
             Command::ManualPages(command) => command.run(tree(invoked_as)),
             Command::Members(command) => command.run(),

@@ -10,6 +10,7 @@ use crate::shell;
 
 const SETS: &[Set] = &[
     Set { name: "python", pins: &["requirements.txt"], install: pip },
+    Set { name: "consul2", pins: &["requirements.txt"], install: pip },
     Set { name: "aws", pins: &["requirements.txt"], install: pip },
     Set { name: "patroni", pins: &["requirements.txt"], install: pip },
     Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },

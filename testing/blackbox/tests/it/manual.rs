@@ -23,7 +23,7 @@ fn pages() -> Result<Vec<PathBuf>> {
 
 #[test]
 fn every_example_works_as_printed() -> Result<()> {
-    let tools = ["curl", "dig", "ip", "sh", "timeout", "unshare"];
+    let tools = ["curl", "dig", "ip", "openssl", "sh", "timeout", "unshare"];
     let test = "every_example_works_as_printed";
     if !present(test, &tools) || installed(test, "aws").is_none() {
         return Ok(());

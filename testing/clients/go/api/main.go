@@ -6,6 +6,7 @@
 // agent needs a `session_ttl_min` of 1 s, so that the session of a killed holder expires soon. With `hold-lock` or
 // `hold-slot` as its first argument, this program is the holder that a scenario kills. With `lead HOST:PORT KEY` it holds
 // a lock as applications do, for tests of clusters. With `neighbours HOST:PORT HOST:PORT` it uses two agents of one cluster.
+// With `acl HOST:PORT` it bootstraps an agent that denies by default, manages its ACLs and logs in.
 package main
 
 import (
@@ -129,6 +130,9 @@ func main() {
 		return
 	case "hold-lock", "hold-slot", "lead":
 		hold(words[0], words[1], words[2])
+		return
+	case "acl":
+		manageACLs(words[1])
 		return
 	case "neighbours":
 		neighbours(client(words[1]), client(words[2]))

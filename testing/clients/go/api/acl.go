@@ -112,7 +112,14 @@ func waitsForARole(c *consul.Client) {
 	holds("a missing role has an index", before.LastIndex > 1)
 	found := make(chan *consul.ACLRole)
 	go func() {
-		found <- read(c.ACL().RoleReadByName("late", &consul.QueryOptions{WaitIndex: before.LastIndex}))
+		// The removal of an expired token changes the index too, possibly before the query arrives.
+		var role *consul.ACLRole
+		for last := before; role == nil; {
+			index := last.LastIndex
+			role, last = meta(c.ACL().RoleReadByName("late", &consul.QueryOptions{WaitIndex: index}))
+			holds("a blocking query returns a newer index", last.LastIndex > index)
+		}
+		found <- role
 	}()
 	created := wrote(c.ACL().RoleCreate(&consul.ACLRole{Name: "late"}, nil))
 	equal("the awaited role", soon("the blocking query returns", found), created)

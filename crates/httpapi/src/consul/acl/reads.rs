@@ -47,6 +47,9 @@ pub const BINDING_RULES: Read = Read::new(&Format, |input| list(input, Kind::Bin
 pub const BINDING_RULE: Read =
     Read::new(&Format, |input| by_id(input, Kind::BindingRule, "binding rule ID"));
 
+/// The parameters that filter the list of tokens. Consul accepts one at a time.
+const TOKEN_FILTERS: [&str; 4] = ["policy", "role", "servicename", "authmethod"];
+
 const NO_TOKEN: &str = "token does not exist: ACL not found";
 
 /// As other reads, except for two kinds of bodies. `Absent` has a text and an index, so that a client can wait for
@@ -125,6 +128,11 @@ fn by_name(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
 
 fn list(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
     let scope = readable(input)?;
+    let filters = TOKEN_FILTERS.iter().filter(|name| input.call.query.given(name).is_some());
+    if kind == Kind::Token && filters.count() > 1 {
+        let text = "can only filter by one of policy, role, serviceName, or methodName at a time";
+        return Err(Problem::invalid(text).into());
+    }
     let shows_secrets = kind == Kind::Token && scope.auth.acl_write();
     if shows_secrets {
         // An agent that holds one secret holds all.

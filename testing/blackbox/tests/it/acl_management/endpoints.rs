@@ -97,6 +97,9 @@ fn wrong_policies_and_roles_are_rejected_with_consuls_words() -> Result<()> {
         PUT role | {{"Name": "a/b"}} | 500 Invalid Role: invalid Name
         PUT role | {{"Name": "s", "Roles": []}} | 400 unknown field "Roles"
         PUT role | {{"Name": "s", "Policies": [{{"Name": "b"}}]}} | 500 No such ACL policy with name "b"
+        GET roles?policy={other} | | 200 []
+        PUT role | {{"Name": "s", "Policies": [{{"Name": "other"}}]}} | 200 {other}
+        GET roles?policy={other} | | 200 "Name": "s"
         GET role/{ABSENT} | | 404 Requested role does not exist
         PUT policy | {{"Name": "b", "Rules": "{huge}"}} | 413"#
     ))
@@ -139,6 +142,7 @@ fn wrong_tokens_are_rejected_with_consuls_words() -> Result<()> {
         PUT token/{id} | {{"ExpirationTTL": "1h"}} | 500 Cannot change expiration time
         PUT token/{ABSENT} | {{}} | 500 Cannot find token
         PUT token/{ABSENT}/clone | | 403 ACL not found
+        GET tokens?role={ABSENT}&authmethod=a | | 500 can only filter by one of
         GET token/{ABSENT} | | 403 token does not exist: ACL not found
         DELETE token/{ABSENT} | | 404 Cannot find token to delete
         DELETE token/{ANONYMOUS} | | 500 not permitted on the anonymous token

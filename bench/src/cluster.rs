@@ -5,6 +5,7 @@
 
 mod failover;
 mod members;
+pub mod snapshots;
 
 use std::time::Duration;
 

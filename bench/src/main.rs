@@ -80,6 +80,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
+    Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },

@@ -134,6 +134,7 @@ fn context(catalog: &Arc<FakeCatalog>) -> Context {
         settings: Settings::default(),
         limits: net::http::Limits::default(),
         datacenters: catalog.datacenters(),
+        backups: None,
         membership: None,
         pool: None,
         log: None,

@@ -20,6 +20,8 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 pub struct Members {
     /// In the order in which they were started.
     pub all: Vec<Member>,
+    /// The ports at which rutter's first servers are joined.
+    gossip: Vec<u16>,
 }
 
 /// A server, and how it is started again.
@@ -33,31 +35,19 @@ pub struct Member {
 impl Members {
     /// Three durable rutter servers that have elected a leader, with Consul's shortest timeouts.
     pub fn rutter() -> Result<Self> {
-        let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
         let gossip = (0..COUNT).map(|_| free_port()).collect::<Result<Vec<u16>>>()?;
-        let mut all = Vec::new();
-        for (number, gossip_port) in gossip.iter().enumerate() {
-            let (directory, http, dns, peer) =
-                (private_directory()?, free_port()?, free_port()?, free_port()?);
-            let mut command = Command::new(&binary);
-            command
-                .args(["agent", "-server", "-bootstrap-expect=3", "-bind=127.0.0.1"])
-                .args(["-retry-interval=1s", "-hcl", "performance { raft_multiplier = 1 }"])
-                .arg(format!("-node=bench{number}"))
-                .arg(format!("-data-dir={}", directory.path().join("data").display()))
-                .arg(format!("-http-port={http}"))
-                .arg(format!("-dns-port={dns}"))
-                .arg(format!("-server-port={peer}"))
-                .arg(format!("-serf-lan-port={gossip_port}"));
-            for other in gossip.iter().filter(|other| *other != gossip_port) {
-                command.arg(format!("-retry-join=127.0.0.1:{other}"));
-            }
-            let server = Server::run(&mut command, directory, http, dns)?;
-            all.push(Member { server, command, peer_port: peer });
-        }
-        let members = Self { all };
+        let start = |(number, port): (usize, &u16)| Member::rutter(number, *port, &gossip);
+        let all = gossip.iter().enumerate().map(start).collect::<Result<_>>()?;
+        let members = Self { all, gossip };
         members.leader()?;
         Ok(members)
+    }
+
+    /// Starts a further rutter server, which joins the others. Does not wait for it.
+    pub fn add(&mut self) -> Result<&Server> {
+        let number = self.all.len();
+        self.all.push(Member::rutter(number, free_port()?, &self.gossip)?);
+        Ok(&self.all[number].server)
     }
 
     /// Three etcd members with their default durability, on the same disk.
@@ -88,7 +78,7 @@ impl Members {
         for member in &mut all {
             member.server.wait(|server| is_healthy(server.http_port))?;
         }
-        Ok(Self { all })
+        Ok(Self { all, gossip: Vec::new() })
     }
 
     /// The process ids.
@@ -118,6 +108,27 @@ impl Members {
 }
 
 impl Member {
+    fn rutter(number: usize, gossip_port: u16, others: &[u16]) -> Result<Member> {
+        let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
+        let (directory, http, dns, peer) =
+            (private_directory()?, free_port()?, free_port()?, free_port()?);
+        let mut command = Command::new(&binary);
+        command
+            .args(["agent", "-server", "-bootstrap-expect=3", "-bind=127.0.0.1"])
+            .args(["-retry-interval=1s", "-hcl", "performance { raft_multiplier = 1 }"])
+            .arg(format!("-node=bench{number}"))
+            .arg(format!("-data-dir={}", directory.path().join("data").display()))
+            .arg(format!("-http-port={http}"))
+            .arg(format!("-dns-port={dns}"))
+            .arg(format!("-server-port={peer}"))
+            .arg(format!("-serf-lan-port={gossip_port}"));
+        for other in others.iter().filter(|other| **other != gossip_port) {
+            command.arg(format!("-retry-join=127.0.0.1:{other}"));
+        }
+        let server = Server::run(&mut command, directory, http, dns)?;
+        Ok(Member { server, command, peer_port: peer })
+    }
+
     /// Starts the killed server again, with the same data and ports.
     pub fn restart(&mut self) -> Result<()> {
         self.server.run_again(&mut self.command)

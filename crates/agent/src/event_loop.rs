@@ -21,7 +21,7 @@ use crate::time::{Jitter, Moment};
 use aliases::{Round, TargetRows};
 use catalog::Conflict;
 use model::{Author, CheckId, Folded, Status};
-use seams::{CatalogAccess, RegisterError, Surroundings};
+use seams::{CatalogAccess, RegisterError, Restores, Surroundings};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -89,6 +89,7 @@ enum Event {
     Ended(Result<(Id, Task), JoinError>),
     TargetsChanged,
     Surrounded(Surroundings),
+    Restored,
     Due,
     Stop,
 }
@@ -213,6 +214,7 @@ impl EventLoop {
         stop: CancellationToken,
     ) {
         let mut surroundings = self.config.surroundings.take();
+        let mut restores = Restores::of(&self.access.reader);
         loop {
             self.start_due_work();
             let due = self.started + self.next_due().0;
@@ -225,6 +227,7 @@ impl EventLoop {
                 Some(ended) = self.tasks.join_next_with_id() => Event::Ended(ended),
                 () = self.target_rows.changed() => Event::TargetsChanged,
                 Some(now) = next(&mut surroundings) => Event::Surrounded(now),
+                () = restores.next() => Event::Restored,
                 () = tokio::time::sleep_until(due) => Event::Due,
                 Some(report) = reports.recv() => Event::Requested(report),
                 request = requests.recv(), if self.accepts_changes() => {
@@ -238,6 +241,7 @@ impl EventLoop {
                 Event::Ended(ended) => self.task_ended(ended),
                 Event::TargetsChanged => self.targets_changed(),
                 Event::Surrounded(now) => self.syncer.surrounded(now, self.now()),
+                Event::Restored => self.syncer.compare_now(self.now()),
                 Event::Due => {
                     self.read_reports(&mut reports);
                     self.timers_due();

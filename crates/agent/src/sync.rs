@@ -96,9 +96,14 @@ impl Syncer {
     pub fn surrounded(&mut self, surroundings: Surroundings, now: Moment) {
         let before = std::mem::replace(&mut self.surroundings, surroundings);
         if surroundings.registered.is_some() && surroundings.registered != before.registered {
-            (self.full_due, self.retry_at) = (now, None);
-            self.is_outdated = self.running.is_some();
+            self.compare_now(now);
         }
+    }
+
+    /// Compares everything immediately, and again if a pass is running.
+    pub fn compare_now(&mut self, now: Moment) {
+        (self.full_due, self.retry_at) = (now, None);
+        self.is_outdated = self.running.is_some();
     }
 
     /// The interval grows by its configured length each time the cluster doubles.

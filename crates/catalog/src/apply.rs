@@ -5,7 +5,7 @@ use crate::state::{State, Tx};
 use crate::tables::Before;
 use crate::tables::history::{HistoryEntry, past_rows};
 use crate::watch::{EntryChanges, Touched};
-use crate::{Refusal, View};
+use crate::{Refusal, View, restore};
 use model::{Index, Timestamp};
 
 /// The result of applying a batch of entries.
@@ -19,7 +19,7 @@ pub struct Applied {
     pub outcomes: Vec<Outcome>,
 }
 
-/// Applies entries in order. How they are grouped into batches has no influence on the state.
+/// Applies entries in order, each with its position in the log. How they are grouped into batches has no influence on the state.
 pub fn apply(view: &View, entries: impl IntoIterator<Item = (Index, Entry)>) -> Applied {
     let mut state = view.state().clone();
     let mut touched = Touched::default();
@@ -42,13 +42,15 @@ pub fn replay(
     outcomes.map(|(index, entry)| apply_one(state, index, entry, &mut touched)).collect()
 }
 
-fn apply_one(state: &mut State, index: Index, entry: Entry, touched: &mut Touched) -> Outcome {
+fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Touched) -> Outcome {
+    let index = Index(position.0 + state.restores.offset);
     assert!(index > state.index, "entry {index} applied after {}", state.index);
     let first_tried = entry.first_tried.unwrap_or(entry.time);
     let time = state.time.max(entry.time).max(first_tried);
     state.index = index;
     state.time = time;
     state.requests.forget(time);
+    state.restores.forget(time);
     if let Some(outcome) = entry.request.and_then(|request| state.requests.outcome(&request)) {
         return outcome.clone();
     }
@@ -80,6 +82,12 @@ fn carry_out(
     touched: &mut Touched,
 ) -> Result<Vec<Reply>, Refusal> {
     state.check_fence(&entry)?;
+    if let [Command::Restore(restore)] = &entry.commands[..] {
+        if state.apply_restore(restore)? {
+            *touched = Touched::everything();
+        }
+        return Ok(vec![Reply::Done]);
+    }
     let (tables, limits) = (state.tables, state.history.limits);
     let mut tx = Tx {
         state,
@@ -145,6 +153,7 @@ impl Tx<'_> {
             Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
             Command::PutVipRange(range, hold) => return Ok(self.put_vip_range(range, hold)),
             Command::PutAutopilot(it, unchanged) => return Ok(self.put_autopilot(*it, unchanged)),
+            Command::Restore(_) => return Err(restore::refusal("its entry has other commands")),
         }
         Ok(Reply::Done)
     }

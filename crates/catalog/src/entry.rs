@@ -116,6 +116,8 @@ pub enum Command {
     PutVipRange(crate::vip::Range, model::Nanos),
     /// Replace the configuration of autopilot; with an index only if it was last modified at that one.
     PutAutopilot(Box<model::Autopilot>, Option<Index>),
+    /// A step of restoring a backup.
+    Restore(Box<crate::Restore>),
 }
 
 /// A change of the lease of a source.

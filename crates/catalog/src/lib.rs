@@ -7,7 +7,7 @@
 //! `why` decides which instances are withheld from a response, and why. DNS and HTTP use it both for
 //! their responses and to explain them.
 //!
-//! Decisions 0000, 0004, 0006, 0015, 0020, 0024.
+//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026.
 
 pub mod acl;
 mod apply;
@@ -24,6 +24,7 @@ pub mod query;
 mod reconcile;
 mod refusal;
 mod replica;
+mod restore;
 mod same_task;
 mod state;
 mod tables;
@@ -47,6 +48,7 @@ pub use reconcile::{
 };
 pub use refusal::{REFUSAL_TEXT, Refusal};
 pub use replica::{Changes, Position, Replica};
+pub use restore::{LARGEST_RESTORE_BYTES, Restore, RestoreStep};
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;
 pub use tables::history::HistoryEntry;

@@ -82,6 +82,9 @@ pub enum Refusal {
     /// The name of a prepared query is the id of one.
     #[error("the name {0:?} is the id of a prepared query")]
     QueryNameIsId(Text),
+    /// A step of a restore cannot be applied, for this reason.
+    #[error("the snapshot was not restored, and nothing changed: {0}")]
+    NotRestored(Text),
 }
 
 impl Refusal {
@@ -122,6 +125,7 @@ impl Refusal {
             Refusal::QueryNameTaken(name) => Refusal::QueryNameTaken(text(name)),
             Refusal::SessionWithoutNode
             | Refusal::QueryNameIsId(_)
+            | Refusal::NotRestored(_)
             | Refusal::InvalidSession(_)
             | Refusal::TooLateToKnow
             | Refusal::CloudMap(_) => self,

@@ -8,6 +8,7 @@
 
 use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::restore::Restores;
 use crate::tables::Before;
 use crate::tables::cloud_map::CloudMap;
 use crate::tables::history::History;
@@ -63,6 +64,7 @@ pub struct State {
     pub(crate) autopilot: Option<Arc<Row<model::Autopilot>>>,
     pub(crate) requests: Requests,
     pub(crate) history: History,
+    pub(crate) restores: Restores,
 }
 
 /// The index of the last change of each table; they never decrease.
@@ -92,6 +94,8 @@ pub struct TableIndexes {
     pub coordinates: Index,
     /// The last change of a token, a policy or another object of access control.
     pub acl: Index,
+    /// The last restore of a backup.
+    pub restored: Index,
 }
 
 /// The indexes of a service that has instances.

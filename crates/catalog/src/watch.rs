@@ -39,6 +39,8 @@ pub enum Watch {
     Acl(Tenant),
     /// The rights of one token, by a part of its digest.
     Rights(u64),
+    /// No row: it is touched only with everything, as by a restore.
+    Everything,
 }
 
 impl Watch {

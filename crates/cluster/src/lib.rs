@@ -11,20 +11,24 @@
 //! | what a server does with the members: as the leader, and otherwise | `duties/servers`, `duties/roster`; `following` |
 //! | events, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | a client agent, and what a server does for it | `client/`; `agents/` |
+//! | backups; recovery from a lost majority | `backups/`; `peers_file` |
+//! | servers of different versions | `formats` |
 //! | metrics | `meters`, `member_counts` |
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
 //!
-//! Decisions 0001, 0004, 0006, 0022.
+//! Decisions 0001, 0004, 0006, 0022, 0026.
 
 mod addresses;
 mod agents;
 mod autopilot;
+mod backups;
 mod client;
 mod clock;
 mod coordinates;
 mod duties;
 mod following;
+mod formats;
 mod forward;
 mod founding;
 mod health;
@@ -40,6 +44,7 @@ mod meters;
 mod neighbours;
 mod network;
 mod options;
+mod peers_file;
 mod pool;
 mod port;
 mod reader;
@@ -49,11 +54,13 @@ mod start;
 mod tags;
 mod writer;
 
+pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
 pub use client::{Client, start_client};
 pub use coordinates::publish_coordinate;
 pub use duties::acl::AclSetup;
 pub use duties::members::ServerRow;
 pub use meters::Meters;
 pub use options::{ClientOptions, Expect, Join, Network, Options};
+pub use peers_file::PeersFileError;
 pub use pool::pool;
 pub use start::{Cluster, StartError, start};

@@ -18,6 +18,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// The view of this node, and everything that is notified of a new one.
 pub(crate) struct Published {
@@ -120,7 +121,11 @@ impl Fsm for Machine {
         }
         self.meters.batch.observe(entries.len() as f64);
         let began = Instant::now();
-        let applied = apply(&self.published.view.load(), entries);
+        let is_restore = |command: &_| matches!(command, catalog::Command::Restore(_));
+        let is_long =
+            entries.iter().any(|(_, entry)| entry.commands.first().is_some_and(is_restore));
+        let run = || apply(&self.published.view.load(), entries);
+        let applied = if is_long { without_runtime(run) } else { run() };
         self.published.publish(applied.view, &applied.touched);
         self.meters.publish.observe(began.elapsed().as_secs_f64());
         self.published.waiters.wake(&applied.touched);
@@ -149,6 +154,14 @@ impl Fsm for Machine {
         self.published.publish(view, &Touched::everything());
         self.published.waiters.wake(&Touched::everything());
         Ok(())
+    }
+}
+
+/// Runs work that may take seconds, while other threads run the tasks of this one: heartbeats among them.
+fn without_runtime<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::addresses::Addresses;
 use crate::agents::{Agents, Feeds};
 use crate::autopilot::Settings;
+use crate::backups::ServerBackups;
 use crate::duties::members::ServerRow;
 use crate::following::follow;
 use crate::forward::Connected;
@@ -15,7 +16,6 @@ use crate::options::{Expect, Network};
 use crate::port::Port;
 use crate::start::{StartError, secrets};
 use crate::tags::ServerTags;
-use catalog::format;
 use consensus::Consensus;
 use gossip::{Gossip, Member, Status, Tags};
 use std::io;
@@ -33,6 +33,9 @@ pub(crate) struct Neighbours<'s> {
     pub kept: Kept,
     pub addresses: Arc<Addresses>,
     pub autopilot: Arc<Settings>,
+    /// The newest format that this server reads.
+    pub format: u32,
+    pub backups: Arc<ServerBackups>,
 }
 
 /// The members, the tasks to abort at the end, and why the configured nodes could not be joined.
@@ -56,6 +59,7 @@ impl Neighbours<'_> {
             error!("{REMOVED}");
         }
         let (secrets, addresses) = (secrets(&network.keys), Arc::clone(&self.addresses));
+        let backups = Arc::clone(&self.backups);
         let options = gossip::Options {
             name: own.name.clone(),
             id: own.id,
@@ -78,6 +82,7 @@ impl Neighbours<'_> {
                 writer: Arc::clone(&connected.writer),
                 members: Arc::clone(&members),
                 feeds: Arc::clone(feeds),
+                backups,
             }),
             servers: Arc::new(Operator(Arc::clone(&members))),
         };
@@ -127,7 +132,7 @@ impl Neighbours<'_> {
         let tags = ServerTags {
             log: status.node_id,
             cluster: status.cluster_id.filter(|_| status.last_log_index > 0),
-            format: format::FORMAT,
+            format: self.format,
             is_removed: self.kept.is_removed(),
             ..ServerTags::default()
         };

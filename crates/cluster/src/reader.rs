@@ -110,8 +110,17 @@ impl seams::Reader for Reader {
         Box::pin(async move {
             // A server that is alone has everything that its clients can have read.
             if self.view().index() < index && self.leased().is_none() {
-                // If it does not get there in time, the index may be from another history.
-                let _ = self.route.log.applied(index.0).await;
+                // A restore changes the position that the index stands for.
+                let replaced = self.subscribe(&[Watch::Everything]);
+                loop {
+                    let position = self.view().position_of(index);
+                    tokio::select! {
+                        biased;
+                        // If it does not get there in time, the index may be from another history.
+                        _ = self.route.log.applied(position) => return,
+                        () = replaced.changed() => {}
+                    }
+                }
             }
         })
     }

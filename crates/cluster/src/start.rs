@@ -6,6 +6,7 @@
 use crate::addresses::{Addresses, Located};
 use crate::agents::Feeds;
 use crate::autopilot::Settings;
+use crate::backups::ServerBackups;
 use crate::clock::Clock;
 use crate::duties::Duties;
 use crate::duties::roster::Roster;
@@ -20,12 +21,13 @@ use crate::meters::{Meters, Sizes};
 use crate::neighbours::Neighbours;
 use crate::network::{LogTransport, Messenger};
 use crate::options::{Expect, Options};
+use crate::peers_file::{self, PeersFileError};
 use catalog::{Acl, format};
 use consensus::{Consensus, Limits, Origin, Timing};
 use model::NodeName;
 use net::peers::{Peers, Secrets};
 use prometheus_client::registry::Registry;
-use seams::{BoxFuture, CatalogAccess, Membership, Projection, Waiters};
+use seams::{Backups, BoxFuture, CatalogAccess, Membership, Projection, Waiters};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,6 +48,9 @@ pub enum StartError {
     /// The data directory cannot be written, or the port for other servers cannot be used.
     #[error("cannot use the data directory or the port for other servers")]
     Io(#[from] io::Error),
+    /// The file `raft/peers.json` is wrong, or could not be carried out.
+    #[error(transparent)]
+    Peers(#[from] PeersFileError),
     /// A client agent was started with the data directory of a server.
     #[error(
         "the data directory {} has the log of a server; add -server, or give the client agent another directory",
@@ -63,6 +68,7 @@ pub struct Cluster {
     core: Core,
     members: Arc<Members>,
     feeds: Arc<Feeds>,
+    backups: Arc<ServerBackups>,
     /// Why the configured nodes were not joined.
     failure: watch::Receiver<Option<String>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
@@ -74,7 +80,15 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Cluster, StartError>
 }
 
 async fn assemble(options: Options) -> Result<Cluster, StartError> {
-    let Options { data, server, acl, acl_setup, limits, projections, network } = options;
+    let Options { data, server, acl, acl_setup, format, limits, projections, mut network } =
+        options;
+    if let Some(data) = &data {
+        peers_file::recover(data, server.node.id, &server.address(), format)?;
+        if let Some(network) = network.as_mut().filter(|_| peers_file::is_rejoining(data)) {
+            network.expect = Expect::Unknown;
+            network.tags.retain(|name, _| name != "expect" && name != "bootstrap");
+        }
+    }
     let limits = below_dedup(limits);
     let kept = Kept::open(data.clone())?;
     let addresses = Arc::<Addresses>::default();
@@ -89,7 +103,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let multiplier = network.as_ref().and_then(|network| network.multiplier);
     let settings = consensus::Options {
         data,
-        format: format::FORMAT,
+        format,
         format_of: format::format_of,
         address: server.address(),
         origin: if expect == Expect::Alone { Origin::Found } else { Origin::Wait },
@@ -105,6 +119,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
     let reader = Arc::clone(&connected.access.reader);
     let autopilot = Arc::new(Settings { reader, configured: model::Autopilot::default() });
+    let backups = Arc::new(ServerBackups::new(&connected.access, consensus.clone()));
     let neighbours = Neighbours {
         consensus: &consensus,
         server: &server,
@@ -112,9 +127,12 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
         kept,
         addresses,
         autopilot,
+        format,
+        backups: Arc::clone(&backups),
     };
     let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
     let (members, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
+    connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     let roster = Roster {
@@ -127,7 +145,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let (access, leadership) = (connected.access, consensus.leadership());
     let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
-    Ok(Cluster { consensus, access, duties, core, members, feeds, failure, tasks })
+    Ok(Cluster { consensus, access, duties, core, members, feeds, backups, failure, tasks })
 }
 
 /// Records when this server has caught up with a leader.
@@ -217,6 +235,11 @@ impl Cluster {
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
         Arc::clone(&self.members) as Arc<dyn Membership>
+    }
+
+    /// Saves and restores the catalog.
+    pub fn backups(&self) -> Arc<dyn Backups> {
+        Arc::clone(&self.backups) as Arc<dyn Backups>
     }
 
     /// This node's gossip; `None` if it has no port for it.

@@ -90,10 +90,11 @@ impl Writer {
         }
         let (bytes, applied) = self.leading.append(entry).await;
         let is_uncertain = match applied {
-            Ok(applied) => return committed(applied.index, &applied.response),
-            Err(ProposeError::Unknown) => true,
-            Err(ProposeError::NoLeader) if may_forward => false,
-            Err(error) => return Err(write_error(error)),
+            Ok(applied) => return self.committed(applied.index, &applied.response),
+            Err(Failure::Log(ProposeError::Unknown)) => true,
+            Err(Failure::Log(ProposeError::NoLeader)) if may_forward => false,
+            Err(Failure::Log(error)) => return Err(write_error(error)),
+            Err(Failure::Unreadable(problem)) => return Err(WriteError::Unsupported(problem)),
         };
         let bytes = if may_forward { tried_since(&bytes, first_tried) } else { bytes };
         self.repeat(Repeated { bytes, may_forward, is_uncertain }).await
@@ -160,7 +161,7 @@ impl Writer {
         let server = match self.route.leader() {
             Leader::Here => {
                 let applied = self.leading.append_again(&entry.bytes).await?;
-                return Ok(committed(applied.index, &applied.response));
+                return Ok(self.committed(applied.index, &applied.response));
             }
             Leader::There(server) if entry.may_forward => server,
             Leader::There(_) | Leader::Unknown => return Err(ProposeError::NoLeader.into()),
@@ -187,7 +188,16 @@ impl Writer {
         {
             debug!(index = done.index, %error, "entry committed, but not applied here yet");
         }
-        Ok(committed)
+        Ok(committed.map(|done| Committed { index: self.index_at(done.index.0), ..done }))
+    }
+
+    /// The result of the entry at this position of the log.
+    fn committed(&self, position: u64, outcome: &[u8]) -> Result<Committed, WriteError> {
+        committed(self.index_at(position).0, outcome)
+    }
+
+    fn index_at(&self, position: u64) -> Index {
+        self.leading.published.view.load().index_at(position)
     }
 
     fn request(&self) -> RequestKey {

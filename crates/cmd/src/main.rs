@@ -26,6 +26,7 @@ mod pid;
 mod process;
 mod sample;
 mod signals;
+mod snapshots;
 mod sockets;
 mod watches;
 mod wiring;

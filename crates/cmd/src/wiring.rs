@@ -178,6 +178,8 @@ struct Running {
     bound: Bound,
     /// Waits until this node has joined its cluster.
     joining: Option<AbortOnDropHandle<()>>,
+    /// Saves the scheduled backups.
+    snapshots: Option<AbortOnDropHandle<()>>,
     /// Probes the instances of Cloud Map.
     cloud_map_health: Option<AbortOnDropHandle<()>>,
 }
@@ -265,10 +267,9 @@ fn serve(
     let http = local_addresses(&faces.http)?;
     let sinks =
         start_sinks(config, (&http, &faces.templates), &access, (&sources, process.tokens()))?;
-    let numbers = numbers(&cluster, &agent, &sources, &sinks);
-    let mut settings = config.dns.clone();
-    settings.limits.tcp_connections = shares.dns_tcp;
-    settings.limits.sent_to_recursors = shares.recursions;
+    let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
+    let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
+    let settings = dns_settings(config, &shares);
     let readers = dns::Readers { own: Arc::clone(&access.reader), others: BTreeMap::new() };
     let dns = dns::start(faces.dns, &settings, &table, readers, &numbers.dns)?;
     let mesos_dns = loaded.own.mesos_dns.clone().map(|block| {
@@ -307,6 +308,7 @@ fn serve(
         limits: http_limits,
         datacenters: Datacenters::only(&config.datacenter, access),
         membership: Some(cluster.membership()),
+        backups: Some(cluster.backups()),
         pool: cluster.gossip().map(cluster::pool),
         log: Some(process.log()),
         names: Some(Arc::new(dns.live())),
@@ -320,7 +322,7 @@ fn serve(
     let mesos_dns = mesos_dns.map(|(_, api)| (faces.mesos_dns, api));
     let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws), faces.templates);
     let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
-    Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health })
+    Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health, snapshots })
 }
 
 /// The ports for HTTP with their dialects. Those of AWS are on the agent's own port too.
@@ -391,6 +393,7 @@ impl Running {
         // The end of the cluster must not count as joining it.
         drop(self.joining);
         drop(self.cloud_map_health);
+        drop(self.snapshots);
         self.http.shutdown().await;
         self.dns.shutdown();
         self.agent.shutdown().await;
@@ -535,6 +538,13 @@ fn http_settings(config: &Config) -> Settings {
         allow_write_from: config.http_face.allow_write_from.clone(),
         ..Settings::default()
     }
+}
+
+fn dns_settings(config: &Config, shares: &nofile::Shares) -> dns::Config {
+    let mut settings = config.dns.clone();
+    settings.limits.tcp_connections = shares.dns_tcp;
+    settings.limits.sent_to_recursors = shares.recursions;
+    settings
 }
 
 fn http_limits(config: &Config, shares: &nofile::Shares) -> net::http::Limits {

@@ -87,6 +87,8 @@ pub struct Status {
     /// The cluster's random ID, which is the same on all servers; `None` while the server waits for a
     /// cluster.
     pub cluster_id: Option<u128>,
+    /// The highest version of the state machine's formats that this server has stored.
+    pub format: u32,
     /// Whether this server is the leader.
     pub is_leader: bool,
     /// The current term.

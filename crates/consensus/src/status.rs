@@ -43,6 +43,7 @@ impl<H: Host> Running<H> {
         Status {
             node_id: self.node,
             cluster_id: is_member.then_some(identity.cluster),
+            format: identity.format,
             is_leader: server.is_leader,
             term: server.term,
             voters: members.voter_ids().map(server_of).collect(),

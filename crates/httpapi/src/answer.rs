@@ -41,7 +41,7 @@ pub enum Content {
     Text(Bytes),
     /// Content with this `Content-Type`.
     Typed(&'static str, Bytes),
-    /// Plain text without a known end, which is sent as it comes.
+    /// Content without a known end, which is sent as it comes. It is plain text unless a header has its type.
     Stream(Stream),
     /// No content and no `Content-Type`.
     Nothing,

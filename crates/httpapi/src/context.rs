@@ -26,6 +26,8 @@ pub struct Context {
     pub datacenters: Datacenters,
     /// The members of this node's datacenter and the servers of its log; `None` if this node is always alone.
     pub membership: Option<Arc<dyn Membership>>,
+    /// Saves and restores the catalog; `None` if this node cannot.
+    pub backups: Option<Arc<dyn seams::Backups>>,
     /// Carries events to and from other nodes; `None` if this node has no gossip.
     pub pool: Option<Arc<dyn GossipPool>>,
     /// The log of the process; `None` if clients cannot follow it.

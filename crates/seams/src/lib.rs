@@ -6,6 +6,7 @@
 //! `cluster` and `agent` implement these traits, and the faces depend only on the traits. [`Lifecycle`] is what an
 //! operator can request from the process; `cmd` implements it.
 
+mod backups;
 mod balanced;
 mod consumers;
 mod datacenters;
@@ -31,6 +32,7 @@ mod vips;
 mod waiters;
 mod writer;
 
+pub use backups::{Backup, BackupError, Backups, RestoreRequest, Restores};
 pub use balanced::{BalancedApp, BalancedTask};
 pub use consumers::{Consumers, Position};
 pub use datacenters::{CatalogAccess, Datacenters};

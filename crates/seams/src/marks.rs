@@ -87,6 +87,7 @@ impl Marks {
             | Watch::Acl(_)
             | Watch::Queries(_)
             | Watch::ConfigEntries(_)
+            | Watch::Everything
             | Watch::Coordinates(_)
             | Watch::Namespaces(_)
             | Watch::CloudMapServices(_) => at(&self.tables, self.hash(watch)),

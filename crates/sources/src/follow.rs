@@ -128,6 +128,7 @@ impl Follower {
         let mut retry = FIRST_RETRY;
         let mut logged = LoggedComplaints::default();
         let mut checked = self.prober.changed();
+        let mut restores = seams::Restores::of(&self.access.reader);
         loop {
             let published = self.published.borrow_and_update().clone();
             let mut wait = FULL_PASS;
@@ -170,6 +171,7 @@ impl Follower {
                     checked = self.prober.changed();
                     self.matched = None;
                 }
+                () = restores.next() => {}
                 () = tokio::time::sleep(wait) => {}
             }
         }

@@ -293,6 +293,15 @@ def queries(c: consul.Consul) -> None:
     assert c.query.delete(query) and c.query.list() == []
 
 
+def snapshots(c: consul.Consul) -> None:
+    assert c.kv.put("saved", "before")
+    archive = c.snapshot.save()
+    assert c.kv.put("saved", "after")
+    assert c.snapshot.restore(archive)
+    assert c.kv.get("saved")[1]["Value"] == b"before"
+    assert c.kv.delete("saved")
+
+
 def goodbye(c: consul.Consul) -> None:
     assert c.agent.service.deregister("api-1") and "api-1" not in c.agent.services()
     assert c.health.service("api")[1] == []
@@ -304,7 +313,7 @@ def goodbye(c: consul.Consul) -> None:
 def main() -> None:
     c = consul.Consul(host=sys.argv[1], port=int(sys.argv[2]))
     chapters = [status, catalog, catalog_blocking, agent_services, agent_checks, checks_that_run, maintenance, health,
-                kv, sessions_and_locks, transactions, events, coordinates, queries, goodbye]
+                kv, sessions_and_locks, transactions, events, coordinates, queries, goodbye, snapshots]
     for chapter in chapters:
         chapter(c)
         print(chapter.__name__, "ok", flush=True)

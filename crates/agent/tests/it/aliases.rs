@@ -145,14 +145,14 @@ async fn an_alias_of_another_node_follows_the_catalog() {
     world.catalog.write(vec![n2(put, "warning")]);
     world.check_becomes("node", "warning Aliased check \"C\" failing: ").await;
     world.check_becomes("service", "warning Aliased check \"C\" failing: ").await;
-    assert_eq!(world.catalog.waiters().watched(), 1, "a subscription to one node");
+    assert_eq!(world.catalog.waiters().watched(), 2, "a subscription to one node, and to restores");
     world.registrar.deregister_check("node".into(), Author::default()).await.unwrap();
     world.deregister("dep").await.unwrap();
     world.catalog.write(vec![n2(put, "passing")]);
     for _ in 0..100 {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    assert_eq!(world.catalog.waiters().watched(), 0, "the subscription has ended");
+    assert_eq!(world.catalog.waiters().watched(), 1, "only that to restores is left");
 }
 
 #[tokio::test(start_paused = true)]

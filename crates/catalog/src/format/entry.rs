@@ -229,6 +229,7 @@ impl From<&Command> for wire::Command {
             Command::PutAutopilot(it, unchanged) => {
                 CommandKind::PutAutopilot(Box::new(wire::autopilot::Change::new(it, *unchanged)))
             }
+            Command::Restore(restore) => CommandKind::Restore(Box::new((&**restore).into())),
         };
         wire::Command { kind: Some(kind) }
     }
@@ -299,6 +300,7 @@ impl TryFrom<wire::Command> for Command {
                 Command::PutVipRange(wire::vips::parse(&it.range)?, model::Nanos(it.hold_ns))
             }
             CommandKind::PutAutopilot(change) => (*change).into(),
+            CommandKind::Restore(restore) => Command::Restore(Box::new((*restore).try_into()?)),
         })
     }
 }
@@ -419,6 +421,7 @@ impl From<&Refusal> for wire::Refusal {
             Refusal::CloudMap(rejection) => RefusalKind::CloudMap(rejection.into()),
             Refusal::QueryNameTaken(name) => RefusalKind::QueryNameTaken(name.to_string()),
             Refusal::QueryNameIsId(name) => RefusalKind::QueryNameIsId(name.to_string()),
+            Refusal::NotRestored(why) => RefusalKind::NotRestored(why.to_string()),
             Refusal::TooLateToKnow => RefusalKind::TooLateToKnow(true),
             Refusal::Failed(failures) => RefusalKind::Failed(failures.as_slice().into()),
             Refusal::LeaseLost { owner, holder } => RefusalKind::LeaseLost(wire::LeaseLost {
@@ -460,6 +463,7 @@ impl TryFrom<wire::Refusal> for Refusal {
             RefusalKind::CloudMap(rejection) => Refusal::CloudMap(rejection.try_into()?),
             RefusalKind::QueryNameTaken(name) => Refusal::QueryNameTaken(name.into()),
             RefusalKind::QueryNameIsId(name) => Refusal::QueryNameIsId(name.into()),
+            RefusalKind::NotRestored(why) => Refusal::NotRestored(why.into()),
             RefusalKind::TooLateToKnow(_) => Refusal::TooLateToKnow,
             RefusalKind::Failed(failures) => Refusal::Failed(failures.try_into()?),
             RefusalKind::LeaseLost(lost) => Refusal::LeaseLost {

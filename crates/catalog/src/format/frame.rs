@@ -38,6 +38,8 @@ impl Table {
     /// Entries of the history. The rows of each follow it as [`Table::PAST_ROWS`].
     pub(super) const HISTORY: Table = Table(12);
     pub(super) const PAST_ROWS: Table = Table(13);
+    /// The pieces of a running restore.
+    pub(super) const UPLOAD: Table = Table(254);
     pub(super) const END: Table = Table(255);
 
     pub(super) fn from_number(number: u8) -> Option<Table> {
@@ -46,7 +48,8 @@ impl Table {
     }
 
     fn is_log(self) -> bool {
-        [Table::REQUESTS, Table::HISTORY, Table::PAST_ROWS, Table::END].contains(&self)
+        [Table::REQUESTS, Table::HISTORY, Table::PAST_ROWS, Table::UPLOAD, Table::END]
+            .contains(&self)
     }
 
     /// The order of tables in a snapshot: requests and history come after all rows, whatever the

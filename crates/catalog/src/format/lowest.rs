@@ -4,6 +4,7 @@
 //! until the first entry that it cannot read, and snapshots of the same state are the same bytes on all
 //! servers. `docs/durability.md` lists what each format added.
 
+use crate::restore::Restores;
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
@@ -30,6 +31,8 @@ const VIPS: u32 = 9;
 const AUTOPILOT: u32 = 10;
 /// The format since which there are tokens and policies.
 const ACL: u32 = 11;
+/// The format since which backups are restored.
+const RESTORES: u32 = 12;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -52,6 +55,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::PutCoordinates(_) => QUERIES,
         Command::PutVipRange(..) => VIPS,
         Command::PutAutopilot(..) => AUTOPILOT,
+        Command::Restore(restore) => RESTORES.max(restore.format),
         Command::Transact(operations) => {
             highest(operations.iter().filter_map(|one| one.does.as_deref()).map(of_command))
         }
@@ -104,6 +108,7 @@ fn of_refusal(refusal: &Refusal) -> u32 {
     match refusal {
         Refusal::LeaseLost { .. } => SERVERS,
         Refusal::CloudMap(_) => CLOUD_MAP,
+        Refusal::NotRestored(_) => RESTORES,
         Refusal::QueryNameTaken(_) | Refusal::QueryNameIsId(_) => QUERIES,
         Refusal::Failed(failures) => highest(failures.iter().map(|failure| match &failure.cause {
             Cause::Refused(refusal) => of_refusal(refusal),
@@ -116,6 +121,13 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    let is_refused =
+        |outcome: &Outcome| matches!(outcome, Outcome::Refused(Refusal::NotRestored(_)));
+    if state.restores != Restores::default()
+        || state.requests.iter().any(|(_, _, outcome)| is_refused(outcome))
+    {
+        return RESTORES;
+    }
     if state.tables.acl > Index(0) {
         return ACL;
     }

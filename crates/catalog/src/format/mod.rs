@@ -8,6 +8,7 @@
 //! Decision 0006.
 
 mod acl;
+mod backup;
 mod claims;
 mod cloud_map;
 mod digest;
@@ -23,6 +24,8 @@ mod snapshot;
 mod transaction;
 mod wire;
 
+pub(crate) use backup::read_renumbered;
+pub use backup::{Contents, TableSize, inspect_snapshot};
 pub use claims::{decode_check, decode_instance, encode_check, encode_instance};
 pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 pub use error::{FormatError, SnapshotError};
@@ -32,4 +35,4 @@ pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 11;
+pub const FORMAT: u32 = 12;

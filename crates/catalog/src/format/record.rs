@@ -35,6 +35,14 @@ macro_rules! define {
         /// The numbers of the tables that hold rows.
         pub(super) const ROWS: &[u8] = &[$($number),*];
 
+        /// The name of a table with rows.
+        pub(super) fn table_name(table: Table) -> &'static str {
+            match table.0 {
+                $($number => stringify!($name),)*
+                _ => "",
+            }
+        }
+
         /// The table and the record of a row.
         pub(super) fn record_of(row: &Before) -> (Table, wire::Record) {
             match row {
@@ -293,6 +301,7 @@ impl From<&TableIndexes> for wire::TableIndexes {
             config_entries: tables.config_entries.0,
             coordinates: tables.coordinates.0,
             acl: tables.acl.0,
+            restored: tables.restored.0,
         }
     }
 }
@@ -312,6 +321,7 @@ impl From<wire::TableIndexes> for TableIndexes {
             config_entries: Index(tables.config_entries),
             coordinates: Index(tables.coordinates),
             acl: Index(tables.acl),
+            restored: Index(tables.restored),
         }
     }
 }

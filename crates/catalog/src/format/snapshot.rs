@@ -8,6 +8,7 @@ use super::frame::{FrameReader, FrameWriter, Table, WHAT, damaged, next_record};
 use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
 use super::{lowest, wire};
 use crate::keys::{CheckKey, NodeKey};
+use crate::restore::Upload;
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::HistoryEntry;
@@ -35,6 +36,8 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
         history_dropped: state.history.dropped.0,
         requests_forgotten: state.requests.forgotten.map(|time| time.0),
         format: if format < 3 { 0 } else { format },
+        offset: state.restores.offset,
+        restored_from: state.restores.origin.as_ref().map(wire::uuid_bytes),
     };
     frames.record(Table::HEAD, &head)?;
     for row in state.rows() {
@@ -47,6 +50,12 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
         frames.record(Table::REQUESTS, &request)?;
     }
     write_history(state, &mut frames)?;
+    if let Some(upload) = &state.restores.upload {
+        for bytes in upload.pieces.iter().cloned() {
+            let (id, time) = (wire::uuid_bytes(&upload.id), upload.time.0);
+            frames.record(Table::UPLOAD, &wire::restore::Piece { id, time, bytes })?;
+        }
+    }
     let end = wire::End { records: frames.records() };
     frames.record(Table::END, &end)?;
     frames.finish()
@@ -89,6 +98,17 @@ pub(super) fn entry_of(head: wire::HistoryEntry) -> Result<HistoryEntry, Fault> 
 ///
 /// Reads up to the end of `source` in many small calls, so `source` should be buffered.
 pub fn read_snapshot(source: &mut dyn io::Read) -> Result<State, SnapshotError> {
+    read_rows(source, &mut |_, _| true).map(|(state, _)| state)
+}
+
+/// Sees each row of a snapshot, may change it, and returns whether it is added to the state.
+type Visitor<'v> = &'v mut dyn FnMut(Table, &mut wire::Record) -> bool;
+
+/// Reads a snapshot through a visitor. Returns the format too.
+pub(super) fn read_rows(
+    source: &mut dyn io::Read,
+    visit: Visitor<'_>,
+) -> Result<(State, u32), SnapshotError> {
     let mut frames = FrameReader::begin(source)?;
     let mut loader = Loader { format: frames.format, ..Loader::default() };
     loop {
@@ -100,13 +120,13 @@ pub fn read_snapshot(source: &mut dyn io::Read) -> Result<State, SnapshotError> 
         }
         loader.table = table;
         while !records.is_empty() {
-            loader.load(table, &mut records).map_err(|fault| fault.of(WHAT))?;
+            loader.load(table, &mut records, visit).map_err(|fault| fault.of(WHAT))?;
             loader.records += 1;
         }
         loader.restore_frame();
         if table == Table::END {
             frames.end()?;
-            return Ok(loader.state);
+            return Ok((loader.state, loader.format));
         }
     }
 }
@@ -132,7 +152,7 @@ struct Loader {
 }
 
 impl Loader {
-    fn load(&mut self, table: Table, records: &mut &[u8]) -> Result<(), Fault> {
+    fn load(&mut self, table: Table, records: &mut &[u8], visit: Visitor<'_>) -> Result<(), Fault> {
         if self.has_head == (table == Table::HEAD) {
             return Err(Fault::Damaged("its head is not where it belongs".to_owned()));
         }
@@ -141,11 +161,16 @@ impl Loader {
             Table::REQUESTS => self.request(next_record(records)?),
             Table::HISTORY => self.history(next_record(records)?),
             Table::PAST_ROWS => self.past_row(next_record(records)?),
+            Table::UPLOAD => self.piece(next_record(records)?),
             Table::END => self.end(next_record(records)?),
             _ => {
-                let mut row = row_of(table, next_record(records)?, &mut self.owners)?;
-                self.share(&mut row);
-                self.frame.push(row);
+                let mut record = next_record(records)?;
+                let is_kept = visit(table, &mut record);
+                let mut row = row_of(table, record, &mut self.owners)?;
+                if is_kept {
+                    self.share(&mut row);
+                    self.frame.push(row);
+                }
                 Ok(())
             }
         }
@@ -181,6 +206,17 @@ impl Loader {
         self.state.history.limits = head.history_limits.ok_or_else(|| missing("limits"))?.into();
         self.state.history.dropped = Index(head.history_dropped);
         self.state.requests.forgotten = head.requests_forgotten.map(Timestamp);
+        self.state.restores.offset = head.offset;
+        self.state.restores.origin = wire::optional_uuid(head.restored_from.as_ref())?;
+        Ok(())
+    }
+
+    fn piece(&mut self, piece: wire::restore::Piece) -> Result<(), Fault> {
+        let (id, time) = (wire::uuid(&piece.id)?, Timestamp(piece.time));
+        let first = || Arc::new(Upload { id, time, pieces: Vec::new() });
+        Arc::make_mut(self.state.restores.upload.get_or_insert_with(first))
+            .pieces
+            .push(piece.bytes);
         Ok(())
     }
 

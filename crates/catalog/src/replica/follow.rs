@@ -68,6 +68,9 @@ impl Replica {
         writing.remove_unneeded_on_nodes(&self.interests);
         near.into_iter().for_each(|prefix| writing.changes.touch(Watch::Kv(prefix)));
         let touched = writing.touched();
+        // The indexes of rows that do not exist have changed too.
+        let is_restored = tables.restored != self.state.tables.restored;
+        let touched = if is_restored { Touched::everything() } else { touched };
         (self.state.index, self.state.time, self.state.tables) = (position.index, time, tables);
         self.position = position;
         let own = &mut self.state.history;

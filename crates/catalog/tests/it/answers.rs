@@ -126,6 +126,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
         Watch::Namespaces(_)
         | Watch::Queries(_)
         | Watch::ConfigEntries(_)
+        | Watch::Everything
         | Watch::Coordinates(_)
         | Watch::CloudMapServices(_) => unreachable!("not in `watches`"),
     }

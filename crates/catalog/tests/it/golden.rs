@@ -23,7 +23,7 @@ use std::path::PathBuf;
 /// The golden file of a format with this name.
 #[track_caller]
 #[allow(clippy::disallowed_methods, reason = "a test reads what is committed beside it")]
-fn of_format(format: u32, name: &str) -> Vec<u8> {
+pub fn of_format(format: u32, name: &str) -> Vec<u8> {
     let path = path(format, name);
     fs::read(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }

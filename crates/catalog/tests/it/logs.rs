@@ -468,6 +468,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::PutCoordinates(_) => "PutCoordinates",
         Command::PutVipRange(..) => "PutVipRange",
         Command::PutAutopilot(..) => "PutAutopilot",
+        Command::Restore(_) => "Restore",
     }
 }
 
@@ -486,6 +487,7 @@ fn refusal_name(refusal: &Refusal) -> &'static str {
         Refusal::TooLateToKnow => "taken for forgotten",
         Refusal::Failed(_) => "transaction failed",
         Refusal::CloudMap(_) => "Cloud Map",
+        Refusal::NotRestored(_) => "not restored",
         Refusal::QueryNameTaken(_) | Refusal::QueryNameIsId(_) => "name of a query",
     }
 }

@@ -17,6 +17,7 @@ mod ownership;
 mod queries;
 mod registrations;
 mod replicas;
+mod restores;
 mod samples;
 mod shared_apps;
 mod sources;

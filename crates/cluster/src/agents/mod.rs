@@ -12,6 +12,7 @@
 mod feeds;
 pub(crate) mod wire;
 
+use crate::backups::ServerBackups;
 use crate::membership::Members;
 use crate::network::{Handler, Kind};
 use crate::writer::Writer;
@@ -19,8 +20,9 @@ use bytes::Bytes;
 use catalog::format;
 use model::SessionId;
 use prost::Message;
-use seams::{BoxFuture, CatalogAccess, Membership, ServerRef, WriteError};
+use seams::{Backups, BoxFuture, CatalogAccess, Membership, ServerRef, WriteError};
 use std::sync::Arc;
+use uuid::Uuid;
 use wire::{Failure, Operation, Request, Response};
 
 pub(crate) use feeds::{Feeds, HEARTBEAT};
@@ -32,6 +34,7 @@ pub(crate) struct Agents {
     pub writer: Arc<Writer>,
     pub members: Arc<Members>,
     pub feeds: Arc<Feeds>,
+    pub backups: Arc<ServerBackups>,
 }
 
 impl Handler for Agents {
@@ -65,6 +68,22 @@ impl Agents {
                 // An agent that has the session's last change has its row. No row has the index 0.
                 let index = renewed?.map_or(0, |row| row.modified.0);
                 Ok(Response { index, ..Response::default() })
+            }
+            Operation::Save(save) => {
+                let backup = self.backups.save(save.is_stale).await?;
+                let index = backup.index.0;
+                self.backups.pages.keep(save.id, backup);
+                Ok(Response { index, ..Response::default() })
+            }
+            Operation::NextSaved(id) => {
+                let piece = self.backups.pages.next(id).await?;
+                let (has_more, bytes) = (piece.is_some(), piece.unwrap_or_default());
+                Ok(Response { has_more, bytes, ..Response::default() })
+            }
+            Operation::AdmitBackup(origin) => {
+                let origin = Uuid::from_slice(&origin).map_err(|_| Failure::too_new())?;
+                self.backups.admit(origin).await?;
+                Ok(Response::default())
             }
             Operation::ListServers(()) => {
                 let servers = self.members.servers_at_leader().await?;

@@ -4,13 +4,15 @@ use bytes::Bytes;
 use catalog::{Interest, Position, format};
 use model::{Index, Timestamp};
 use prost::{Enumeration, Message, Oneof};
-use seams::{LogServer, MembershipError, ServerHealth, ServerRef, WriteError};
+use seams::{
+    BackupError, LogServer, MembershipError, ReadError, ServerHealth, ServerRef, WriteError,
+};
 use std::time::Duration;
 
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20")]
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20, 30, 31, 32")]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
     #[prost(bool, tag = "100")]
@@ -38,6 +40,24 @@ pub(crate) enum Operation {
     /// Reads the configuration of autopilot; whether it may be stale.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
+    #[prost(message, tag = "30")]
+    Save(Save),
+    /// The next piece of the backup with this number.
+    #[prost(fixed64, tag = "31")]
+    NextSaved(u64),
+    /// Checks whether a backup of the cluster with this ID may be restored.
+    #[prost(bytes, tag = "32")]
+    AdmitBackup(Bytes),
+}
+
+/// Begins a backup.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Save {
+    /// A random number, with which its pieces are requested.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(bool, tag = "2")]
+    pub is_stale: bool,
 }
 
 /// Requests the changes since a position. Interests are in the catalog's format.
@@ -249,6 +269,27 @@ impl Failure {
     pub fn too_new() -> Failure {
         let text = "the server does not know this request; upgrade the servers before the agents";
         Failure::new(Cause::Unsupported, text)
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Failure {
+        match error {
+            BackupError::Read(_) => Failure::new(Cause::NoLeader, ""),
+            BackupError::Write(error) => error.into(),
+            BackupError::Busy => Failure::new(Cause::Busy, ""),
+            BackupError::Refused(text) => Failure::new(Cause::Refused, text),
+        }
+    }
+}
+
+impl From<Failure> for BackupError {
+    fn from(failure: Failure) -> BackupError {
+        match failure.cause() {
+            Cause::NoLeader | Cause::Unavailable => ReadError::NoLeader.into(),
+            Cause::Busy => BackupError::Busy,
+            _ => BackupError::Refused(failure.text),
+        }
     }
 }
 

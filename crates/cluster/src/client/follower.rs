@@ -61,7 +61,7 @@ pub(super) struct Follower {
     warn_at: Instant,
 }
 
-fn random() -> u64 {
+pub(super) fn random() -> u64 {
     let (high, low) = Uuid::new_v4().as_u64_pair();
     high ^ low
 }

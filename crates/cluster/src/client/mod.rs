@@ -8,11 +8,13 @@
 //! | how they stay up to date | `follower`; the server's end is `agents/` |
 //! | which server is used, and what is known of it | `servers`, `link` |
 //! | reads, and writes | `reader`, `writer` |
+//! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved` |
 //! | the members, and how the servers are found again | `members` |
 //!
 //! Decision 0022.
 
+mod backups;
 mod follower;
 mod holding;
 mod link;
@@ -23,6 +25,7 @@ mod saved;
 mod servers;
 mod writer;
 
+use crate::backups::restoring::Restorer;
 use crate::duties::own_node::{self, OwnNode};
 use crate::joining::{failure_of, join};
 use crate::kept::Kept;
@@ -41,7 +44,7 @@ use model::{Node, Tenant};
 use net::peers::Peers;
 use prometheus_client::registry::Registry;
 use saved::Saved;
-use seams::{BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
+use seams::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
@@ -54,6 +57,7 @@ pub(crate) use holding::MOST_SHOWN;
 #[derive(Clone)]
 pub struct Client {
     access: CatalogAccess,
+    backups: Arc<dyn Backups>,
     shared: Arc<Shared>,
     members: Arc<ClientMembers>,
     saved: Option<Arc<Saved>>,
@@ -125,7 +129,9 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     ];
     tasks.extend(saved.clone().map(|saved| tokio::spawn(saved.keep(Arc::clone(&shared)))));
     let (tasks, _lock) = (Arc::new(tasks), lock.map(Arc::new));
-    Ok(Client { access, shared, members, saved, surroundings, failure, tasks, _lock })
+    let restorer = Restorer::new(Arc::clone(&access.writer));
+    let backups = Arc::new(backups::ClientBackups { shared: Arc::clone(&shared), restorer });
+    Ok(Client { access, backups, shared, members, saved, surroundings, failure, tasks, _lock })
 }
 
 /// Locks the data directory, unless it is that of a server, whose cluster would lose it unnoticed.
@@ -155,6 +161,11 @@ impl Client {
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
         Arc::clone(&self.members) as Arc<dyn Membership>
+    }
+
+    /// Saves and restores the catalog.
+    pub fn backups(&self) -> Arc<dyn Backups> {
+        Arc::clone(&self.backups)
     }
 
     /// This node's part in gossip.

@@ -23,7 +23,7 @@ use critical::{Critical, Overdue};
 use gossip::Member;
 use model::{Author, Origin, Owner, Tenant};
 use roster::{Roster, Unknown};
-use seams::{CatalogAccess, Consistency, Proposal, Subscription};
+use seams::{CatalogAccess, Consistency, Proposal, Restores, Subscription};
 use servers::LogServers;
 use sessions::SessionTimers;
 use std::collections::BTreeSet;
@@ -171,8 +171,19 @@ impl Runner {
                 None => std::future::pending().await,
             }
         };
+        // After a restore, all duties begin again as on a new leader: sessions get their full time.
+        let schedule = async {
+            let mut restores = Restores::of(&self.access.reader);
+            loop {
+                tokio::select! {
+                    biased;
+                    () = restores.next() => {}
+                    () = self.run_schedule() => {}
+                }
+            }
+        };
         tokio::select! {
-            () = self.run_schedule() => {}
+            () = schedule => {}
             () = servers => {}
             () = self.follow_acl(!has_acl) => {}
         }

@@ -52,7 +52,7 @@ pub(crate) struct Situation {
     pub own: u64,
     /// The cluster's ID.
     pub cluster: u128,
-    /// The newest format of log entries that the leader reads.
+    /// The newest format of log entries that the cluster has used.
     pub format: u32,
     /// The servers with a vote.
     pub voters: Vec<Server>,
@@ -78,7 +78,7 @@ pub(crate) enum Change {
 pub(crate) enum Refusal {
     /// It has the log of another cluster.
     OtherCluster(String),
-    /// It reads another format of log entries.
+    /// It cannot read the entries that the log has.
     OtherFormat(String, u32),
     /// An operator removed it.
     Removed(String),
@@ -95,8 +95,8 @@ impl fmt::Display for Refusal {
             ),
             Refusal::OtherFormat(name, format) => write!(
                 out,
-                "{name} reads version {format} of the log's format, unlike this server; install the same version of \
-                 rutter on both"
+                "{name} reads only up to version {format} of the log's format, and the cluster has used a newer one; \
+                 upgrade it, or remove its max_format"
             ),
             Refusal::Removed(name) => write!(
                 out,
@@ -163,7 +163,7 @@ impl LogServers {
         Some(Situation {
             own: status.node_id,
             cluster: status.cluster_id?,
-            format: catalog::format::FORMAT,
+            format: status.format,
             failed: failed.collect(),
             voters: status.voters,
             learners: status.learners,
@@ -275,7 +275,7 @@ impl Situation {
         if tags.is_removed {
             return Some(Refusal::Removed(name));
         }
-        (tags.format != self.format).then_some(Refusal::OtherFormat(name, tags.format))
+        (tags.format < self.format).then_some(Refusal::OtherFormat(name, tags.format))
     }
 
     fn contains(&self, id: u64) -> bool {

@@ -5,6 +5,7 @@ use super::rounds::Rounds;
 use super::wire::{self, Done, Failure};
 use crate::clock::Clock;
 use crate::duties::sessions::SessionTimers;
+use crate::formats::ClusterFormat;
 use crate::in_flight::InFlight;
 use crate::log::Log;
 use crate::machine::Published;
@@ -25,6 +26,7 @@ pub(crate) struct Leading {
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
     pub timers: Arc<SessionTimers>,
+    pub format: ClusterFormat,
     /// Confirm with a majority that this server still leads.
     pub rounds: Rounds,
     /// This server's ID in the log.
@@ -33,11 +35,14 @@ pub(crate) struct Leading {
 
 impl Leading {
     /// Appends an entry and waits until it is applied here. Also returns the bytes that were written.
-    pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, ProposeError>) {
+    pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, Failure>) {
         let (bytes, priority) = (format::encode_entry(&entry), priority(&entry.commands));
+        if let Err(why) = self.format.admit(format::format_of(&bytes)) {
+            return (bytes, Err(Failure::Unreadable(why)));
+        }
         let _in_flight = self.in_flight.insert(entry, &bytes);
         let applied = self.log.propose(priority, bytes.clone()).await;
-        (bytes, applied)
+        (bytes, applied.map_err(Failure::Log))
     }
 
     /// The same for an entry that may have been appended before, here or by another server.
@@ -56,10 +61,10 @@ impl Leading {
         if planted::is(Bug::NewFirstTry) {
             entry.first_tried = None;
         }
-        Ok(self.append(entry).await.1?)
+        self.append(entry).await.1
     }
 
-    /// Renews a session. Returns whether it is alive, and the index of the view in which it is.
+    /// Renews a session. Returns whether it is alive, and the position in the log of the view in which it is.
     ///
     /// A new leader gives every session its full time, so the renewal holds even if this server loses its
     /// role immediately afterwards.
@@ -69,7 +74,7 @@ impl Leading {
         // The view of a server is complete.
         let row = view.session(Tenant::DEFAULT, id).ok().and_then(|session| session.value);
         let is_alive = row.is_some_and(|row| self.timers.renew(row, Instant::now()));
-        Ok((is_alive, view.index().0))
+        Ok((is_alive, view.position_of(view.index())))
     }
 
     async fn execute(&self, kind: Kind, request: Bytes) -> Result<Done, Failure> {

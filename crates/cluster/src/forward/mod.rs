@@ -85,6 +85,7 @@ pub(crate) fn connect(parts: Parts) -> Connected {
         own,
         published,
         timers: Arc::clone(&timers),
+        format: Default::default(),
         rounds: Rounds::of_log(&log),
         log,
     });

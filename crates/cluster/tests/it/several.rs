@@ -111,6 +111,7 @@ async fn start(
         multiplier: None,
     };
     let options = Options {
+        format: catalog::format::FORMAT,
         data: Some(data.to_owned()),
         server: ServerRow { node, port, version: "1.22.0".into() },
         acl: Acl::Off,

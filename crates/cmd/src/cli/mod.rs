@@ -42,6 +42,7 @@ mod reload;
 mod rtt;
 mod services;
 mod sinks;
+mod snapshot;
 mod sources;
 mod status;
 mod template;
@@ -139,6 +140,8 @@ enum Command {
     Services(services::Services),
     /// List the sinks that update other programs from the catalog, with their errors
     Sinks(sinks::Sinks),
+    /// Save, inspect and restore backups of the catalog
+    Snapshot(snapshot::Snapshot),
     /// List the sources that import services into the catalog, with their errors
     Sources(sources::Sources),
     /// Render a template once, into its file or to the standard output
@@ -188,6 +191,7 @@ impl Command {
             Command::Rtt(command) => command.run(),
             Command::Services(command) => command.run(),
             Command::Sinks(command) => command.run(),
+            Command::Snapshot(command) => command.run(),
             Command::Sources(command) => command.run(),
             Command::Template(command) => command.run(),
             Command::Validate(flags) => flags.run(),

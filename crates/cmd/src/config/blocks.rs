@@ -33,6 +33,10 @@ pub struct Own {
     pub mesos_dns: Option<MesosDns>,
     /// The block `cloud_map`, if there is one.
     pub cloud_map: Option<CloudMap>,
+    /// The block `snapshot`, if there is one.
+    pub snapshot: Option<crate::snapshots::Schedule>,
+    /// The newest format that a server reads.
+    pub format: u32,
     /// The watches.
     pub watches: Watches,
 }
@@ -81,7 +85,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let mut settings = Settings::defaults(own::KEYS);
     let (mut sources, mut sinks) = (Vec::new(), Vec::new());
     let mut zone_recursors = recursors::Zones::new();
-    let (mut mesos_dns, mut cloud_map) = (None, None);
+    let (mut mesos_dns, mut cloud_map, mut snapshot) = (None, None, None);
     let mut watches = Watches::default();
     for one @ Typed { file, member } in typed {
         if member.key == watches::KEY {
@@ -101,26 +105,14 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
             );
             continue;
         }
-        if key == own::ZONE_RECURSORS {
-            let read = recursors::read_zones(key, tree.clone(), &mut zone_recursors);
-            complain(read.err().unwrap_or_default());
-            continue;
-        }
-        if key == mesos_dns::BLOCK {
-            match MesosDns::read(tree.clone()) {
-                Ok(read) => mesos_dns = Some(read),
-                Err(wrong) => complain(wrong),
-            }
-            continue;
-        }
-        if key == cloud_map::BLOCK {
-            match CloudMap::read(tree.clone()) {
-                Ok(read) => cloud_map = Some(read),
-                Err(wrong) => complain(wrong),
-            }
-            continue;
-        }
         complain(match &**key {
+            own::ZONE_RECURSORS => {
+                let read = recursors::read_zones(key, tree.clone(), &mut zone_recursors);
+                read.err().unwrap_or_default()
+            }
+            mesos_dns::BLOCK => keep(MesosDns::read(tree.clone()), &mut mesos_dns),
+            cloud_map::BLOCK => keep(CloudMap::read(tree.clone()), &mut cloud_map),
+            own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut snapshot),
             own::SINK => read_adapters(sinks::SINKS, member, &mut sinks),
             _ => read_adapters(sources::SOURCES, member, &mut sources),
         });
@@ -139,9 +131,28 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
         zone_recursors,
         mesos_dns,
         cloud_map,
+        snapshot,
+        format: format(&settings, typed, &mut complaints),
         watches,
     };
     (own, complaints)
+}
+
+/// Keeps a block that was read, and otherwise returns what is wrong with it.
+fn keep<T>(read: Result<T, Vec<Complaint>>, block: &mut Option<T>) -> Vec<Complaint> {
+    read.map(|read| *block = Some(read)).err().unwrap_or_default()
+}
+
+/// Reads the key `max_format`.
+fn format(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> u32 {
+    let (newest, lowest) = (catalog::format::FORMAT, own::LOWEST_MAX_FORMAT);
+    let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
+    let format = given.map_or(newest, |given| given.min(newest));
+    if format < lowest {
+        let place = place(typed, own::MAX_FORMAT.name);
+        complaints.push(format!("{place}: max_format = {format}: use {lowest} or more"));
+    }
+    format
 }
 
 /// Reads the key `replica`.

@@ -25,6 +25,7 @@ mod raw;
 mod recursors;
 mod registrations;
 mod resolve;
+mod snapshot;
 mod sockaddr;
 mod sort;
 pub mod watches;

@@ -30,8 +30,20 @@ pub const REPLICA_IDLE_TIME: Key = Key::duration(
     Duration::from_secs(365 * 24 * 3600),
 );
 
+/// The newest format that a server reads.
+pub const MAX_FORMAT: Key = Key::whole(
+    "max_format",
+    "the newest format of stored data that this server reads and lets its cluster write, to keep the way back to an older version open; 0 for that of the program",
+    0,
+    0,
+    u32::MAX as i64,
+);
+
+/// The first format of several servers. A server needs it for its ordinary work.
+pub const LOWEST_MAX_FORMAT: u32 = 6;
+
 /// All keys outside of blocks.
-pub const KEYS: &[Key] = &[DISK_RESERVE_BYTES, REPLICA, REPLICA_IDLE_TIME];
+pub const KEYS: &[Key] = &[DISK_RESERVE_BYTES, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME];
 
 /// The block that defines a source: `source "KIND" "NAME" { … }`.
 pub const SOURCE: &str = "source";
@@ -48,11 +60,15 @@ pub const MESOS_DNS: &str = "mesos_dns";
 /// The block with the APIs of AWS: `cloud_map { … }`.
 pub const CLOUD_MAP: &str = "cloud_map";
 
+/// The block with scheduled backups: `snapshot { … }`.
+pub const SNAPSHOT: &str = "snapshot";
+
 /// Consul's list of watches, which is read as our blocks are.
 pub const WATCHES: &str = "watches";
 
 /// All blocks. Their adapters interpret them.
-pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, WATCHES];
+pub const BLOCKS: &[&str] =
+    &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, SNAPSHOT, WATCHES];
 
 #[cfg(test)]
 mod tests {

@@ -2,6 +2,7 @@
 
 use crate::cli::CONSUL_VERSION;
 use crate::config::{Config, Own};
+use crate::snapshots::Scheduled;
 use anyhow::{Context, anyhow};
 use cluster::{Client, ClientOptions, Cluster, Network, ServerRow};
 use httpapi::Identity;
@@ -11,6 +12,7 @@ use seams::{BoxFuture, CatalogAccess, Membership, Projection};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 /// The size of a log entry besides the value: key, author, request id. The real size is far lower.
@@ -44,6 +46,14 @@ pub struct Ports {
 pub fn largest_entry(config: &Config) -> usize {
     let usual = consensus::Limits::default().max_entry_bytes;
     usual.max(config.kv_max_value_size.max(config.txn_max_req_len) + ENTRY_OVERHEAD)
+}
+
+fn log_limits(config: &Config, own: &Own) -> consensus::Limits {
+    consensus::Limits {
+        disk_reserve_bytes: own.disk_reserve_bytes,
+        max_entry_bytes: largest_entry(config),
+        ..consensus::Limits::default()
+    }
 }
 
 /// Starts a server if there is a port for one, and otherwise a client agent.
@@ -97,16 +107,21 @@ pub async fn start(
     };
     let port = identity.server_address.port();
     let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };
-    let limits = consensus::Limits {
-        disk_reserve_bytes: own.disk_reserve_bytes,
-        max_entry_bytes: largest_entry(config),
-        ..consensus::Limits::default()
-    };
+    let limits = log_limits(config, own);
     let network = Some(network);
     let (acl, initial_management) = (config.access.acl, config.access.initial_management.clone());
     let acl_setup =
         cluster::AclSetup { datacenter: config.datacenter.as_str().into(), initial_management };
-    let options = cluster::Options { data, server, acl, acl_setup, limits, projections, network };
+    let options = cluster::Options {
+        data,
+        server,
+        acl,
+        acl_setup,
+        format: own.format,
+        limits,
+        projections,
+        network,
+    };
     Ok(Role::Server(cluster::start(options).await?))
 }
 
@@ -137,6 +152,23 @@ impl Role {
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
         either!(self, membership())
+    }
+
+    /// Saves and restores the catalog.
+    pub fn backups(&self) -> Arc<dyn seams::Backups> {
+        either!(self, backups())
+    }
+
+    /// Starts the scheduled backups if there are any; they end when the result is dropped.
+    pub fn schedule(
+        &self,
+        (config, own): (&Config, &Own),
+        registry: &mut Registry,
+    ) -> Option<AbortOnDropHandle<()>> {
+        let scheduled = Scheduled::new(own.snapshot.clone()?, config.node.name.as_str(), registry);
+        let this = self.clone();
+        let run = async move { scheduled.run(this.backups(), this.ready()).await };
+        Some(AbortOnDropHandle::new(tokio::spawn(run)))
     }
 
     /// This node's gossip; `None` on a server without a port for it.

@@ -125,7 +125,8 @@ fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
     }
 }
 
-fn with_meta(
+/// Adds the headers of a read.
+pub fn with_meta(
     answer: Answer,
     index: Index,
     (has_leader, age): (bool, Duration),

@@ -239,6 +239,7 @@ pub fn refusal_text(refusal: &Refusal) -> String {
         | Refusal::LeaseLost { .. }
         | Refusal::TooLateToKnow
         | Refusal::CloudMap(_)
+        | Refusal::NotRestored(_)
         | Refusal::Failed(_) => refusal.to_string(),
     }
 }

@@ -43,6 +43,7 @@ mod services;
 pub mod session;
 pub mod shapes;
 mod sidecar;
+mod snapshot;
 pub mod status;
 mod stored;
 pub mod txn;

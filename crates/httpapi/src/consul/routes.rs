@@ -5,7 +5,7 @@ use super::params::Enterprise::{self, Both, Partition, Unread};
 use super::{
     absent, acl, agent, autopilot, catalog, config, coordinate, event, hashed, health, host,
     intentions, kv, local_health, maintenance, members, metrics, operations, operator, query,
-    register, session, status, txn, ui,
+    register, session, snapshot, status, txn, ui,
 };
 use crate::admission::Class;
 use crate::problem::Stop;
@@ -197,5 +197,5 @@ pub static ROUTES: &[Route] = &[
     route("/v1/peering/establish", Unread, Write, &[(Post, UNSUPPORTED)]),
     route("/v1/peering/token", Unread, Write, &[(Post, UNSUPPORTED)]),
     route("/v1/peerings", Partition, Read, &[(Get, read(PLAIN, absent::none))]),
-    route("/v1/snapshot", Unread, Read, &[(Get, UNSUPPORTED), (Put, UNSUPPORTED)]),
+    route("/v1/snapshot", Unread, Read, &[(Get, wait!(snapshot::save)), (Put, act!(snapshot::restore))]),
 ];

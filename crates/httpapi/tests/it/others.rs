@@ -63,12 +63,7 @@ fn check(
 async fn unsupported_endpoints_return_an_error_or_an_empty_list() {
     let face = start();
     let later = |path: &str| format!("{path} is not supported by this version");
-    for (method, path) in [
-        ("GET", "/v1/snapshot"),
-        ("PUT", "/v1/snapshot"),
-        ("GET", "/v1/discovery-chain/web"),
-        ("POST", "/v1/peering/token"),
-    ] {
+    for (method, path) in [("GET", "/v1/discovery-chain/web"), ("POST", "/v1/peering/token")] {
         let reply = face.ask(method, path, "", "{}").await;
         assert_eq!((reply.status, reply.body), (501, later(path)), "{method} {path}");
     }

@@ -82,6 +82,7 @@ pub fn start_on(ports: Vec<Listener>, acl: Acl, change: impl FnOnce(&mut Context
         settings: Settings::default(),
         limits: net::http::Limits::default(),
         datacenters: catalog.datacenters(),
+        backups: None,
         membership: None,
         pool: None,
         log: None,

@@ -15,6 +15,7 @@ use http_body_util::BodyExt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, timeout_at};
 
 /// Bodies up to this size need no space in a pool; every connection may have one.
@@ -22,6 +23,9 @@ const FREE: usize = 8 << 10;
 
 /// Bodies up to this size are small: the largest usual value of a key, with some margin.
 const SMALL: usize = (512 << 10) + (64 << 10);
+
+/// The longest time between two pieces of a body that is streamed.
+const LONGEST_SILENCE: Duration = Duration::from_secs(60);
 
 /// The limits for bodies that are larger than [`FREE`].
 pub(super) struct BodyBudget {
@@ -143,6 +147,34 @@ impl Request {
             self.space.budget.traffic.refuse(limit);
         }
         read
+    }
+
+    /// Sends a body of at most `most` bytes in pieces, as they arrive. It needs no space, so the server's own limit does
+    /// not apply.
+    ///
+    /// If the receiver is dropped, the rest is read but not kept, so that the client can read the error response.
+    pub async fn stream(&mut self, most: usize, to: Sender<Bytes>) -> Result<(), BodyError> {
+        let (budget, began, mut length) = (&self.space.budget, Instant::now(), 0);
+        let sending = async {
+            while let Some(body) = &mut self.body {
+                // A fast beginning must not allow a long silence.
+                let deadline = budget.deadline(began, length).min(Instant::now() + LONGEST_SILENCE);
+                let next = timeout_at(deadline, body.frame()).await;
+                let Some(frame) = next.map_err(|_| BodyError::TooSlow)? else { break };
+                let Ok(data) = frame.map_err(|_| BodyError::Cut)?.into_data() else { continue };
+                length += data.len();
+                if length > most {
+                    return Err(BodyError::TooLarge(length as u64));
+                }
+                let _dropped_without_receiver = to.send(data).await;
+            }
+            Ok(())
+        };
+        let sent = sending.await;
+        if let Some(limit) = sent.as_ref().err().and_then(BodyError::limit) {
+            budget.traffic.refuse(limit);
+        }
+        sent
     }
 
     async fn read(&mut self, keep: usize, announced: Option<u64>) -> Result<Bytes, BodyError> {

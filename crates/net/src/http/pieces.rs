@@ -23,6 +23,11 @@ pub const PIECE: usize = 256 << 10;
 pub trait PieceSource: Send {
     /// Makes the next piece, and returns it with the source of the remaining ones.
     fn next(self: Box<Self>) -> NextPiece;
+
+    /// Whether the rest cannot be made. The connection is then closed, so that the client sees an incomplete response.
+    fn has_failed(&self) -> bool {
+        false
+    }
 }
 
 /// The future of the next piece; `None` at the end.
@@ -188,6 +193,9 @@ impl Transfer {
             return Err(limits.disconnect(Limit::Answers, "too many responses are being sent"));
         };
         let Some((bytes, source)) = self.source.next().await else { return Ok(None) };
+        if source.has_failed() {
+            return Err(Error::other("the rest of the response cannot be made"));
+        }
         let bytes = room.fill(bytes);
         self.sent += bytes.len() as u64;
         self.since = Some(Instant::now());

@@ -22,6 +22,7 @@ mod agent_checks;
 mod agent_operations;
 mod agent_process;
 mod agents;
+mod backups;
 mod bad_dns;
 mod bad_http;
 mod blocking;

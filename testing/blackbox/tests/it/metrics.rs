@@ -23,7 +23,8 @@ pub fn busy() -> Result<Server> {
         "sink \"haproxy\" \"none\" {{ groups = [\"none\"] config = {config:?} run_dir = {:?} program = \"none\" }}",
         launch.dir().join("haproxy")
     );
-    let server = launch.args(&["-hcl", &block, "-hcl", &sink]).start()?;
+    let scheduled = r#"snapshot { path = "snapshots" }"#;
+    let server = launch.args(&["-hcl", &block, "-hcl", &sink, "-hcl", scheduled]).start()?;
     let mut http = server.client();
     until("the source is read", SOON, || {
         let sources = http.get_json("/v1/rutter/sources")?;

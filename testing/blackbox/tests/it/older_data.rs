@@ -146,6 +146,12 @@ fn data_of_format_9_is_served_unchanged_with_the_addresses_of_its_virtual_ips() 
     check(9).map(drop)
 }
 
+/// Its log has the restore of a backup of another cluster, whose index was higher, and a write after it.
+#[test]
+fn data_of_format_12_is_served_unchanged_with_the_indexes_of_its_restore() -> Result<()> {
+    check(12).map(drop)
+}
+
 #[test]
 fn data_of_format_8_is_served_unchanged_with_its_queries_config_entries_and_coordinates()
 -> Result<()> {

@@ -62,6 +62,7 @@ stories! {
     http_config_entries = "http/35-config-entries"
     http_pitfalls = "http/36-pitfalls"
     http_encoding = "http/37-encoding"
+    http_snapshot = "http/40-snapshot"
     http_http_config = "http/41-http-config"
     http_session_ttl = "http/42-session-ttl"
     http_restart = "http/45-restart"

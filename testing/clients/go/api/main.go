@@ -121,7 +121,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: api list | HOST:PORT [SCENARIO...]")
 		os.Exit(2)
 	}
-	all := slices.Concat(registry, keys, locks, watches, stored, agents)
+	all := slices.Concat(registry, keys, locks, watches, stored, agents, snapshots)
 	switch words[0] {
 	case "list":
 		for _, one := range all {

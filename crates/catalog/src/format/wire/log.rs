@@ -43,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -112,6 +112,9 @@ pub(in crate::format) enum CommandKind {
     /// Since format 11.
     #[prost(message, tag = "30")]
     Acl(Box<super::acl::Change>),
+    /// Since format 12.
+    #[prost(message, tag = "29")]
+    Restore(Box<super::restore::Restore>),
 }
 
 /// Since format 6.
@@ -220,7 +223,7 @@ pub(in crate::format) struct Replies {
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Refusal {
-    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
     pub kind: Option<RefusalKind>,
 }
 
@@ -255,6 +258,9 @@ pub(in crate::format) enum RefusalKind {
     QueryNameTaken(String),
     #[prost(string, tag = "14")]
     QueryNameIsId(String),
+    /// Since format 12.
+    #[prost(string, tag = "15")]
+    NotRestored(String),
 }
 
 /// Since format 6.

@@ -11,6 +11,7 @@ pub(super) mod cloud_map;
 mod log;
 pub(super) mod mesos;
 pub(super) mod queries;
+pub(super) mod restore;
 mod rows;
 mod tables;
 mod transaction;

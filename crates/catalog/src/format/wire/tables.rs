@@ -28,6 +28,12 @@ pub(in crate::format) struct Head {
     /// The format of the snapshot again, here protected by a checksum; 0 before format 3.
     #[prost(uint32, tag = "7")]
     pub format: u32,
+    /// How far `index` is ahead of the log. Since format 12, like the next one.
+    #[prost(uint64, tag = "8")]
+    pub offset: u64,
+    /// The cluster whose backup was restored last.
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub restored_from: Option<Vec<u8>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -58,6 +64,9 @@ pub(in crate::format) struct TableIndexes {
     /// Since format 11.
     #[prost(uint64, tag = "12")]
     pub acl: u64,
+    /// Since format 12.
+    #[prost(uint64, tag = "13")]
+    pub restored: u64,
 }
 
 /// The owner and the indexes of a row.

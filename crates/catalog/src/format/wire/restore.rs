@@ -1,0 +1,61 @@
+//! The messages of restores, since format 12.
+
+use super::{uuid, uuid_bytes};
+use crate::RestoreStep;
+use crate::format::error::Fault;
+use bytes::Bytes;
+use prost::{Message, Oneof};
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Restore {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(uint32, tag = "2")]
+    pub format: u32,
+    #[prost(uint32, tag = "3")]
+    pub number: u32,
+    #[prost(oneof = "Step", tags = "4, 5")]
+    pub step: Option<Step>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(in crate::format) enum Step {
+    #[prost(bytes = "bytes", tag = "4")]
+    Piece(Bytes),
+    #[prost(bytes = "vec", tag = "5")]
+    Finish(Vec<u8>),
+}
+
+/// A piece of a running restore, in a snapshot.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Piece {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub time: u64,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub bytes: Bytes,
+}
+
+impl From<&crate::Restore> for Restore {
+    fn from(restore: &crate::Restore) -> Restore {
+        let step = match &restore.step {
+            RestoreStep::Piece(bytes) => Step::Piece(bytes.clone()),
+            RestoreStep::Finish(origin) => Step::Finish(uuid_bytes(origin)),
+        };
+        let (format, number) = (restore.format, restore.number);
+        Restore { id: uuid_bytes(&restore.id), format, number, step: Some(step) }
+    }
+}
+
+impl TryFrom<Restore> for crate::Restore {
+    type Error = Fault;
+
+    fn try_from(Restore { id, format, number, step }: Restore) -> Result<crate::Restore, Fault> {
+        let step = match step.ok_or(Fault::Unknown("step of a restore"))? {
+            Step::Piece(bytes) => RestoreStep::Piece(bytes),
+            Step::Finish(origin) => RestoreStep::Finish(uuid(&origin)?),
+        };
+        Ok(crate::Restore { id: uuid(&id)?, format, number, step })
+    }
+}

@@ -1,0 +1,251 @@
+//! Replaces the catalog by a backup, through the log: so all servers do it at the same position, or none does.
+//!
+//! The backup is compressed and sent in pieces, which the state collects. The last entry decodes them and replaces all
+//! tables. Until then nothing that a client can read has changed.
+//!
+//! | part of the state | after a restore |
+//! |---|---|
+//! | rows | those of the backup; their indexes keep their order, and are raised above all earlier ones (`format/backup`) |
+//! | the index | above that of the backup too, so it may be ahead of the log by a constant offset |
+//! | leases, outcomes of requests, the time | as before: they belong to the running servers |
+//! | history | empty, so client agents get all their rows again |
+//!
+//! Decision 0026.
+
+use crate::acl::templates::built_in_policies;
+use crate::format::{SnapshotError, read_renumbered};
+use crate::state::{State, TableIndexes};
+use crate::tables::history::History;
+use crate::{Refusal, View};
+use bytes::{Buf, Bytes};
+use flate2::bufread::DeflateDecoder;
+use model::acl::Kind;
+use model::{Index, Owner, Tenant, Timestamp};
+use std::io::{self, BufRead, BufReader, Read};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The most bytes of all pieces of a backup. Each server holds them in memory until the restore ends.
+pub const LARGEST_RESTORE_BYTES: usize = 1 << 30;
+
+/// After this log time without a further piece, in milliseconds, the pieces are dropped.
+const ABANDONED_AFTER: u64 = 5 * 60_000;
+
+/// A step of a restore. It must be the only command of its entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restore {
+    /// Random, and the same in all steps of a restore.
+    pub id: Uuid,
+    /// The format of the backup. The entry has at least this one, so no server that cannot read the backup applies it.
+    pub format: u32,
+    /// The number of pieces before this step. The first piece cancels any other restore.
+    pub number: u32,
+    /// What the step does.
+    pub step: RestoreStep,
+}
+
+/// What a step of a restore does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RestoreStep {
+    /// Adds a piece of the backup, which is compressed as one stream (RFC 1951).
+    Piece(Bytes),
+    /// Replaces the catalog by the backup, which the cluster with this ID has written.
+    Finish(Uuid),
+}
+
+/// What the state has of past restores and of a running one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Restores {
+    /// How far the index of the catalog is ahead of that of the log.
+    pub offset: u64,
+    /// The cluster whose backup was restored last.
+    pub origin: Option<Uuid>,
+    pub upload: Option<Arc<Upload>>,
+}
+
+/// The pieces of a running restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Upload {
+    pub id: Uuid,
+    /// The time of the last piece.
+    pub time: Timestamp,
+    pub pieces: Vec<Bytes>,
+}
+
+impl Restores {
+    /// Drops the pieces of a restore whose sender is gone.
+    #[inline]
+    pub fn forget(&mut self, now: Timestamp) {
+        self.upload.take_if(|upload| upload.time.0.saturating_add(ABANDONED_AFTER) <= now.0);
+    }
+}
+
+impl View {
+    /// The rows alone, without history, outcomes of requests, leases and the traces of restores.
+    pub fn for_backup(&self) -> View {
+        let state = self.state();
+        self.replaced_by(State {
+            tables: TableIndexes { restored: Index(0), ..state.tables },
+            history: History { dropped: state.index, ..History::new(state.history.limits) },
+            requests: Default::default(),
+            leases: Default::default(),
+            restores: Restores::default(),
+            ..state.clone()
+        })
+    }
+
+    /// The index in the catalog of the entry at this position of the log.
+    pub fn index_at(&self, position: u64) -> Index {
+        Index(position.saturating_add(self.state().restores.offset))
+    }
+
+    /// The position in the log of the entry with this index.
+    pub fn position_of(&self, index: Index) -> u64 {
+        index.0.saturating_sub(self.state().restores.offset)
+    }
+
+    /// The ID of the cluster whose backup was restored last.
+    pub fn restored_from(&self) -> Option<Uuid> {
+        self.state().restores.origin
+    }
+
+    /// A kind of data that clients have written and that no agent or source would write again; `None` in a new cluster.
+    pub fn data_of_clients(&self) -> Option<&'static str> {
+        let (state, api) = (self.state(), Owner::http());
+        let is_registered = || state.instances.iter().any(|(_, row)| row.owner == api);
+        let has_namespace = || state.cloud_map.namespaces.values().any(|it| !it.owner.is_source());
+        let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy).count();
+        [
+            (policies > built_in_policies().len(), "policies"),
+            (!state.kv.is_empty(), "keys"),
+            (!state.queries.is_empty(), "prepared queries"),
+            (!state.config_entries.is_empty(), "config entries"),
+            (has_namespace(), "namespaces of Cloud Map"),
+            (is_registered(), "services that were registered in the catalog"),
+        ]
+        .into_iter()
+        .find_map(|(exists, kind)| exists.then_some(kind))
+    }
+}
+
+impl State {
+    /// Applies a step. Returns whether the catalog was replaced.
+    pub(crate) fn apply_restore(&mut self, restore: &Restore) -> Result<bool, Refusal> {
+        let Restore { id, format, number, step } = restore;
+        let time = self.time;
+        if *number == 0 {
+            self.restores.upload = Some(Arc::new(Upload { id: *id, time, pieces: Vec::new() }));
+        }
+        let is_next = |it: &mut Arc<Upload>| it.id == *id && it.pieces.len() == *number as usize;
+        let Some(mut upload) = self.restores.upload.take_if(is_next) else {
+            return Err(refusal("another restore has begun, or this one paused for too long"));
+        };
+        match step {
+            RestoreStep::Piece(bytes) => {
+                let size: usize = upload.pieces.iter().map(Bytes::len).sum();
+                if size + bytes.len() > LARGEST_RESTORE_BYTES {
+                    return Err(refusal("it is too large"));
+                }
+                let growing = Arc::make_mut(&mut upload);
+                growing.time = time;
+                growing.pieces.push(bytes.clone());
+                self.restores.upload = Some(upload);
+                Ok(false)
+            }
+            RestoreStep::Finish(origin) => {
+                let open = || BufReader::new(DeflateDecoder::new(Pieces::of(&upload.pieces)));
+                // The text is part of the state, so it must not depend on the version of a library.
+                let damaged = |_: SnapshotError| refusal("its content is damaged");
+                let backup = read_renumbered(open, self.index, *format).map_err(damaged)?;
+                if !backup.has_all_nodes() {
+                    return Err(refusal("it has rows on nodes that it does not have"));
+                }
+                self.replace_by(backup, *origin);
+                Ok(true)
+            }
+        }
+    }
+
+    /// Whether the node of each instance and check exists, as readers expect.
+    fn has_all_nodes(&self) -> bool {
+        let instances = self.instances.iter().map(|(tenant, row)| (tenant, &row.node));
+        let checks = self.checks.iter().map(|(tenant, row)| (tenant, &row.node));
+        let mut rows = instances.chain(checks);
+        rows.all(|(tenant, node)| self.nodes.contains_key(&crate::NodeKey::new(tenant, node)))
+    }
+
+    fn replace_by(&mut self, backup: State, origin: Uuid) {
+        let index = backup.index;
+        let offset = self.restores.offset + (index.0 - self.index.0);
+        *self = State {
+            time: self.time,
+            tables: TableIndexes::restored_at(index),
+            history: History { dropped: index, ..History::new(self.history.limits) },
+            requests: std::mem::take(&mut self.requests),
+            leases: std::mem::take(&mut self.leases),
+            restores: Restores { offset, origin: Some(origin), upload: None },
+            ..backup
+        };
+    }
+}
+
+impl TableIndexes {
+    /// After a restore, any row may have changed or may be gone.
+    fn restored_at(index: Index) -> TableIndexes {
+        TableIndexes {
+            nodes: index,
+            node_removed: index,
+            services: index,
+            service_extinct: index,
+            checks: index,
+            kv: index,
+            kv_reaped: index,
+            sessions: index,
+            queries: index,
+            config_entries: index,
+            coordinates: index,
+            acl: index,
+            restored: index,
+        }
+    }
+}
+
+/// The refusal of a restore.
+pub(crate) fn refusal(why: &str) -> Refusal {
+    Refusal::NotRestored(why.into())
+}
+
+/// Reads pieces as one stream.
+struct Pieces<'p> {
+    current: Bytes,
+    rest: std::slice::Iter<'p, Bytes>,
+}
+
+impl Pieces<'_> {
+    fn of(pieces: &[Bytes]) -> Pieces<'_> {
+        Pieces { current: Bytes::new(), rest: pieces.iter() }
+    }
+}
+
+impl Read for Pieces<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let read = self.fill_buf()?.read(out)?;
+        self.consume(read);
+        Ok(read)
+    }
+}
+
+impl BufRead for Pieces<'_> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.current.is_empty()
+            && let Some(next) = self.rest.next()
+        {
+            self.current = next.clone();
+        }
+        Ok(&self.current)
+    }
+
+    fn consume(&mut self, bytes: usize) {
+        self.current.advance(bytes);
+    }
+}

@@ -1,0 +1,172 @@
+//! A restore replaces all rows, raises every index, and keeps its bytes.
+
+use crate::bytes::{load, save, table};
+use crate::golden::{check_bytes, of_format};
+use crate::logs::log;
+use crate::samples;
+use catalog::format::{
+    decode_entry, decode_outcome, encode_entry, encode_outcome, format_of, inspect_snapshot,
+};
+use catalog::{
+    Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Refusal, Restore, RestoreStep, View,
+    apply,
+};
+use flate2::Compression;
+use flate2::write::DeflateEncoder;
+use model::{Index, KvKey, Tenant, Timestamp};
+use std::io::Write;
+use uuid::Uuid;
+
+const ORIGIN: Uuid = Uuid::from_u128(0xc1);
+
+fn entry(command: Command) -> Entry {
+    Entry { request: None, tenant: Tenant::DEFAULT, ..samples::entry(vec![command]) }
+}
+
+fn put(key: &str) -> Entry {
+    let (key, value) = (KvKey::new(key.as_bytes()), b"1"[..].into());
+    entry(Command::KvPut(KvWrite { key, value, flags: 0, condition: KvCondition::Always }))
+}
+
+/// The entries that restore these bytes, in three pieces. They are not compressed, so no library decides their bytes.
+fn steps(id: u128, snapshot: &[u8]) -> Vec<Entry> {
+    let mut stored = DeflateEncoder::new(Vec::new(), Compression::none());
+    stored.write_all(snapshot).expect("memory takes every byte");
+    let stored = stored.finish().expect("memory takes every byte");
+    let pieces =
+        stored.chunks(stored.len().div_ceil(3)).map(|it| RestoreStep::Piece(it.to_vec().into()));
+    let (id, format) = (Uuid::from_u128(id), format_of(snapshot));
+    let steps = (0..).zip(pieces.chain([RestoreStep::Finish(ORIGIN)]));
+    steps
+        .map(|(number, step)| {
+            entry(Command::Restore(Box::new(Restore { id, format, number, step })))
+        })
+        .collect()
+}
+
+/// Applies entries at the next positions of the log. Returns the view and the last outcome.
+fn run(view: &View, entries: impl IntoIterator<Item = Entry>) -> (View, Outcome) {
+    let mut applied = apply(view, (view.position_of(view.index()) + 1..).map(Index).zip(entries));
+    (applied.view, applied.outcomes.pop().expect("there is an entry"))
+}
+
+fn restore(view: &View, backup: &View) -> View {
+    let (restored, outcome) = run(view, steps(1, &save(&backup.for_backup())));
+    assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    restored
+}
+
+/// All indexes of nodes, instances, checks and keys, in the order of the rows.
+fn indexes(view: &View) -> Vec<Index> {
+    let (tenant, held) = (Tenant::DEFAULT, "a server holds everything");
+    let mut all = Vec::new();
+    all.extend(
+        view.nodes(tenant).expect(held).value.iter().flat_map(|it| [it.created, it.modified]),
+    );
+    all.extend(
+        view.services(tenant).expect(held).value.iter().flat_map(|it| [it.created, it.modified]),
+    );
+    all.extend(
+        view.checks(tenant).expect(held).value.iter().flat_map(|it| [it.created, it.modified]),
+    );
+    let keys = view.kv_list(&KvRowKey::new(tenant, b"")).expect(held).value;
+    all.extend(keys.iter().flat_map(|(_, it)| [it.created, it.modified]));
+    for key in view.service_keys(tenant).expect(held) {
+        let mark = view.service_mark(key).expect(held);
+        all.extend([mark.instances, mark.health]);
+    }
+    all.extend(view.tombstones().map(|(index, _)| index));
+    all
+}
+
+#[test]
+fn restored_rows_keep_the_order_of_their_indexes_above_all_earlier_ones() {
+    for (seed, saved, later) in [(1, 200, 400), (2, 400, 3), (3, 300, 300)] {
+        let backup = apply(&View::default(), log(seed, saved).0).view;
+        let before = apply(&View::default(), log(seed + 10, later).0).view;
+        let after = restore(&before, &backup);
+        let rows = |view: &View| view.counts().filter(|it| it.0 != "leases").collect::<Vec<_>>();
+        assert_eq!(rows(&after), rows(&backup));
+        let (old, new) = (indexes(&backup), indexes(&after));
+        assert!(old.len() > 4 && old.len() == new.len());
+        for (old_one, new_one) in old.iter().zip(&new) {
+            assert!(before.index() < *new_one && old_one <= new_one && *new_one < after.index());
+            assert!(old.iter().zip(&new).all(|(old, new)| old.cmp(old_one) == new.cmp(new_one)));
+        }
+        assert!(after.index() > backup.index());
+        let next = run(&after, [put("next")]).0;
+        assert_eq!(next.index(), Index(after.index().0 + 1));
+        assert_eq!(&load(&save(&next)).expect("read"), next.state());
+    }
+}
+
+#[test]
+fn the_snapshot_of_each_format_is_restored() {
+    for format in 1..=catalog::format::FORMAT {
+        let bytes = of_format(format, "snapshot.bin");
+        let saved = View::default().replaced_by(load(&bytes).expect("read"));
+        let (restored, outcome) = run(&View::default(), steps(1, &bytes));
+        assert!(matches!(outcome, Outcome::Done(_)), "{format}: {outcome:?}");
+        assert!(restored.counts().eq(saved.for_backup().counts()), "{format}");
+    }
+}
+
+#[test]
+fn repeated_restores_do_not_multiply_the_index() {
+    let mut view = run(&View::default(), [put("a"), put("b")]).0;
+    for _ in 0..100 {
+        view = restore(&view, &view);
+    }
+    assert!(view.index() < Index(1000), "{}", view.index());
+}
+
+#[test]
+fn a_restore_that_is_damaged_overtaken_or_abandoned_changes_no_row() {
+    let before = run(&View::default(), [put("kept")]).0;
+    let snapshot = save(&run(&View::default(), [put("other")]).0.for_backup());
+    let [first, second] = [1, 2].map(|id| steps(id, &snapshot));
+    let late = Entry { time: Timestamp(first[3].time.0 + 300_000), ..first[3].clone() };
+    let with_others =
+        Entry { commands: [&first[0].commands[..], &put("x").commands].concat(), ..put("x") };
+    for (entries, why) in [
+        (steps(1, &snapshot[..snapshot.len() - 1]), "damaged"),
+        ([&first[..2], &second[..1], &first[2..]].concat(), "another restore"),
+        ([&first[..1], &first[2..]].concat(), "another restore"),
+        ([&first[..3], &[late]].concat(), "paused"),
+        (vec![with_others], "other commands"),
+    ] {
+        let (after, outcome) = run(&before, entries);
+        assert!(
+            matches!(&outcome, Outcome::Refused(it) if it.to_string().contains(why)),
+            "{outcome:?}"
+        );
+        assert_eq!((indexes(&after), after.tables()), (indexes(&before), before.tables()));
+    }
+}
+
+#[test]
+fn entries_and_snapshots_keep_their_bytes() {
+    let backup = apply(&View::default(), [(Index(70), put("saved"))]).view.for_backup();
+    let snapshot = save(&backup);
+    assert_eq!(inspect_snapshot(&mut &snapshot[..]).expect("read").tables["Kv"].rows, 1);
+    let steps = steps(1, &snapshot);
+    for (name, entry) in
+        [("entry-restore-piece.bin", &steps[0]), ("entry-restore-finish.bin", &steps[3])]
+    {
+        check_bytes(12, name, &encode_entry(entry));
+        assert_eq!(decode_entry(&encode_entry(entry)).as_ref(), Ok(entry));
+    }
+    let refused = Outcome::Refused(Refusal::NotRestored("why".into()));
+    check_bytes(12, "outcome-not-restored.bin", &encode_outcome(&refused));
+    assert_eq!(decode_outcome(&encode_outcome(&refused)), Ok(refused));
+    // One restore is complete, and a second one is halfway.
+    let restored = restore(&View::default(), &backup);
+    assert!(format_of(&save(&restored.for_backup())) < 12, "a backup has no trace of a restore");
+    let view = run(&restored, steps[..2].to_vec()).0;
+    let bytes = save(&view);
+    check_bytes(12, "snapshot.bin", &bytes);
+    assert!(!table(&bytes, 254).is_empty());
+    let loaded = view.replaced_by(load(&bytes).expect("read"));
+    assert_eq!(loaded.state(), view.state());
+    assert!(matches!(run(&loaded, steps[2..].to_vec()).1, Outcome::Done(_)));
+}

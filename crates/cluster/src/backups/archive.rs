@@ -1,0 +1,271 @@
+//! The archive of a backup: a tar file with gzip, which is written and read as a stream.
+//!
+//! | file | content |
+//! |---|---|
+//! | `meta.json` | Consul's fields, and under `Rutter` the cluster and the time |
+//! | `state.bin` | a snapshot of the catalog, in our own format |
+//! | `SHA256SUMS` | the sums of both, as `sha256sum` prints them |
+//!
+//! Source: Consul, `snapshot/archive.go`. Its tools verify such an archive, but cannot load the state.
+
+use super::tar;
+use catalog::View;
+use catalog::format::{self, Contents, FormatError, SnapshotError};
+use flate2::Compression;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use std::io::{self, BufReader, ErrorKind, Read, Write};
+use uuid::Uuid;
+
+const META: &str = "meta.json";
+const STATE: &str = "state.bin";
+const SUMS: &str = "SHA256SUMS";
+
+/// The most bytes of any file but the state, and of what follows the last file.
+const LARGEST_SMALL_FILE: u64 = 1 << 20;
+
+/// The most files and directories in an archive, which may have been packed again by hand.
+const MOST_ENTRIES: usize = 16;
+
+/// Where and when an archive was written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Provenance {
+    /// The ID of the cluster.
+    pub cluster: Uuid,
+    /// The term of its log.
+    pub term: u64,
+    /// The time, in milliseconds since 1970.
+    pub time_ms: u64,
+}
+
+/// What a verified archive contains.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Archive {
+    /// Where and when it was written.
+    pub provenance: Provenance,
+    /// Its ID, as Consul makes them.
+    pub id: String,
+    /// The size of the state in bytes, without compression.
+    pub size: u64,
+    /// The tables of the state.
+    pub contents: Contents,
+}
+
+/// Why an archive cannot be used. The texts begin like Consul's.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ArchiveError {
+    /// It is not compressed with gzip.
+    #[error("failed to decompress snapshot: {0}")]
+    NotCompressed(&'static str),
+    /// Its end is missing.
+    #[error(
+        "failed to read snapshot file: unexpected EOF; the file is cut short, use a complete copy"
+    )]
+    CutShort,
+    /// It is damaged, or could not be read.
+    #[error("failed to read snapshot file: {0}")]
+    Damaged(String),
+    /// Consul has written it.
+    #[error(
+        "the snapshot was written by Consul, whose state rutter cannot read; copy the keys with `consul kv export` and \
+         `rutter kv import`, and let the agents register their services again"
+    )]
+    OfConsul,
+    /// A newer version has written it.
+    #[error("the {0}")]
+    Newer(FormatError),
+}
+
+impl From<io::Error> for ArchiveError {
+    fn from(error: io::Error) -> ArchiveError {
+        match error.kind() {
+            ErrorKind::UnexpectedEof => ArchiveError::CutShort,
+            _ => ArchiveError::Damaged(error.to_string()),
+        }
+    }
+}
+
+/// Writes the archive of a view. The state is encoded twice, because its size comes first.
+pub(super) fn write(view: &View, provenance: Provenance, out: &mut dyn Write) -> io::Result<()> {
+    let Provenance { cluster, term, time_ms } = provenance;
+    let mut counted = Counted(0);
+    format::write_snapshot(view, &mut counted)?;
+    let (Counted(size), index, seconds) = (counted, view.index().0, time_ms / 1000);
+    if size > tar::LARGEST_FILE_BYTES {
+        return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
+    }
+    let meta = json!({
+        "Version": 1, "ID": format!("{term}-{index}-{time_ms}"), "Index": index, "Term": term,
+        "Peers": null, "Configuration": { "Servers": [] }, "ConfigurationIndex": 0, "Size": size,
+        "Rutter": { "Cluster": cluster.simple().to_string(), "UnixMilliseconds": time_ms },
+    });
+    let meta = format!("{meta}\n");
+    let mut out = GzEncoder::new(out, Compression::fast());
+    let small = |out: &mut GzEncoder<_>, name, text: &str| {
+        tar::write_file(out, (name, text.len() as u64, seconds), |out| {
+            out.write_all(text.as_bytes())
+        })
+    };
+    small(&mut out, META, &meta)?;
+    let mut sum = Sha256::new();
+    tar::write_file(&mut out, (STATE, size, seconds), |out| {
+        format::write_snapshot(view, &mut Summed { sum: &mut sum, out })
+    })?;
+    small(&mut out, SUMS, &sum_lines(meta.as_bytes(), sum).map(|line| line + "\n").concat())?;
+    tar::write_end(&mut out)?;
+    out.finish()?.flush()
+}
+
+fn sum_lines(meta: &[u8], state: Sha256) -> [String; 2] {
+    [format!("{:x}  {META}", Sha256::digest(meta)), format!("{:x}  {STATE}", state.finalize())]
+}
+
+/// Reads a whole archive, and verifies its sums and each row. Needs memory for one row at a time.
+pub fn inspect_archive(source: &mut dyn Read) -> Result<Archive, ArchiveError> {
+    read(source, &mut io::sink())
+}
+
+/// The same, and copies the state.
+pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archive, ArchiveError> {
+    let mut source = decompress(source)?;
+    let (mut meta, mut sums, mut state) = (None, None, None);
+    for _ in 0..MOST_ENTRIES {
+        let Some(header) = tar::read_header(&mut source)? else { break };
+        match (header.is_file, header.name.as_str()) {
+            (true, STATE) if state.is_none() => {
+                state = Some((read_state(&mut source, header.size, copy)?, header.size));
+            }
+            (true, META) => {
+                let text = read_small(&mut source, header.size)?;
+                meta = Some((parse_meta(&text)?, text));
+            }
+            (true, SUMS) => sums = Some(read_small(&mut source, header.size)?),
+            (true, name) => return Err(ArchiveError::Damaged(format!("unexpected file {name:?}"))),
+            (false, _) => drop(read_small(&mut source, header.size)?),
+        }
+        read_small(&mut source, tar::padding(header.size))?;
+    }
+    // The checksum of gzip is at the very end.
+    io::copy(&mut source.take(LARGEST_SMALL_FILE), &mut io::sink())?;
+    let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
+    let ((provenance, id), meta) = meta.ok_or_else(|| missing(META))?;
+    let ((contents, sum), size) = state.ok_or_else(|| missing(STATE))?;
+    let sums = sums.ok_or_else(|| missing(SUMS))?;
+    let sums = String::from_utf8_lossy(&sums);
+    for (name, line) in [META, STATE].into_iter().zip(sum_lines(&meta, sum)) {
+        if !sums.lines().any(|listed| listed == line) {
+            return Err(ArchiveError::Damaged(format!("hash check failed for {name:?}")));
+        }
+    }
+    Ok(Archive { provenance, id, size, contents })
+}
+
+/// Checks the header of gzip, with the errors of Go's library.
+fn decompress(source: &mut dyn Read) -> Result<impl Read, ArchiveError> {
+    const HEADER: usize = 10;
+    let mut header = Vec::new();
+    source.take(HEADER as u64).read_to_end(&mut header)?;
+    match header.len() {
+        0 => Err(ArchiveError::NotCompressed("EOF")),
+        1..HEADER => Err(ArchiveError::NotCompressed("unexpected EOF")),
+        _ if header.starts_with(&[0x1f, 0x8b]) => {
+            Ok(MultiGzDecoder::new(io::Cursor::new(header).chain(source)))
+        }
+        _ => Err(ArchiveError::NotCompressed("gzip: invalid header")),
+    }
+}
+
+fn read_small(source: &mut dyn Read, size: u64) -> Result<Vec<u8>, ArchiveError> {
+    if size > LARGEST_SMALL_FILE {
+        return Err(ArchiveError::Damaged(format!("it has an unexpected file of {size} bytes")));
+    }
+    let mut bytes = vec![0; size as usize];
+    source.read_exact(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn parse_meta(text: &[u8]) -> Result<(Provenance, String), ArchiveError> {
+    let damaged = || ArchiveError::Damaged(format!("its {META} is invalid"));
+    let meta: Value = serde_json::from_slice(text).map_err(|_| damaged())?;
+    let (id, term) = meta["ID"].as_str().zip(meta["Term"].as_u64()).ok_or_else(damaged)?;
+    let own = meta.get("Rutter").ok_or(ArchiveError::OfConsul)?;
+    let cluster = own["Cluster"].as_str().and_then(|text| text.parse().ok());
+    let (cluster, time_ms) = cluster.zip(own["UnixMilliseconds"].as_u64()).ok_or_else(damaged)?;
+    Ok((Provenance { cluster, term, time_ms }, id.to_owned()))
+}
+
+fn read_state(
+    source: &mut dyn Read,
+    size: u64,
+    copy: &mut dyn Write,
+) -> Result<(Contents, Sha256), ArchiveError> {
+    let mut sum = Sha256::new();
+    let copy = Summed { sum: &mut sum, out: copy };
+    let mut state = BufReader::new(Copying { source, left: size, copy, failure: None });
+    let contents = format::inspect_snapshot(&mut state);
+    if let Some(failure) = state.into_inner().failure {
+        return Err(failure.into());
+    }
+    match contents {
+        Ok(contents) => Ok((contents, sum)),
+        Err(SnapshotError::Read(error)) => Err(error.into()),
+        Err(SnapshotError::Format(FormatError::Damaged { why, .. })) => {
+            Err(ArchiveError::Damaged(format!("its {STATE} is damaged: {why}")))
+        }
+        Err(SnapshotError::Format(newer)) => Err(ArchiveError::Newer(newer)),
+    }
+}
+
+/// Counts the bytes that are written.
+struct Counted(u64);
+
+impl Write for Counted {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Adds the bytes that are written to a sum.
+struct Summed<'s> {
+    sum: &'s mut Sha256,
+    out: &'s mut dyn Write,
+}
+
+impl Write for Summed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.out.write_all(bytes)?;
+        self.sum.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Reads one file of the archive and copies it. Keeps the error, which the decoder would take for a damaged state.
+struct Copying<'c> {
+    source: &'c mut dyn Read,
+    left: u64,
+    copy: Summed<'c>,
+    failure: Option<io::Error>,
+}
+
+impl Read for Copying<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let length = usize::try_from(self.left).unwrap_or(usize::MAX).min(bytes.len());
+        let bytes = &mut bytes[..length];
+        match self.source.read_exact(bytes).and_then(|()| self.copy.write_all(bytes)) {
+            Ok(()) => self.left -= length as u64,
+            Err(error) => return Err(self.failure.insert(error).kind().into()),
+        }
+        Ok(length)
+    }
+}

@@ -1,0 +1,158 @@
+//! Turns an archive into entries of the log.
+//!
+//! The whole archive is verified before the first entry, so a bad one leaves no trace. Meanwhile its state is kept in
+//! memory, compressed and in the pieces that become the entries.
+
+use super::archive::{self, Archive, ArchiveError};
+use super::refused;
+use bytes::{Buf, Bytes};
+use catalog::{Claim, Command, LARGEST_RESTORE_BYTES, Outcome, Restore, RestoreStep};
+use flate2::Compression;
+use flate2::write::DeflateEncoder;
+use model::{Author, Index, Owner, RequestKey, Tenant};
+use seams::{BackupError, Proposal, RestoreRequest, WriteError, Writer};
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{Instant, sleep};
+use tracing::info;
+use uuid::Uuid;
+
+/// The size of a piece. Other writes wait for at most one.
+const PIECE_BYTES: usize = 512 << 10;
+
+/// How long a step is repeated while there is no leader or its outcome is unknown. The catalog remembers outcomes for
+/// longer.
+const PATIENCE: Duration = Duration::from_millis(catalog::REQUEST_WINDOW * 3 / 4);
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Restores one archive at a time.
+pub(crate) struct Restorer {
+    writer: Arc<dyn Writer>,
+    running: Semaphore,
+}
+
+impl Restorer {
+    pub fn new(writer: Arc<dyn Writer>) -> Restorer {
+        Restorer { writer, running: Semaphore::new(1) }
+    }
+
+    /// Restores an archive if `admit` accepts the cluster that has written it.
+    pub async fn restore<F: Future<Output = Result<(), BackupError>>>(
+        &self,
+        RestoreRequest { pieces, author, force }: RestoreRequest,
+        admit: impl FnOnce(Uuid) -> F,
+    ) -> Result<Index, BackupError> {
+        let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
+        let received = tokio::task::spawn_blocking(move || receive(pieces)).await;
+        let (archive, pieces) = received.map_err(refused)?.map_err(refused)?;
+        let origin = archive.provenance.cluster;
+        if !force {
+            admit(origin).await?;
+        }
+        let (id, format) = (Uuid::new_v4(), archive.contents.format);
+        let steps = pieces.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
+        let mut index = Index(0);
+        for (number, step) in (0..).zip(steps) {
+            index = self.write(Restore { id, format, number, step }, &author).await?;
+        }
+        info!(snapshot = archive.id, index = index.0, peer = %author.remote, "snapshot restored");
+        Ok(index)
+    }
+
+    async fn write(&self, restore: Restore, author: &Author) -> Result<Index, BackupError> {
+        let (is_first, is_last) =
+            (restore.number == 0, matches!(restore.step, RestoreStep::Finish(_)));
+        let proposal = Proposal {
+            author: author.clone(),
+            owner: Owner::http(),
+            claim: Claim::Explicit,
+            tenant: Tenant::DEFAULT,
+            request: Some(RequestKey { client: restore.id, sequence: restore.number.into() }),
+            fence: None,
+            commands: vec![Command::Restore(Box::new(restore))],
+        };
+        let deadline = Instant::now() + PATIENCE;
+        let mut unknown = None;
+        loop {
+            let error = match self.writer.propose(proposal.clone()).await {
+                Ok(committed) => match committed.outcome {
+                    Outcome::Done(_) => return Ok(committed.index),
+                    Outcome::Refused(refusal) => return Err(refused(refusal)),
+                },
+                Err(error) => error,
+            };
+            let may_repeat = match error {
+                WriteError::Unknown(_) | WriteError::Busy => true,
+                WriteError::NoLeader => !is_first,
+                _ => false,
+            };
+            // Whatever became of an earlier step, the catalog is unchanged without the last one.
+            let error = match error {
+                WriteError::Unknown(_) if is_last => unknown.insert(error).clone(),
+                WriteError::Unknown(_) => WriteError::NoLeader,
+                error => error,
+            };
+            if !may_repeat || Instant::now() >= deadline {
+                return Err(unknown.unwrap_or(error).into());
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Verifies an archive, and returns its state in compressed pieces. Blocks.
+fn receive(pieces: mpsc::Receiver<Bytes>) -> Result<(Archive, Vec<Bytes>), ArchiveError> {
+    let mut state = DeflateEncoder::new(Cutting::default(), Compression::fast());
+    let archive = archive::read(&mut Receiving { pieces, current: Bytes::new() }, &mut state)?;
+    let Cutting { mut pieces, last } = state.finish()?;
+    pieces.push(last.into());
+    Ok((archive, pieces))
+}
+
+/// Reads the pieces of a channel as one stream.
+struct Receiving {
+    pieces: mpsc::Receiver<Bytes>,
+    current: Bytes,
+}
+
+impl Read for Receiving {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        while self.current.is_empty()
+            && let Some(next) = self.pieces.blocking_recv()
+        {
+            self.current = next;
+        }
+        let read = (&self.current[..]).read(out)?;
+        self.current.advance(read);
+        Ok(read)
+    }
+}
+
+/// Cuts what is written into pieces.
+#[derive(Default)]
+struct Cutting {
+    pieces: Vec<Bytes>,
+    last: Vec<u8>,
+}
+
+impl Write for Cutting {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.last.len() == PIECE_BYTES {
+            self.pieces
+                .push(std::mem::replace(&mut self.last, Vec::with_capacity(PIECE_BYTES)).into());
+        }
+        if self.pieces.len() * PIECE_BYTES >= LARGEST_RESTORE_BYTES {
+            let limit = LARGEST_RESTORE_BYTES >> 20;
+            return Err(io::Error::other(format!("it is larger than the limit of {limit} MiB")));
+        }
+        let taken = bytes.len().min(PIECE_BYTES - self.last.len());
+        self.last.extend_from_slice(&bytes[..taken]);
+        Ok(taken)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

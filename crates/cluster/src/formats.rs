@@ -1,0 +1,71 @@
+//! The format of the cluster: the lowest that any of its servers reads. The leader appends no entry above it.
+//!
+//! So during an upgrade no server receives what it cannot apply, and each can go back until the last one is upgraded.
+//! A server that has failed still counts, because it may return with its old version.
+
+use crate::membership::all;
+use crate::tags::ServerTags;
+use consensus::{Consensus, Status};
+use gossip::Member;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
+use tokio::sync::watch;
+
+/// The members, and their changes.
+type Members = watch::Receiver<Arc<Vec<Member>>>;
+
+/// Decides which entries the leader may append. It allows all until it follows a cluster.
+#[derive(Default)]
+pub(crate) struct ClusterFormat {
+    /// The log has entries of this format already, so nearly all entries need one comparison.
+    used: AtomicU32,
+    /// The log, its members, and the newest format that this server reads.
+    cluster: OnceLock<(Consensus, Members, u32)>,
+}
+
+impl ClusterFormat {
+    /// Follows the servers of this log from now on. This server reads up to the format `own`.
+    pub fn follow(&self, log: Consensus, members: Members, own: u32) {
+        self.cluster.get_or_init(|| (log, members, own));
+    }
+
+    /// Checks that all servers read an entry of this format. The error says what an operator has to do.
+    pub fn admit(&self, format: u32) -> Result<(), String> {
+        if format <= self.used.load(Relaxed) {
+            return Ok(());
+        }
+        let Some((log, members, own)) = self.cluster.get() else { return Ok(()) };
+        let (status, members) = (log.status(), Arc::clone(&members.borrow()));
+        if format <= self.used.fetch_max(status.format, Relaxed).max(status.format) {
+            return Ok(());
+        }
+        match obstacle(format, *own, &status, &members) {
+            Some(why) => Err(format!("it needs format {format}, and {why}; nothing changed")),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Why the cluster cannot use a format yet.
+///
+/// A server that gossip has forgotten does not count: if it returns with an older version, it ends with a message.
+fn obstacle(format: u32, own: u32, status: &Status, members: &[Member]) -> Option<String> {
+    if format > own {
+        return Some(format!(
+            "the leader reads only up to {own}; upgrade it, or remove its max_format"
+        ));
+    }
+    let is_other = |id: u64| id != status.node_id && all(status).any(|server| server.id == id);
+    let servers = members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)));
+    let others = servers.filter(|(_, tags)| is_other(tags.log));
+    match others.min_by_key(|(_, tags)| tags.format) {
+        Some((member, tags)) if tags.format < format => Some(format!(
+            "the server {} reads only up to {}; upgrade it, or remove its max_format",
+            member.name, tags.format
+        )),
+        None if status.voters.len() > 1 => Some(
+            "the leader does not know the versions of the other servers yet; try again".to_owned(),
+        ),
+        _ => None,
+    }
+}

@@ -1,0 +1,148 @@
+//! Scheduled backups, as files named `NODE-TIME-CLUSTER.snap`.
+//!
+//! The directory is the only memory: the next one is due an interval after the newest file of this node, so restarts
+//! neither skip nor repeat one. Only files of this node and this cluster are removed. So a new, empty cluster on the same
+//! machines never removes the backups that it is to be restored from.
+
+use super::Unverified;
+use anyhow::Context;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use seams::{Backup, Backups};
+use std::fs;
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::{info, warn};
+
+/// The longest time until a failed backup is repeated.
+const RETRY: Duration = Duration::from_secs(60);
+
+/// The time in the name of a file, in UTC.
+const TIME: &str = "%Y%m%dT%H%M%SZ";
+
+/// The number of digits of the cluster's ID in the name of a file.
+const CLUSTER_DIGITS: usize = 8;
+
+/// The settings of the block `snapshot`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Schedule {
+    /// The time between two backups.
+    pub interval: Duration,
+    /// How many files are kept.
+    pub keep: usize,
+    /// Their directory.
+    pub path: PathBuf,
+}
+
+/// The backups of this node. Cloning shares the metrics.
+#[derive(Clone)]
+pub struct Scheduled {
+    schedule: Schedule,
+    node: String,
+    last_success: Gauge,
+    failures: Counter,
+}
+
+/// A file of this node.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Saved {
+    time: Timestamp,
+    cluster: String,
+    path: PathBuf,
+}
+
+impl Scheduled {
+    /// The backups of a node, with their metrics in a registry.
+    pub fn new(schedule: Schedule, node: &str, registry: &mut Registry) -> Scheduled {
+        let (last_success, failures) = (Gauge::default(), Counter::default());
+        registry.register(
+            "snapshot_scheduled_last_success_timestamp_seconds",
+            "When the last scheduled snapshot was saved and verified; 0 before the first",
+            last_success.clone(),
+        );
+        registry.register(
+            "snapshot_scheduled_failures",
+            "Scheduled snapshots that were not saved or not verified",
+            failures.clone(),
+        );
+        Scheduled { schedule, node: node.replace('/', "_"), last_success, failures }
+    }
+
+    /// Saves backups for ever. The first waits for `ready`, but not longer than a retry would.
+    pub async fn run(self, backups: Arc<dyn Backups>, ready: impl Future<Output = ()>) {
+        let (interval, this) = (self.schedule.interval, self.clone());
+        let newest = spawn_blocking(move || this.saved().ok()?.pop()).await.ok().flatten();
+        if let Some(Saved { time, .. }) = newest {
+            self.last_success.set(time.as_second());
+            let age = Duration::try_from(Timestamp::now().duration_since(time)).unwrap_or_default();
+            sleep(interval.saturating_sub(age)).await;
+        }
+        // Without a cluster, the attempt fails and is counted.
+        let _ = tokio::time::timeout(RETRY, ready).await;
+        loop {
+            let began = Instant::now();
+            match self.save(&*backups).await {
+                Ok(()) => sleep_until(began + interval).await,
+                Err(error) => {
+                    self.failures.inc();
+                    warn!(error = format!("{error:#}"), "scheduled snapshot failed");
+                    sleep(interval.min(RETRY)).await;
+                }
+            }
+        }
+    }
+
+    async fn save(&self, backups: &dyn Backups) -> anyhow::Result<()> {
+        let (this, backup) = (self.clone(), backups.save(false).await?);
+        let written = spawn_blocking(move || this.write(backup)).await?;
+        written.with_context(|| self.schedule.path.display().to_string())
+    }
+
+    /// Writes and verifies a file, and then removes the oldest ones. Blocks.
+    fn write(&self, mut backup: Backup) -> anyhow::Result<()> {
+        let (directory, now) = (&self.schedule.path, Timestamp::now());
+        consensus::make_directories(directory)?;
+        let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
+        while let Some(piece) = backup.pieces.blocking_recv() {
+            file.write_all(&piece?)?;
+        }
+        let mut cluster = file.verify()?.provenance.cluster.simple().to_string();
+        cluster.truncate(CLUSTER_DIGITS);
+        let path = directory.join(format!("{}-{}-{cluster}.snap", self.node, now.strftime(TIME)));
+        file.keep_as(&path)?;
+        self.last_success.set(now.as_second());
+        info!(file = %path.display(), index = backup.index.0, "scheduled snapshot saved");
+        // The new file stays also if the clock was set back.
+        let others =
+            self.saved()?.into_iter().filter(|it| it.cluster == cluster && it.path != path);
+        for old in others.rev().skip(self.schedule.keep - 1) {
+            fs::remove_file(&old.path).context("an old snapshot cannot be removed")?;
+        }
+        Ok(())
+    }
+
+    /// The files of this node, oldest first.
+    fn saved(&self) -> std::io::Result<Vec<Saved>> {
+        let mut saved = Vec::new();
+        for entry in fs::read_dir(&self.schedule.path)? {
+            saved.extend(self.parse(entry?.path()));
+        }
+        saved.sort();
+        Ok(saved)
+    }
+
+    fn parse(&self, path: PathBuf) -> Option<Saved> {
+        let name = path.file_name()?.to_str()?.strip_suffix(".snap")?;
+        let (time, cluster) = name.strip_prefix(&self.node)?.strip_prefix('-')?.split_once('-')?;
+        let time = jiff::civil::DateTime::strptime(TIME, time).ok()?;
+        let time = TimeZone::UTC.to_timestamp(time).ok()?;
+        Some(Saved { time, cluster: cluster.to_owned(), path })
+    }
+}

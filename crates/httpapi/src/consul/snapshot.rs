@@ -1,0 +1,103 @@
+//! `/v1/snapshot`: saves and restores the whole catalog. Both stream the archive, so no limit for bodies applies.
+//!
+//! Source: Consul, "Snapshot HTTP API".
+
+use super::blocking::with_meta;
+use super::params;
+use crate::answer::{Answer, Content, Stream};
+use crate::call::Call;
+use crate::problem::Problem;
+use bytes::Bytes;
+use http::StatusCode;
+use http::header::{CONTENT_TYPE, HeaderValue};
+use net::http::{NextPiece, PieceSource};
+use seams::{Backup, BackupError, Backups, RestoreRequest};
+use std::sync::Arc;
+use tokio::sync::mpsc;
+use tracing::warn;
+
+/// The most bytes of an archive that are read. Its state is compressed again and has a limit of its own.
+const LARGEST_ARCHIVE: usize =
+    catalog::LARGEST_RESTORE_BYTES + (catalog::LARGEST_RESTORE_BYTES >> 1);
+
+/// `GET snapshot`.
+pub async fn save(call: Call) -> Result<Answer, Problem> {
+    let options = params::read_options(&call)?;
+    let is_stale = options.consistency.is_none();
+    let mut backup = backups(&call)?.save(is_stale).await?;
+    // Until the first piece, an error can still be the response.
+    let first = backup.pieces.recv().await.transpose()?;
+    let (index, contact) = (backup.index, options.contact(&*call.here().reader));
+    let stream = Stream::new(Sending { backup, first, has_failed: false });
+    let answer = Answer::new(StatusCode::OK, Content::Stream(stream));
+    let answer = answer.with(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
+    Ok(with_meta(answer, index, contact, false))
+}
+
+/// `PUT snapshot`.
+pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
+    let backups = backups(&call)?;
+    let force = match call.query.first("force") {
+        None => false,
+        Some("") => true,
+        Some(text) => lang::number::parse_bool(text)
+            .map_err(|_| Problem::Bad(format!("Invalid force value {}", lang::quote(text))))?,
+    };
+    let (sender, pieces) = mpsc::channel(2);
+    let restoring = backups.restore(RestoreRequest { pieces, author: call.author(), force });
+    let (received, restored) =
+        tokio::join!(call.request.stream(LARGEST_ARCHIVE, sender), restoring);
+    // If the body broke off, that is why the archive is incomplete.
+    restored
+        .map(|_| Answer::empty())
+        .map_err(|error| received.err().map_or(error.into(), Problem::from))
+}
+
+/// An archive has all secrets, and a restore replaces them.
+fn backups(call: &Call) -> Result<Arc<dyn Backups>, Problem> {
+    call.requested_datacenter()?;
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    call.context.backups.clone().ok_or(Problem::Disabled("Snapshot"))
+}
+
+impl From<BackupError> for Problem {
+    fn from(error: BackupError) -> Problem {
+        match error {
+            BackupError::Read(error) => error.into(),
+            BackupError::Write(error) => error.into(),
+            BackupError::Refused(text) => Problem::Invalid(text),
+            BackupError::Busy => Problem::Own {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                code: "",
+                text: error.to_string(),
+            },
+        }
+    }
+}
+
+/// An archive on its way to the client.
+struct Sending {
+    backup: Backup,
+    first: Option<Bytes>,
+    has_failed: bool,
+}
+
+impl PieceSource for Sending {
+    fn next(mut self: Box<Self>) -> NextPiece {
+        Box::pin(async move {
+            let piece = match self.first.take() {
+                Some(first) => first,
+                None => self.backup.pieces.recv().await?.unwrap_or_else(|error| {
+                    warn!(%error, "snapshot not sent completely");
+                    self.has_failed = true;
+                    Bytes::new()
+                }),
+            };
+            Some((piece, self as Box<dyn PieceSource>))
+        })
+    }
+
+    fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+}

@@ -1,0 +1,80 @@
+//! Saves and restores the whole catalog, as archives that are streamed in pieces (decision 0026).
+
+use crate::{BoxFuture, ReadError, Reader, Subscription, WriteError};
+use bytes::Bytes;
+use catalog::Watch;
+use model::{Author, Index};
+use std::sync::Arc;
+use tokio::sync::mpsc::Receiver;
+
+/// Saves and restores the catalog of this node's datacenter.
+pub trait Backups: Send + Sync {
+    /// Begins an archive with every acknowledged write or, if `is_stale`, with what a server has now.
+    fn save(&self, is_stale: bool) -> BoxFuture<'_, Result<Backup, BackupError>>;
+
+    /// Replaces the catalog by an archive, once all of it is verified. Returns the catalog's new index.
+    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>>;
+}
+
+/// An archive that is written while it is read. Dropping it cancels that.
+#[derive(Debug)]
+pub struct Backup {
+    /// The index of the catalog in it.
+    pub index: Index,
+    /// Its bytes. After an error it is incomplete.
+    pub pieces: Receiver<Result<Bytes, BackupError>>,
+}
+
+/// An archive to restore.
+#[derive(Debug)]
+pub struct RestoreRequest {
+    /// Its bytes.
+    pub pieces: Receiver<Bytes>,
+    /// Who restores it.
+    pub author: Author,
+    /// Whether an archive of another cluster replaces the data of this one.
+    pub force: bool,
+}
+
+/// Why an archive was not saved or restored.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BackupError {
+    /// The catalog could not be read. Nothing changed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The log did not take the archive. Nothing changed, unless the outcome is unknown.
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    /// Too many archives are being saved or restored. Nothing changed; retry later.
+    #[error("too many snapshots are being saved or restored, try again later")]
+    Busy,
+    /// It cannot be done, for this reason. Nothing changed.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Reports restores to those who keep rows in the catalog and must then write them again.
+pub struct Restores {
+    reader: Arc<dyn Reader>,
+    subscription: Subscription,
+    last: Index,
+}
+
+impl Restores {
+    /// Follows the restores from now on.
+    pub fn of(reader: &Arc<dyn Reader>) -> Restores {
+        let subscription = reader.subscribe(&[Watch::Everything]);
+        Restores { reader: Arc::clone(reader), subscription, last: reader.view().tables().restored }
+    }
+
+    /// Waits for the next restore. If the future is dropped, none is missed.
+    pub async fn next(&mut self) {
+        loop {
+            self.subscription.changed().await;
+            let now = self.reader.view().tables().restored;
+            if std::mem::replace(&mut self.last, now) != now {
+                return;
+            }
+        }
+    }
+}

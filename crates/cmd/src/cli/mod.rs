@@ -46,6 +46,7 @@ mod snapshot;
 mod sources;
 mod status;
 mod template;
+mod tls;
 mod validate;
 mod version;
 mod vip;
@@ -146,6 +147,8 @@ enum Command {
     Sources(sources::Sources),
     /// Render a template once, into its file or to the standard output
     Template(template::Template),
+    /// Create a certificate authority and certificates as files
+    Tls(tls::Tls),
     /// Check configuration files without starting an agent
     Validate(validate::ValidateFlags),
     /// Print the version
@@ -194,6 +197,7 @@ impl Command {
             Command::Snapshot(command) => command.run(),
             Command::Sources(command) => command.run(),
             Command::Template(command) => command.run(),
+            Command::Tls(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as),
             Command::Vip(command) => command.run(),

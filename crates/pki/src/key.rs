@@ -1,0 +1,120 @@
+//! Private and public keys. `Debug` never prints a private key.
+
+use crate::Error;
+use crate::der::{self, Element};
+use aws_lc_rs::encoding::{AsDer, EcPrivateKeyRfc5915Der};
+use aws_lc_rs::signature::{self, EcdsaKeyPair};
+use rcgen::{KeyPair, PublicKeyData, RsaKeySize, SignatureAlgorithm};
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+
+/// The kinds of keys that can be generated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Algorithm {
+    /// ECDSA on the curve P-256.
+    #[default]
+    P256,
+    /// ECDSA on the curve P-384.
+    P384,
+    /// ECDSA on the curve P-521.
+    P521,
+    /// RSA with 2,048 bits.
+    Rsa2048,
+    /// RSA with 4,096 bits, which takes seconds to generate.
+    Rsa4096,
+}
+
+/// A private key.
+pub struct Key(pub(crate) KeyPair);
+
+impl std::fmt::Debug for Key {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("Key(hidden)")
+    }
+}
+
+impl Key {
+    /// A new random key.
+    pub fn generate(algorithm: Algorithm) -> Result<Key, Error> {
+        let rsa = |size| KeyPair::generate_rsa_for(&rcgen::PKCS_RSA_SHA256, size);
+        let pair = match algorithm {
+            Algorithm::P256 => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256),
+            Algorithm::P384 => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384),
+            Algorithm::P521 => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P521_SHA512),
+            Algorithm::Rsa2048 => rsa(RsaKeySize::_2048),
+            Algorithm::Rsa4096 => rsa(RsaKeySize::_4096),
+        };
+        pair.map(Key).map_err(|error| Error::Signing(error.to_string()))
+    }
+
+    /// The first key of a PEM text: PKCS #8, SEC 1 or PKCS #1.
+    pub fn from_pem(text: &[u8]) -> Result<Key, Error> {
+        let der = PrivateKeyDer::from_pem_slice(text).map_err(|_| Error::NotAKey)?;
+        KeyPair::try_from(&der).map(Key).map_err(|_| Error::NotAKey)
+    }
+
+    /// The key as PEM: `EC PRIVATE KEY` for P-256, as Consul writes it, otherwise PKCS #8.
+    pub fn pem(&self) -> String {
+        let stored = self.0.serialized_der();
+        let p256 = &signature::ECDSA_P256_SHA256_ASN1_SIGNING;
+        let sec1 = EcdsaKeyPair::from_private_key_der(p256, stored)
+            .ok()
+            .and_then(|pair| AsDer::<EcPrivateKeyRfc5915Der>::as_der(&pair.private_key()).ok());
+        match (sec1, PrivateKeyDer::try_from(stored)) {
+            (Some(sec1), _) => der::pem("EC PRIVATE KEY", sec1.as_ref()),
+            (None, Ok(PrivateKeyDer::Sec1(_))) => der::pem("EC PRIVATE KEY", stored),
+            (None, Ok(PrivateKeyDer::Pkcs1(_))) => der::pem("RSA PRIVATE KEY", stored),
+            (None, _) => der::pem("PRIVATE KEY", stored),
+        }
+    }
+
+    /// The public half.
+    pub fn public(&self) -> PublicKey {
+        PublicKey { algorithm: self.0.algorithm(), bits: self.0.der_bytes().to_vec() }
+    }
+}
+
+/// A public key.
+#[derive(Debug, Clone)]
+pub struct PublicKey {
+    algorithm: &'static SignatureAlgorithm,
+    bits: Vec<u8>,
+}
+
+impl PublicKey {
+    /// Reads a `SubjectPublicKeyInfo` (RFC 5280, 4.1).
+    pub fn from_der(info: &[u8]) -> Result<PublicKey, Error> {
+        let parts = Element::first(info).and_then(Element::children).ok_or(Error::NotAKey)?;
+        let bits = parts.get(1).and_then(|bits| bits.content.get(1..)).ok_or(Error::NotAKey)?;
+        let algorithms = [
+            &rcgen::PKCS_ECDSA_P256_SHA256,
+            &rcgen::PKCS_ECDSA_P384_SHA384,
+            &rcgen::PKCS_ECDSA_P521_SHA512,
+            &rcgen::PKCS_RSA_SHA256,
+            &rcgen::PKCS_ED25519,
+        ];
+        let mut keys =
+            algorithms.into_iter().map(|algorithm| PublicKey { algorithm, bits: bits.to_vec() });
+        keys.find(|key| key.der() == info).ok_or(Error::NotAKey)
+    }
+
+    /// The key as a `SubjectPublicKeyInfo`.
+    pub fn der(&self) -> Vec<u8> {
+        self.subject_public_key_info()
+    }
+
+    /// The SHA-256 of [`PublicKey::der`], by which Consul identifies keys.
+    pub fn id(&self) -> Vec<u8> {
+        aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &self.der()).as_ref().to_vec()
+    }
+}
+
+impl PublicKeyData for PublicKey {
+    fn der_bytes(&self) -> &[u8] {
+        &self.bits
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        self.algorithm
+    }
+}

@@ -15,6 +15,7 @@ mod dns;
 mod dns_large;
 mod dns_load;
 mod ecs;
+mod gossip;
 mod grpc;
 mod haproxy;
 mod health;
@@ -82,6 +83,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
+    Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
     Bench { name: "vip", run: vip::run, seconds: 120, needs: &[HAPROXY, ("ip", "iproute2")] },

@@ -1,31 +1,91 @@
-//! The configuration of autopilot that is in effect: the one that an operator has stored, otherwise this server's own.
+//! The configuration of autopilot that is in effect, and since when each server has been healthy.
 //!
-//! The server's own is never written to the log, so that it does not raise the format of the data.
+//! The configuration is the one that an operator has stored, otherwise this server's own. That is never written to the
+//! log, so that it does not raise the format of the data. `duties/servers` acts on both.
 
-use catalog::{AUTOPILOT_CREATED, View};
+use catalog::AUTOPILOT_CREATED;
 use model::{Autopilot, Index};
 use seams::{Consistency, MembershipError, Reader};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
 
-/// Where a server finds the configuration.
+/// What the leader's duty and the requests of operators share.
 pub(crate) struct Settings {
-    pub reader: Arc<dyn Reader>,
+    reader: Arc<dyn Reader>,
     /// From the server's configuration.
-    pub configured: Autopilot,
+    configured: Autopilot,
+    stability: Mutex<Stability>,
+}
+
+/// The servers that are healthy, each with the time since which it has been in this leader's term.
+#[derive(Debug, Default)]
+pub(crate) struct Stability(BTreeMap<u64, (Instant, SystemTime)>);
+
+impl Stability {
+    /// Records which servers are healthy now. The time of all others begins again.
+    pub fn observe(&mut self, healthy: &BTreeSet<u64>, now: Instant) {
+        self.0.retain(|id, _| healthy.contains(id));
+        for id in healthy {
+            self.0.entry(*id).or_insert_with(|| (now, SystemTime::now()));
+        }
+    }
+
+    /// The servers that have been healthy for this time.
+    pub fn stable_for(&self, time: Duration, now: Instant) -> BTreeSet<u64> {
+        let stable = self.0.iter().filter(|(_, (since, _))| now.duration_since(*since) >= time);
+        stable.map(|(id, _)| *id).collect()
+    }
+
+    /// The healthy servers with the wall clock's time.
+    pub fn since(&self) -> BTreeMap<u64, SystemTime> {
+        self.0.iter().map(|(id, (_, since))| (*id, *since)).collect()
+    }
 }
 
 impl Settings {
+    pub fn new(reader: Arc<dyn Reader>, configured: Autopilot) -> Settings {
+        Settings { reader, configured, stability: Mutex::default() }
+    }
+
+    /// What this server has observed when it led last.
+    pub fn stability(&self) -> MutexGuard<'_, Stability> {
+        self.stability.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The configuration and the index of its last change; unless `is_stale`, with every acknowledged change.
     pub async fn read(&self, is_stale: bool) -> Result<(Autopilot, Index), MembershipError> {
         if !is_stale {
             let confirmed = self.reader.current(Consistency::Default).await;
             confirmed.map_err(|_| MembershipError::NoLeader)?;
         }
-        Ok(self.of(&self.reader.view()))
+        Ok(self.now())
     }
 
-    fn of(&self, view: &View) -> (Autopilot, Index) {
+    /// The same as this server knows it.
+    pub fn now(&self) -> (Autopilot, Index) {
+        let view = self.reader.view();
         let stored = view.autopilot().map(|row| (row.claim.clone(), row.modified));
         stored.unwrap_or_else(|| (self.configured.clone(), AUTOPILOT_CREATED))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_server_begins_again_after_each_interruption() {
+        let (mut stability, start) = (Stability::default(), Instant::now());
+        let mut at = |second, healthy: &[u64]| {
+            let now = start + Duration::from_secs(second);
+            stability.observe(&healthy.iter().copied().collect(), now);
+            Vec::from_iter(stability.stable_for(Duration::from_secs(10), now))
+        };
+        assert!(at(0, &[1, 2]).is_empty() && at(8, &[1]).is_empty() && at(9, &[1, 2]).is_empty());
+        assert_eq!(at(10, &[1, 2]), [1]);
+        assert_eq!(at(19, &[1, 2]), [1, 2]);
+        assert_eq!(at(20, &[2]), [2]);
     }
 }

@@ -9,11 +9,12 @@
 //! | how a cluster is created, and how nodes are joined | `founding`, `joining` |
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
 //! | what a server does with the members: as the leader, and otherwise | `duties/servers`, `duties/roster`; `following` |
-//! | events, and when a node writes its coordinate | `pool`, `coordinates` |
+//! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
+//! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | a client agent, and what a server does for it | `client/`; `agents/` |
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |
 //! | servers of different versions | `formats` |
-//! | metrics | `meters`, `member_counts` |
+//! | metrics | `meters`, `member_counts`, `margins` |
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
 //!
@@ -38,6 +39,7 @@ mod kept;
 mod leases;
 mod log;
 mod machine;
+mod margins;
 mod member_counts;
 mod membership;
 mod meters;

@@ -29,6 +29,7 @@ impl Collector for MemberCounts {
         let help = "Servers of the replicated log by whether they have a vote";
         gauges(&mut encoder, "log_servers", help, "vote", &by_vote)?;
         encode_last_contact(&mut encoder, self.0.consensus.last_contact())?;
+        crate::margins::encode(&mut encoder, &self.0, &log)?;
         encode_gossip(&mut encoder, self.0.gossip.as_ref().map(Gossip::counts).unwrap_or_default())
     }
 }

@@ -224,7 +224,7 @@ impl Members {
     }
 
     /// The IDs in the log of the members that are alive.
-    fn alive(&self) -> BTreeSet<u64> {
+    pub fn alive(&self) -> BTreeSet<u64> {
         let members = self.now();
         let alive = members.iter().filter(|member| member.status == gossip::Status::Alive);
         alive.filter_map(|member| Some(ServerTags::of(member)?.log)).collect()
@@ -410,7 +410,7 @@ impl Handler for Operator {
     fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
         let members = Arc::clone(&self.0);
         Box::pin(async move {
-            if let Some(state) = health::answer(&members.consensus, &request) {
+            if let Some(state) = health::answer(&members, &request) {
                 return state;
             }
             let cluster = members.consensus.status().cluster_id;

@@ -6,7 +6,7 @@
 use crate::agents::Feeds;
 use crate::machine::Published;
 use catalog::View;
-use consensus::{Consensus, Status};
+use consensus::{Consensus, Leadership, Status};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -16,6 +16,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 use std::fmt;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// The metrics of a server; clones share them.
 #[derive(Debug, Clone)]
@@ -30,6 +31,8 @@ pub struct Meters {
     pub(crate) failed: Counter,
     /// Proposals that were sent to another server because it leads, with repetitions.
     pub(crate) forwarded: Counter,
+    /// Leaders that were elected after the first one that this server knew.
+    leader_changes: Counter,
 }
 
 impl Default for Meters {
@@ -41,11 +44,27 @@ impl Default for Meters {
             publish: seconds(),
             failed: Counter::default(),
             forwarded: Counter::default(),
+            leader_changes: Counter::default(),
         }
     }
 }
 
 impl Meters {
+    /// Counts the changes of the leader, until the log ends.
+    pub(crate) async fn count_leaders(self, mut leadership: watch::Receiver<Leadership>) {
+        let mut last = None;
+        loop {
+            let now = leadership.borrow_and_update().clone();
+            let elected = now.leader.map(|leader| (now.term, leader.id));
+            if elected.is_some_and(|new| last.replace(new).is_some_and(|old| old != new)) {
+                self.leader_changes.inc();
+            }
+            if leadership.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
     pub(crate) fn register(&self, registry: &mut Registry, sizes: Sizes) {
         registry.register_with_unit(
             "commit",
@@ -73,6 +92,11 @@ impl Meters {
             "proposals_forwarded",
             "Proposals sent to another server because it leads, with repetitions",
             self.forwarded.clone(),
+        );
+        registry.register(
+            "leader_changes",
+            "Leaders elected after the first one that this server knew",
+            self.leader_changes.clone(),
         );
         registry.register_collector(Box::new(sizes));
     }

@@ -68,7 +68,7 @@ pub struct Network {
     /// The name of the datacenter; servers of others are not joined.
     pub datacenter: String,
     /// The keys for gossip and for the connections between servers; without any, both are open.
-    pub keys: Vec<gossip::Key>,
+    pub keys: gossip::Keys,
     /// What this node publishes about itself, with the names and values of Consul.
     pub tags: gossip::Tags,
     /// Periods and time limits of gossip.
@@ -79,6 +79,8 @@ pub struct Network {
     pub join: Join,
     /// By how much the times for heartbeats and elections are multiplied; `None` for the default.
     pub multiplier: Option<u32>,
+    /// How this server manages the others as the leader, until an operator stores a configuration.
+    pub autopilot: model::Autopilot,
 }
 
 /// What a server with an empty data directory does. Otherwise, this is ignored.

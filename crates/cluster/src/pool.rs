@@ -1,8 +1,9 @@
 //! Gives the HTTP API what it needs of gossip. Nothing here depends on the log.
 
 use crate::coordinates::convert;
-use gossip::Gossip;
-use seams::{BoxFuture, GossipPool, PoolEvent, PoolStats};
+use crate::membership::shown;
+use gossip::{Gossip, Key, KeyChange, Keyring};
+use seams::{BoxFuture, GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats};
 use std::sync::Arc;
 
 /// The pool of which this node is a member.
@@ -24,6 +25,21 @@ impl GossipPool for Pool {
         })
     }
 
+    fn keys(&self, change: Option<(KeyAction, &[u8])>) -> Option<BoxFuture<'_, KeyReport>> {
+        let change = match change {
+            None => None,
+            Some((KeyAction::Install, key)) => Some(KeyChange::Install(Key::new(key)?)),
+            Some((KeyAction::Use, key)) => Some(KeyChange::Use(Key::new(key)?)),
+            Some((KeyAction::Remove, key)) => Some(KeyChange::Remove(Key::new(key)?)),
+        };
+        Some(Box::pin(async move {
+            let gossip::KeyReport { members, is_sent } = self.0.manage_keys(change).await;
+            let members =
+                members.into_iter().map(|(member, keys)| (shown(&member), keys.map(bytes)));
+            KeyReport { members: members.collect(), is_sent }
+        }))
+    }
+
     fn coordinate(&self) -> model::Coordinate {
         convert(self.0.coordinate().borrow().unwrap_or_default())
     }
@@ -33,4 +49,9 @@ impl GossipPool for Pool {
             self.0.counts();
         PoolStats { event_time, unsent_events, health_score, coordinate_resets }
     }
+}
+
+/// The keys of a keyring, the primary one first.
+pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
+    keyring.keys.iter().map(|key| key.bytes().to_vec()).collect()
 }

@@ -20,7 +20,7 @@ use crate::membership::Members;
 use crate::meters::{Meters, Sizes};
 use crate::neighbours::Neighbours;
 use crate::network::{LogTransport, Messenger};
-use crate::options::{Expect, Options};
+use crate::options::{Expect, Network, Options};
 use crate::peers_file::{self, PeersFileError};
 use catalog::{Acl, format};
 use consensus::{Consensus, Limits, Origin, Timing};
@@ -32,6 +32,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -117,8 +118,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let log = Arc::new(consensus.clone());
     let (node, largest) = (server.node.name.clone(), limits.max_entry_bytes);
     let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
-    let reader = Arc::clone(&connected.access.reader);
-    let autopilot = Arc::new(Settings { reader, configured: model::Autopilot::default() });
+    let (autopilot, forgotten_after) = managing(network.as_ref(), &connected.access);
     let backups = Arc::new(ServerBackups::new(&connected.access, consensus.clone()));
     let neighbours = Neighbours {
         consensus: &consensus,
@@ -135,17 +135,27 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
+    tasks.push(tokio::spawn(core.meters.clone().count_leaders(consensus.leadership())));
     let roster = Roster {
         own: server,
         acl: acl_setup,
         members: members.watch(),
         log: Some(consensus.clone()),
+        autopilot: Some(Arc::clone(&members.autopilot)),
+        forgotten_after,
         changing: Arc::clone(&members.changing),
     };
     let (access, leadership) = (connected.access, consensus.leadership());
     let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster { consensus, access, duties, core, members, feeds, backups, failure, tasks })
+}
+
+/// How this server manages the others as their leader, and for how long it keeps the rows of one that is missing.
+fn managing(network: Option<&Network>, access: &CatalogAccess) -> (Arc<Settings>, Duration) {
+    let configured = network.map(|network| network.autopilot.clone()).unwrap_or_default();
+    let timing = network.map(|network| network.timing.clone()).unwrap_or_default();
+    (Arc::new(Settings::new(Arc::clone(&access.reader), configured)), timing.remember)
 }
 
 /// Records when this server has caught up with a leader.
@@ -159,8 +169,9 @@ async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
 }
 
 /// The keys that both ends of a connection between servers must know: those of gossip.
-pub(crate) fn secrets(keys: &[gossip::Key]) -> Secrets {
-    Secrets::new(keys.iter().map(|key| key.bytes().to_vec()))
+pub(crate) fn secrets(keys: &gossip::Keys) -> Secrets {
+    let keys = keys.clone();
+    Secrets::changing(move || crate::pool::bytes(keys.keyring()))
 }
 
 /// Limits the proposals in flight to fewer than the outcomes that are remembered (law 6).

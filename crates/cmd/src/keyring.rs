@@ -3,55 +3,84 @@
 //! Once the file exists, it overrides the configured key, because an operator may have replaced that key in the whole
 //! cluster. The first key encrypts, all decrypt.
 //!
+//! The version of the last change is in a second file, so that the first has Consul's format. It is written after the
+//! keys: with a version that is too low, a node only takes the same keys from another one again.
+//!
 //! Source: Consul, `agent/keyring.go`.
 
 use crate::config::{Config, decode_key};
 use anyhow::{Context, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use gossip::{Key, Keyring, Keys};
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tracing::warn;
 
 /// The file in the data directory, as Consul names it.
 const FILE: &str = "serf/local.keyring";
 
 /// The keys to use; none if messages are not encrypted.
-pub fn load(config: &Config) -> anyhow::Result<Vec<gossip::Key>> {
+pub fn load(config: &Config) -> anyhow::Result<Keys> {
     let configured = config.members.key.clone();
     let Some(data) = config.data.as_deref().filter(|_| config.members.keyring_file) else {
-        return Ok(configured.into_iter().collect());
+        return Ok(Vec::from_iter(configured).into());
     };
     let file = data.join(FILE);
-    if !file.exists() {
-        let Some(key) = configured else { return Ok(Vec::new()) };
-        write(&file, &key).with_context(|| format!("cannot write {}", file.display()))?;
-        return Ok(vec![key]);
-    }
-    let keys = read(&file).with_context(|| format!("cannot use {}", file.display()))?;
-    if configured.is_some_and(|key| !keys.contains(&key)) {
+    let keyring = if file.exists() {
+        read(&file).with_context(|| format!("cannot use {}", file.display()))?
+    } else {
+        let Some(key) = configured.clone() else { return Ok(Keys::default()) };
+        let keyring = Keyring { keys: vec![key], version: 0 };
+        begin(&file, &keyring).with_context(|| format!("cannot write {}", file.display()))?;
+        keyring
+    };
+    if configured.is_some_and(|key| !keyring.keys.contains(&key)) {
         let file = file.display();
         warn!(%file, "the keyring does not have the configured key, and is used without it");
     }
-    Ok(keys)
+    Ok(Keys::new(keyring, Some(Box::new(move |keyring| write(&file, keyring)))))
 }
 
-fn read(file: &Path) -> anyhow::Result<Vec<gossip::Key>> {
+fn version_file(file: &Path) -> PathBuf {
+    file.with_extension("version")
+}
+
+fn read(file: &Path) -> anyhow::Result<Keyring> {
     let texts: Vec<String> = serde_json::from_slice(&fs::read(file)?)?;
     ensure!(!texts.is_empty(), "it has no keys");
-    texts.iter().map(|text| decode_key(text)).collect()
+    let keys = texts.iter().map(|text| decode_key(text)).collect::<Result<_, _>>()?;
+    let version = fs::read_to_string(version_file(file)).ok().and_then(|it| it.trim().parse().ok());
+    Ok(Keyring { keys, version: version.unwrap_or(0) })
 }
 
-/// Writes the file under another name, syncs it and renames it: after a crash it exists completely or not at all.
-fn write(file: &Path, key: &gossip::Key) -> io::Result<()> {
-    use base64::Engine;
-    let text = base64::engine::general_purpose::STANDARD.encode(key.bytes());
+/// Writes the configured key. The version of a keyring that an operator has deleted must not stay for it.
+fn begin(file: &Path, keyring: &Keyring) -> io::Result<()> {
+    if version_file(file).exists() {
+        replace(&version_file(file), "0\n")?;
+    }
+    write(file, keyring)
+}
+
+fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
+    let text = |key: &Key| STANDARD.encode(key.bytes());
+    replace(file, &serde_json::to_string(&keyring.keys.iter().map(text).collect::<Vec<_>>())?)?;
+    match keyring.version {
+        0 => Ok(()),
+        version => replace(&version_file(file), &format!("{version}\n")),
+    }
+}
+
+/// Writes a file under another name, syncs it and renames it: after a crash it is the old one or the new one.
+fn replace(file: &Path, text: &str) -> io::Result<()> {
     let directory = file.parent().unwrap_or(file);
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     let new = file.with_extension(format!("{}.new", std::process::id()));
     let mut options = OpenOptions::new();
     let mut writing = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    write!(writing, "[\"{text}\"]")?;
+    writing.write_all(text.as_bytes())?;
     writing.sync_all()?;
     fs::rename(&new, file)?;
     File::open(directory)?.sync_all()
@@ -80,7 +109,9 @@ mod tests {
     fn the_keys_in_the_data_directory_override_the_configured_one() {
         let directory = tempfile::tempdir().expect("a directory");
         let (one, other) = ("i0P+gFTkLPg0h53eNYjydg==", "AAAAAAAAAAAAAAAAAAAAAA==");
-        let load = |key, file| load(&config(directory.path(), key, file)).expect("readable keys");
+        let load = |key, file| {
+            load(&config(directory.path(), key, file)).expect("readable keys").keyring().keys
+        };
         let key = |text| decode_key(text).expect("a key");
         assert_eq!(load(None, true), []);
         assert_eq!(load(Some(one), false), [key(one)]);
@@ -94,6 +125,13 @@ mod tests {
         assert_eq!(load(Some(other), true), [key(one)]);
         fs::write(&file, format!("[\"{other}\", \"{one}\"]")).expect("written");
         assert_eq!(load(Some(one), true), [key(other), key(one)]);
+        let version = |key| {
+            super::load(&config(directory.path(), key, true)).expect("keys").keyring().version
+        };
+        write(&file, &Keyring { keys: vec![key(one), key(other)], version: 3 }).expect("written");
+        assert_eq!((load(None, true), version(None)), (vec![key(one), key(other)], 3));
+        fs::remove_file(&file).expect("removed");
+        assert_eq!((version(Some(other)), version(None)), (0, 0));
         fs::write(&file, "[]").expect("written");
         assert!(super::load(&config(directory.path(), None, true)).is_err());
     }

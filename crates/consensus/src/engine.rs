@@ -353,6 +353,18 @@ impl<H: Host> Engine for Running<H> {
         Box::pin(Running::add_server(self, server, replaced))
     }
 
+    fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(Running::add_learner(self, server))
+    }
+
+    fn progress(&self) -> Vec<crate::Progress> {
+        Running::progress(self)
+    }
+
+    fn disk_space(&self) -> Option<(u64, u64)> {
+        self.shared.space.as_ref()?.figures()
+    }
+
     fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(Running::remove_server(self, id))
     }

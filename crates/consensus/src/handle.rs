@@ -44,10 +44,24 @@ pub(crate) trait Engine: Send + Sync {
         server: Server,
         replaced: Option<u64>,
     ) -> BoxFuture<'_, Result<(), ChangeError>>;
+    fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>>;
+    fn progress(&self) -> Vec<Progress>;
+    fn disk_space(&self) -> Option<(u64, u64)>;
     fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>>;
     fn hand_over(&self, to: Option<u64>) -> BoxFuture<'_, Result<(), ChangeError>>;
     fn fatal(&self) -> BoxFuture<'static, String>;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
+}
+
+/// How far another server has followed the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Progress {
+    /// Its ID in the engine.
+    pub id: u64,
+    /// The index up to which it has the leader's log; 0 if that is not known yet.
+    pub matched: u64,
+    /// The age of the last message that it has answered; `None` if it has answered none of this leader.
+    pub last_contact: Option<Duration>,
 }
 
 /// A command that was applied.
@@ -229,6 +243,21 @@ impl Consensus {
     /// recorded. It must have been started with [`Origin::Wait`](crate::Origin::Wait).
     pub fn add_server(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
         self.engine.add_server(server, None)
+    }
+
+    /// Adds a server without a vote, which receives the log from now on.
+    pub fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
+        self.engine.add_learner(server)
+    }
+
+    /// How far the other servers have come; empty unless this one leads.
+    pub fn progress(&self) -> Vec<Progress> {
+        self.engine.progress()
+    }
+
+    /// The free bytes of the data directory's file system, and how many are needed for writes; `None` in memory.
+    pub fn disk_space(&self) -> Option<(u64, u64)> {
+        self.engine.disk_space()
     }
 
     /// Adds a server like [`add_server`](Self::add_server), and removes the server `old` in the same

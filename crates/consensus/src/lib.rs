@@ -65,7 +65,7 @@ mod tests;
 pub use data_directory::{Lock as DirectoryLock, claim, make_directories};
 pub use error::{ChangeError, ProposeError, ReadError, StartError};
 pub use fsm::{Command, Fsm, FsmError, FsmSnapshot};
-pub use handle::{Applied, Consensus, Leadership, Server, Status};
+pub use handle::{Applied, Consensus, Leadership, Progress, Server, Status};
 pub use network::Transport;
 pub use options::{Limits, Options, Origin, Timing};
 pub use queue::Priority;

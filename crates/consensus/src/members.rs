@@ -15,7 +15,7 @@ use tracing::{debug, info};
 
 use crate::engine::{Host, Node, Running};
 use crate::error::ChangeError;
-use crate::handle::Server;
+use crate::handle::{Progress, Server};
 use crate::types::{StoredMembership, Types};
 
 /// The delay before a change is tried again while another one is in progress.
@@ -108,6 +108,30 @@ impl<H: Host> Running<H> {
         }
     }
 
+    /// Adds a server without a vote, or changes the address of a known one.
+    pub(crate) async fn add_learner(&self, server: Server) -> Result<(), ChangeError> {
+        let (id, node) = (server.id, BasicNode::new(server.address));
+        match self.changeable()?.get_node(&id) {
+            None => self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, node)]))).await,
+            Some(known) if *known != node => {
+                self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    pub(crate) fn progress(&self) -> Vec<Progress> {
+        let metrics = self.raft.metrics();
+        let seen = metrics.borrow_watched();
+        let others = seen.replication.iter().flatten().filter(|(id, _)| **id != self.node);
+        let progress = others.map(|(id, matched)| {
+            let at = seen.heartbeat.as_ref().and_then(|times| *times.get(id)?);
+            let matched = matched.as_ref().map_or(0, |at| at.index);
+            Progress { id: *id, matched, last_contact: at.map(|at| at.elapsed()) }
+        });
+        progress.collect()
+    }
+
     /// Adds a server without a vote, waits until it has caught up, and gives it a vote. Takes away that
     /// of the replaced server at the same time.
     ///
@@ -118,14 +142,8 @@ impl<H: Host> Running<H> {
         replaced: Option<u64>,
     ) -> Result<(), ChangeError> {
         let members = self.changeable()?;
-        let (id, node) = (server.id, BasicNode::new(server.address));
-        match members.get_node(&id) {
-            None => self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, node)]))).await?,
-            Some(known) if *known != node => {
-                self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await?;
-            }
-            Some(_) => {}
-        }
+        let id = server.id;
+        self.add_learner(server).await?;
         let mut changes: Vec<Change> = Vec::new();
         if members.voter_ids().all(|voter| voter != id) {
             self.until_caught_up(id, self.limits.leader_wait).await?;

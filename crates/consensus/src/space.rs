@@ -42,6 +42,11 @@ impl Space {
         Space { disk, reserve, measured: Mutex::default() }
     }
 
+    /// The free bytes now, and the reserve; `None` if they are unknown or unlimited.
+    pub(crate) fn figures(&self) -> Option<(u64, u64)> {
+        Some((self.disk.free().ok().filter(|free| *free < u64::MAX)?, self.reserve))
+    }
+
     /// Returns an error if less than the reserve is free. `now` is the time of any monotonic clock.
     pub(crate) fn admit(&self, bytes: usize, now: Duration) -> Result<(), ProposeError> {
         if self.reserve == 0 {

@@ -13,7 +13,7 @@ fn node(id: u128, started_ms: u64) -> Protocol {
         datacenter: "dc1".into(),
         advertise: ([127, 0, 0, 1], u16::try_from(id).expect("a small ID")).into(),
         tags: Tags::new(),
-        keys: Vec::new(),
+        keys: crate::Keys::default(),
         is_open: true,
         timing: Timing::default(),
     };

@@ -4,12 +4,13 @@
 //! network coordinate. This crate does not interpret the tags of a member or the content of an event, and
 //! knows nothing of services or of the replicated log.
 //!
-//! Decision 0002.
+//! Decisions 0002, 0027.
 
 mod counts;
 mod event;
 #[doc(hidden)]
 pub mod fuzzing;
+mod keyring;
 mod member;
 mod node;
 mod options;
@@ -22,6 +23,7 @@ mod wire;
 
 pub use counts::Counts;
 pub use event::{EVENT_MAX, Event, EventTooLong};
+pub use keyring::{KEYS_MAX, KeyChange, KeyReport, KeyStore, Keyring, Keys};
 pub use member::{Member, NAME_MAX, ProfileError, Status, TAG_COUNT_MAX, TAGS_MAX, Tags};
 pub use node::{Gossip, JoinError, StartError, start};
 pub use options::{Key, Options, Sockets, Timing};

@@ -2,6 +2,7 @@
 
 use crate::counts::Counts;
 use crate::event::{EVENT_MAX, Event, EventTooLong};
+use crate::keyring::{KeyChange, KeyReport};
 use crate::member::{Member, ProfileError, Tags, check_name, check_tags};
 use crate::options::{Options, Sockets};
 use crate::shell::{Shell, Stopped};
@@ -111,6 +112,11 @@ impl Gossip {
     /// [`shutdown`](Self::shutdown) is useful.
     pub async fn leave(&self) {
         self.shell.leave().await;
+    }
+
+    /// Lists the keys of all members that are alive. With a change, makes it at each, unless one would refuse it.
+    pub async fn manage_keys(&self, change: Option<KeyChange>) -> KeyReport {
+        self.shell.manage_keys(change).await
     }
 
     /// What this node has counted.

@@ -1,5 +1,6 @@
 //! The configuration of a node.
 
+use crate::keyring::Keys;
 use crate::member::Tags;
 use std::fmt;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
@@ -18,9 +19,8 @@ pub struct Options {
     pub advertise: SocketAddr,
     /// What it publishes about itself, at most [`TAGS_MAX`](crate::TAGS_MAX) bytes.
     pub tags: Tags,
-    /// The keys of encrypted messages: the first encrypts, all decrypt. Without keys, messages are plain, and
-    /// encrypted ones are rejected.
-    pub keys: Vec<Key>,
+    /// The keys of encrypted messages.
+    pub keys: Keys,
     /// Whether it exchanges messages with others. If not, it ignores all of them until
     /// [`Gossip::open`](crate::Gossip::open).
     pub is_open: bool,

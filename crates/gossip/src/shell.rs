@@ -5,15 +5,17 @@
 
 mod counters;
 mod exchange;
+mod keys;
 mod report;
 
 use crate::counts::Counts;
 use crate::event::Event;
+use crate::keyring::Keys;
 use crate::member::Member;
 use crate::node::JoinError;
 use crate::options::{Options, Sockets};
 use crate::protocol::{Dropped, Output, Protocol, Time};
-use crate::seal::{Ring, Unreadable};
+use crate::seal::Unreadable;
 use crate::vivaldi::Coordinate;
 use crate::wire::DATAGRAM_MAX;
 use counters::Counters;
@@ -42,7 +44,11 @@ pub(crate) struct Shell {
     /// The protocol has events of other nodes.
     has_events: Notify,
     udp: UdpSocket,
-    ring: Ring,
+    keys: Keys,
+    /// Held while this node lists or changes the keys of all members.
+    managing: tokio::sync::Mutex<()>,
+    id: u128,
+    datacenter: String,
     started: Instant,
     is_open: watch::Sender<bool>,
     counters: Counters,
@@ -92,7 +98,10 @@ impl Shell {
             coordinate: watch::Sender::new(None),
             has_events: Notify::new(),
             udp,
-            ring: Ring::new(&options.keys),
+            keys: options.keys.clone(),
+            managing: tokio::sync::Mutex::default(),
+            id: options.id,
+            datacenter: options.datacenter.clone(),
             started: Instant::now(),
             is_open: watch::Sender::new(options.is_open),
             counters: Counters::default(),
@@ -191,7 +200,8 @@ impl Shell {
 
     fn send(&self, to: SocketAddr, datagram: &[u8]) {
         // What cannot be sent is lost, as a datagram may be.
-        if self.is_open() && self.udp.try_send_to(&self.ring.seal(datagram, &[]), to).is_ok() {
+        if self.is_open() && self.udp.try_send_to(&self.keys.ring().seal(datagram, &[]), to).is_ok()
+        {
             Counters::add(&self.counters.sent);
         }
     }
@@ -233,7 +243,7 @@ impl Shell {
         if !self.is_open() {
             return Counters::add(&self.counters.dropped_closed);
         }
-        let datagram = match self.ring.open(message, &[]) {
+        let datagram = match self.keys.ring().open(message, &[]) {
             Ok(datagram) => datagram,
             Err(reason) => return self.unreadable(from, reason),
         };
@@ -269,6 +279,9 @@ impl Shell {
         if !self.is_open() {
             return Err(JoinError::Refused("this node is not open to others".to_owned()));
         }
-        self.exchange(address).await
+        self.exchange(address).await?;
+        // A node that is new, or was down, may have only some of the keys.
+        self.compare_keys(address).await;
+        Ok(())
     }
 }

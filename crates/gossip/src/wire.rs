@@ -10,10 +10,12 @@
 //! | text | its length (2), UTF-8 |
 
 mod codec;
+mod keys;
 mod reader;
 mod record;
 
 pub(crate) use codec::{Codec, Identity, read_header, readdress, suspect_instead};
+pub(crate) use keys::{KeyOperation, KeyRequest, Nonce, decode_keys, encode_keys};
 pub(crate) use reader::{Malformed, Reader};
 pub(crate) use record::{Profile, Record};
 

@@ -3,6 +3,11 @@
 //! Source: Consul, "Autopilot", whose defaults these are.
 
 use crate::{Nanos, Text};
+use std::time::Duration;
+
+/// How old a contact may be before it is overdue. An idle leader sends a message only once in a heartbeat, which takes
+/// up to a second.
+const USUAL_SILENCE: Duration = Duration::from_secs(2);
 
 /// The configuration of autopilot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +28,14 @@ pub struct Autopilot {
     pub disable_upgrade_migration: bool,
     /// Stored only.
     pub upgrade_version_tag: Text,
+}
+
+impl Autopilot {
+    /// Whether a server keeps up with the leader: by the age of their last contact, and the entries that it lacks.
+    pub fn keeps_up(&self, last_contact: Option<Duration>, behind: u64) -> bool {
+        let limit = USUAL_SILENCE + self.last_contact_threshold.positive().unwrap_or_default();
+        last_contact.is_some_and(|age| age <= limit) && behind <= self.max_trailing_logs
+    }
 }
 
 impl Default for Autopilot {

@@ -18,6 +18,7 @@ mod tests;
 use bytes::Bytes;
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
 
 pub use client::Peers;
 pub use frames::LARGEST_MESSAGE_BYTES;
@@ -46,18 +47,38 @@ pub trait Answer: Send + Sync {
 }
 
 /// The keys of which both ends of a connection must know one. Without keys, nothing is proven.
-#[derive(Clone, Default)]
-pub struct Secrets(Vec<Vec<u8>>);
+#[derive(Clone)]
+pub struct Secrets(Arc<dyn Fn() -> Vec<Secret> + Send + Sync>);
+
+/// One key.
+type Secret = Vec<u8>;
 
 impl Secrets {
     /// The first key is used for own connections; all are accepted.
     pub fn new(keys: impl IntoIterator<Item = Vec<u8>>) -> Secrets {
-        Secrets(keys.into_iter().collect())
+        let keys: Vec<Secret> = keys.into_iter().collect();
+        Secrets::changing(move || keys.clone())
+    }
+
+    /// Keys that may change. Own connections are made again with a new first key, and those of others end soon after
+    /// their key is gone.
+    pub fn changing(now: impl Fn() -> Vec<Vec<u8>> + Send + Sync + 'static) -> Secrets {
+        Secrets(Arc::new(now))
+    }
+
+    fn now(&self) -> Vec<Secret> {
+        (self.0)()
+    }
+}
+
+impl Default for Secrets {
+    fn default() -> Secrets {
+        Secrets::new([])
     }
 }
 
 impl fmt::Debug for Secrets {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} keys", self.0.len())
+        write!(out, "{} keys", self.now().len())
     }
 }

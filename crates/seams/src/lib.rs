@@ -41,15 +41,15 @@ pub use lifecycle::{Lifecycle, ReloadError};
 pub use logged::LoggedComplaints;
 pub use marks::Marks;
 pub use membership::{
-    LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError, ServerHealth,
-    ServerRef, Surroundings,
+    DiskSpace, LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError,
+    ServerHealth, ServerRef, Surroundings,
 };
 pub use monitor::{LogLevel, LogLines, LogMonitor, TooManyMonitors};
 pub use names::{
     Authority, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, NameServers, Names,
     Presence, RecordData, ZoneRecord, escaped_name,
 };
-pub use pool::{GossipPool, PoolEvent, PoolStats};
+pub use pool::{GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats};
 pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::{

@@ -72,6 +72,17 @@ pub struct ServerHealth {
     pub last_contact: Option<Duration>,
     /// Since when it has been healthy without interruption; `None` if it is not, or if that is not known.
     pub stable_since: Option<SystemTime>,
+    /// The file system of its data; `None` if it has none, or does not report it.
+    pub disk: Option<DiskSpace>,
+}
+
+/// The space on a server's file system, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// What the server can still use.
+    pub free: u64,
+    /// With less, it rejects writes as the leader.
+    pub reserve: u64,
 }
 
 /// How an operator selects a server of the log.

@@ -1,6 +1,6 @@
-//! What a node has from gossip besides the members: events, its coordinate, and figures about itself.
+//! What a node has from gossip besides the members: events, keys, its coordinate, and figures about itself.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, Member};
 use model::Coordinate;
 
 /// An event of another node.
@@ -25,6 +25,29 @@ pub struct PoolStats {
     pub coordinate_resets: u64,
 }
 
+/// What an operator does with the keys of all members. A key has 16, 24 or 32 bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyAction {
+    /// They also decrypt with the key.
+    Install,
+    /// They encrypt with the key.
+    Use,
+    /// They no longer accept the key.
+    Remove,
+}
+
+/// The bytes of each key of a member.
+type Keys = Vec<Vec<u8>>;
+
+/// What the members that are alive have answered about their keys.
+#[derive(Clone)]
+pub struct KeyReport {
+    /// Each with its keys, of which the first encrypts, or with the reason of its failure.
+    pub members: Vec<(Member, Result<Keys, String>)>,
+    /// Whether a change was sent to them. If not, nothing has changed.
+    pub is_sent: bool,
+}
+
 /// The nodes of this datacenter that gossip with each other, servers and client agents alike.
 pub trait GossipPool: Send + Sync {
     /// Sends an event to all other nodes, and returns its Lamport time; `None` if it is too long and was not sent.
@@ -33,6 +56,10 @@ pub trait GossipPool: Send + Sync {
     /// Waits for events of other nodes, and returns them in the order of their arrival. Each is returned once, so there
     /// must be only one caller.
     fn events(&self) -> BoxFuture<'_, Vec<PoolEvent>>;
+
+    /// Lists the keys of all members. With a change, makes it at each, unless one would refuse it. `None` if its key has
+    /// a wrong length.
+    fn keys(&self, change: Option<(KeyAction, &[u8])>) -> Option<BoxFuture<'_, KeyReport>>;
 
     /// The network coordinate of this node; the origin before it has measured anything.
     fn coordinate(&self) -> Coordinate;

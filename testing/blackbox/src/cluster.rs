@@ -180,7 +180,9 @@ impl Node {
     /// How the server is started.
     pub fn launch(&self) -> Result<Launch> {
         let launch = Launch::bare(&["agent", "-server", "-client=0.0.0.0", "-data-dir"]);
-        let launch = launch.args(&[self.data()]).args(&self.flags);
+        // New servers get their votes without the wait, unless their flags say otherwise.
+        let at_once = r#"-hcl=autopilot { server_stabilization_time = "0s" }"#;
+        let launch = launch.args(&[self.data()]).args(&[at_once]).args(&self.flags);
         let own = self.env.iter().map(|(name, value)| (*name, value.into()));
         let env = self.disk.env()?.into_iter().chain(own);
         let launch = env.fold(launch, |launch, (name, value)| launch.env(name, value));

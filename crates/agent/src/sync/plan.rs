@@ -5,7 +5,7 @@ use catalog::{
     CheckKey, Command, Conflict, Contested, Held, InstanceKey, NodeKey, View, Wanted, WantedNode,
     additions, reconcile,
 };
-use model::{Check, Folded, Instance, Owner, Tenant, Text};
+use model::{Check, CheckDefinition, Folded, Instance, Owner, Tenant, Text};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -135,6 +135,12 @@ impl Planner<'_> {
     /// The check as it should be in the catalog, given the existing row.
     fn desired_check(&self, held: &LocalCheck, existing: Option<&Check>, changed: bool) -> Check {
         let mut check = held.check.clone();
+        // The leader applies this limit if the agent is gone. The rest of the definition may have secrets.
+        let limit = held.definition.as_deref().map(|it| it.deregister_critical_service_after);
+        check.definition = limit.filter(|limit| limit.positive().is_some()).map(|limit| {
+            let only = CheckDefinition::default();
+            Box::new(CheckDefinition { deregister_critical_service_after: limit, ..only })
+        });
         let Some(existing) = existing else { return check };
         if held.unproven {
             check.status = existing.status.clone();

@@ -143,6 +143,22 @@ fn register(id: &str, port: i64, checks: Vec<Check>) -> Operation {
 }
 
 #[test]
+fn of_a_definition_only_the_limit_for_the_leader_is_published() {
+    let only = CheckDefinition {
+        deregister_critical_service_after: Nanos::seconds(90),
+        ..CheckDefinition::default()
+    };
+    let mut limited = run_check("c", "a");
+    limited.definition.as_mut().unwrap().deregister_critical_service_after = Nanos::seconds(90);
+    let mut world = World::new();
+    let scope = world.change(register("a", 1, vec![limited]));
+    world.pass(&scope);
+    let key = NodeKey::new(Tenant::DEFAULT, &"n1".into()).check(&"c".into());
+    assert_eq!(world.view.check(&key).unwrap().unwrap().definition.as_deref(), Some(&only));
+    assert_eq!(world.pass(&scope).0, [""; 0]);
+}
+
+#[test]
 fn a_change_is_sent_alone_and_with_its_instance() {
     let mut world = World::new();
     let scope = world.change(register("a", 1, vec![check("c", "")]));

@@ -5,9 +5,10 @@ use catalog::{Interest, Position, format};
 use model::{Index, Timestamp};
 use prost::{Enumeration, Message, Oneof};
 use seams::{
-    BackupError, LogServer, MembershipError, ReadError, ServerHealth, ServerRef, WriteError,
+    BackupError, DiskSpace, LogServer, MembershipError, ReadError, ServerHealth, ServerRef,
+    WriteError,
 };
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
@@ -204,6 +205,13 @@ pub(crate) struct Server {
     pub last_term: u64,
     #[prost(uint64, optional, tag = "8")]
     pub last_contact_ms: Option<u64>,
+    /// Since 1970.
+    #[prost(uint64, optional, tag = "20")]
+    pub stable_since_ms: Option<u64>,
+    #[prost(uint64, optional, tag = "21")]
+    pub disk_free: Option<u64>,
+    #[prost(uint64, tag = "22")]
+    pub disk_reserve: u64,
 }
 
 /// A duration in milliseconds.
@@ -213,10 +221,24 @@ pub(crate) fn millis(time: Duration) -> u64 {
 
 impl From<ServerHealth> for Server {
     fn from(health: ServerHealth) -> Server {
-        let ServerHealth { server, last_index, last_term, last_contact, .. } = health;
+        let ServerHealth { server, last_index, last_term, last_contact, stable_since, disk } =
+            health;
         let LogServer { id, name, address, is_leader, has_vote } = server;
-        let last_contact_ms = last_contact.map(millis);
-        Server { address, has_vote, id, name, is_leader, last_index, last_term, last_contact_ms }
+        Server {
+            address,
+            has_vote,
+            id,
+            name,
+            is_leader,
+            last_index,
+            last_term,
+            last_contact_ms: last_contact.map(millis),
+            stable_since_ms: stable_since
+                .and_then(|at| at.duration_since(UNIX_EPOCH).ok())
+                .map(millis),
+            disk_free: disk.map(|disk| disk.free),
+            disk_reserve: disk.map_or(0, |disk| disk.reserve),
+        }
     }
 }
 
@@ -224,8 +246,10 @@ impl From<Server> for ServerHealth {
     fn from(server: Server) -> ServerHealth {
         let Server { address, has_vote, id, name, is_leader, last_index, last_term, .. } = server;
         let last_contact = server.last_contact_ms.map(Duration::from_millis);
+        let stable_since = server.stable_since_ms.and_then(crate::health::after_epoch);
+        let disk = server.disk_free.map(|free| DiskSpace { free, reserve: server.disk_reserve });
         let server = LogServer { id, name, address, is_leader, has_vote };
-        ServerHealth { server, last_index, last_term, last_contact, stable_since: None }
+        ServerHealth { server, last_index, last_term, last_contact, stable_since, disk }
     }
 }
 

@@ -3,6 +3,7 @@
 //! | owner of the instance | deregistered by |
 //! |---|---|
 //! | an agent or a source (a reconciler) | its owner, which would otherwise register it again |
+//! | an agent whose node has failed, with a check that has `DeregisterCriticalServiceAfter` | the leader, here: all its checks count as critical |
 //! | `http` (`catalog/register`), with a check that has `DeregisterCriticalServiceAfter` | the leader, here |
 //!
 //! The time is measured on the leader's monotonic clock, from when this leader first saw the check
@@ -13,8 +14,9 @@
 //! Source: Consul, "Health check configuration", `deregister_critical_service_after`; the minimum and the
 //! period are those of Consul's agent. Consul's own leader leaves such rows to `consul-esm`.
 
+use super::members::LIVENESS;
 use catalog::{CheckKey, Held, InstanceKey, NodeKey, View, Watch};
-use model::{Check, InstanceId, NodeName, Owner, Row, Status, Tenant};
+use model::{Check, CheckId, InstanceId, NodeName, Owner, Row, Status, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -78,18 +80,23 @@ impl Critical {
 }
 
 /// How long the instance of this check may stay critical, and its owner. `None` if the check has no
-/// limit or is not critical, or if the owner of the check or of the instance is a reconciler.
+/// limit or is not critical, or if the owner of the check or of the instance is a reconciler that still runs.
 fn limit_of(view: &View, row: &Row<Check>) -> Held<Option<(Duration, Owner)>> {
     let definition = row.definition.as_deref();
     let limit =
         definition.and_then(|definition| definition.deregister_critical_service_after.positive());
     let Some(limit) = limit else { return Ok(None) };
-    if row.status != Status::Critical || row.instance.is_empty() || row.owner.reconciles() {
+    let node = NodeKey::new(Tenant::DEFAULT, &row.node);
+    let liveness = view.check(&node.check(&CheckId::from(LIVENESS)))?;
+    let has_failed = liveness.is_some_and(|check| check.status == Status::Critical);
+    let is_gone = |owner: &Owner| has_failed && *owner == Owner::agent(&node.node);
+    let is_critical = row.status == Status::Critical && !row.owner.reconciles();
+    if row.instance.is_empty() || !(is_critical || is_gone(&row.owner)) {
         return Ok(None);
     }
-    let key: InstanceKey = NodeKey::new(Tenant::DEFAULT, &row.node).instance(&row.instance);
+    let key: InstanceKey = node.instance(&row.instance);
     let owner = view.instance(&key)?.map(|instance| instance.owner.clone());
-    let owner = owner.filter(|owner| !owner.reconciles());
+    let owner = owner.filter(|owner| !owner.reconciles() || is_gone(owner));
     Ok(owner.map(|owner| (limit.max(MIN_LIMIT), owner)))
 }
 
@@ -193,6 +200,27 @@ mod tests {
         rows.instance("agent/n", "taken");
         assert!(rows.scan(&mut critical, 600).is_empty());
         assert!(critical.watches().is_empty());
+    }
+
+    #[test]
+    fn instances_of_an_agent_are_deregistered_when_its_node_has_failed_for_their_limit() {
+        let (mut rows, mut critical) = (Rows::new(), Critical::default());
+        let node = |rows: &mut Rows, status| {
+            let check = super::super::members::liveness(&"n".into(), status);
+            rows.write(Owner::leader().as_str(), Command::PutCheck(Box::new(check)));
+        };
+        for (owner, id, limit) in [("agent/n", "a", 90), ("agent/n", "never", 0), ("http", "h", 90)]
+        {
+            rows.instance(owner, id);
+            rows.check(owner, id, "passing", limit);
+        }
+        node(&mut rows, Status::Critical);
+        assert!(rows.scan(&mut critical, 0).is_empty() && rows.scan(&mut critical, 89).is_empty());
+        node(&mut rows, Status::Passing);
+        critical.forget_recovered(&rows.view);
+        node(&mut rows, Status::Critical);
+        assert!(rows.scan(&mut critical, 1).is_empty(), "it was back in between");
+        assert_eq!(rows.scan(&mut critical, 90), ["agent/n a"]);
     }
 
     #[test]

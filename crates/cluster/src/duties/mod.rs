@@ -166,8 +166,8 @@ impl Runner {
         // Before this server is ready, so that its first clients find the initial token.
         let has_acl = self.correct_acl(true).await;
         let servers = async {
-            match &self.roster.log {
-                Some(log) => LogServers::new(log.clone(), &self.roster).follow().await,
+            match LogServers::new(&self.roster) {
+                Some(servers) => servers.follow().await,
                 None => std::future::pending().await,
             }
         };

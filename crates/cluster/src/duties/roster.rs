@@ -5,14 +5,15 @@
 //! | is alive | its node, a passing liveness check and, for a server, an instance of service `consul` |
 //! | has failed | the liveness check is critical, and so are all services on the node |
 //! | has left | removed, with everything that its agent registered |
-//! | was forgotten by gossip, 72 h after it failed | removed |
-//! | was never known to this leader | critical after [`UNKNOWN_FOR`], and removed after [`FORGOTTEN_AFTER`] |
+//! | was forgotten by gossip, `reconnect_timeout` after it failed | removed |
+//! | was never known to this leader | critical after [`UNKNOWN_FOR`], and removed after `reconnect_timeout` |
 //!
 //! Members of other clusters have no rows.
 //!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
 use super::members::{LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, liveness};
+use crate::autopilot::Settings;
 use crate::tags::{ServerTags, is_client};
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;
@@ -28,9 +29,6 @@ use tracing::warn;
 /// How long a new leader waits for a node of the catalog that is no member, as after a restart of all servers.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
 
-/// After this time, such a node is removed. Gossip forgets failed members after the same time.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(72 * 3600);
-
 /// The members whose rows the leader maintains.
 pub(crate) struct Roster {
     /// This server.
@@ -41,6 +39,10 @@ pub(crate) struct Roster {
     pub members: watch::Receiver<Arc<Vec<Member>>>,
     /// The log, with its servers; `None` if this server is always alone.
     pub log: Option<Consensus>,
+    /// How the log's servers are managed; `None` if this server is always alone.
+    pub autopilot: Option<Arc<Settings>>,
+    /// After this time, a node that is no member is removed. Gossip forgets failed members after the same time.
+    pub forgotten_after: Duration,
     /// Held during a change of the log's servers: by the duty, or by the request of an operator.
     pub changing: Arc<Mutex<()>>,
 }
@@ -87,7 +89,16 @@ impl Roster {
     #[cfg(test)]
     pub fn alone(own: ServerRow) -> Roster {
         let members = watch::channel(Arc::default()).1;
-        Roster { own, acl: Default::default(), members, log: None, changing: Arc::default() }
+        let forgotten_after = gossip::Timing::default().remember;
+        Roster {
+            own,
+            acl: Default::default(),
+            members,
+            log: None,
+            autopilot: None,
+            forgotten_after,
+            changing: Arc::default(),
+        }
     }
 
     /// The members now.
@@ -102,7 +113,7 @@ impl Roster {
         let mut expected = compare(&self.own, &members, cluster, view)?;
         let own = self.own.node.name.fold();
         let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
-        add_unknown(&mut expected, &known.collect(), view, unknown, now)?;
+        add_unknown(&mut expected, &known.collect(), view, unknown, (now, self.forgotten_after))?;
         Ok(expected)
     }
 
@@ -184,7 +195,7 @@ fn add_unknown(
     known: &BTreeSet<Folded>,
     view: &View,
     unknown: &mut Unknown,
-    now: Instant,
+    (now, forgotten_after): (Instant, Duration),
 ) -> Held<()> {
     let servers = ServiceKey::new(Tenant::DEFAULT, &ServiceName::from(SERVERS));
     let servers = view.service(&servers)?.into_iter();
@@ -201,7 +212,7 @@ fn add_unknown(
     for name in registered.into_values() {
         let since = *unknown.since.entry(name.fold()).or_insert(now);
         let missing = now.saturating_duration_since(since);
-        if missing >= FORGOTTEN_AFTER || unknown.seen.contains(&name.fold()) {
+        if missing >= forgotten_after || unknown.seen.contains(&name.fold()) {
             expected.gone.push(name);
         } else if missing >= UNKNOWN_FOR && is_passing(&name, view)? {
             expected.failed.push(name);
@@ -252,6 +263,7 @@ mod tests {
 
     const CLUSTER: u128 = 7;
     const HOUR: Duration = Duration::from_secs(3600);
+    const FORGOTTEN_AFTER: Duration = Duration::from_secs(8 * 3600);
 
     fn member(name: &str, status: Status, cluster: u128) -> Member {
         let tags = ServerTags { cluster: Some(cluster), ..ServerTags::default() };
@@ -351,7 +363,8 @@ mod tests {
             let known = known.iter().map(|name| Folded::new(name)).collect();
             let mut found = Expected::default();
             let now = began + after;
-            add_unknown(&mut found, &known, &catalog.view(), &mut unknown, now).expect("held");
+            add_unknown(&mut found, &known, &catalog.view(), &mut unknown, (now, FORGOTTEN_AFTER))
+                .expect("held");
             let names = |list: Vec<NodeName>| {
                 list.iter().map(NodeName::to_string).collect::<Vec<_>>().join(" ")
             };

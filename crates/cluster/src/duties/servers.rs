@@ -2,11 +2,11 @@
 //!
 //! | a server | what the leader does |
 //! |---|---|
-//! | is alive and not in the log | adds it without a vote; it gets one when it has caught up |
+//! | is alive and not in the log | adds it without a vote; it gets one when it has been healthy for the stable time |
+//! | the same, while fewer have a vote than `bootstrap_expect` | gives it a vote as soon as it has caught up |
 //! | has left in order, or gossip has forgotten it (`force-leave -prune`) | removes it |
-//! | returned under its name or address with an empty data directory | adds it in place of the former one |
-//! | failed, and there is a replacement: an even number has votes | removes it after [`FAILED_FOR`] |
-//! | failed without a replacement | keeps it: removing it would make a second failure no less harmful |
+//! | returned under its name or address with an empty data directory | adds it in place of the former one, without waiting |
+//! | failed | removes it after [`FAILED_FOR`], if [`FEWEST_VOTERS`] and `min_quorum` remain and `cleanup_dead_servers` is set |
 //! | belongs to another cluster, or was removed by an operator | reports it, and does not add it |
 //!
 //! A removal is postponed if the remaining voters that are alive were not a majority.
@@ -14,9 +14,11 @@
 //! Source: openraft, "Dynamic membership"; Consul, "Autopilot", dead server cleanup.
 
 use super::roster::Roster;
+use crate::autopilot::{Settings, Stability};
 use crate::tags::{ServerTags, server_address};
 use consensus::{ChangeError, Consensus, Server};
 use gossip::{Member, Status};
+use model::Autopilot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::pending;
@@ -26,14 +28,20 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{error, info, warn};
 
-/// How long a server must have failed before it is removed in favour of its replacement.
+/// How long a server must have failed before it is removed.
 pub(crate) const FAILED_FOR: Duration = Duration::from_secs(10);
 
 /// How long to wait after a change that failed, and after one that changed nothing.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// How often the servers are compared without a change of the members.
-const PERIOD: Duration = Duration::from_secs(10);
+/// No failed voter is removed if fewer would remain: two tolerate no more than three of which one has failed.
+const FEWEST_VOTERS: u64 = 3;
+
+/// How often the servers are compared without a change of the members: by a leader that is alone, by one with other
+/// servers, and while one waits for its vote.
+const ALONE_PERIOD: Duration = Duration::from_secs(10);
+const PERIOD: Duration = Duration::from_secs(1);
+const WAITING_PERIOD: Duration = Duration::from_millis(250);
 
 /// The duty, which runs as long as this server leads.
 pub(crate) struct LogServers {
@@ -43,6 +51,9 @@ pub(crate) struct LogServers {
     names: BTreeMap<u64, String>,
     failed: BTreeMap<u64, Instant>,
     refused: BTreeSet<Refusal>,
+    autopilot: Arc<Settings>,
+    /// The last index of the log at the last comparison.
+    compared: u64,
 }
 
 /// The servers of the log and the members, as the leader knows them.
@@ -62,11 +73,17 @@ pub(crate) struct Situation {
     pub names: BTreeMap<u64, String>,
     /// Servers that have failed for at least [`FAILED_FOR`].
     pub failed: BTreeSet<u64>,
+    /// Servers that have been healthy for the stable time.
+    pub stable: BTreeSet<u64>,
+    /// The configuration in effect.
+    pub autopilot: Autopilot,
 }
 
 /// A change of the log's servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
+    /// Add the server without a vote.
+    Learn { name: String, server: Server },
     /// Add the server, or give it its vote or its new address. A former server of this name is removed.
     Add { name: String, server: Server, replaced: Option<u64> },
     /// Remove the server.
@@ -108,11 +125,13 @@ impl fmt::Display for Refusal {
 }
 
 impl LogServers {
-    /// A leader without memory of the members.
-    pub fn new(log: Consensus, roster: &Roster) -> LogServers {
+    /// A leader without memory of the members; `None` if this server is always alone.
+    pub fn new(roster: &Roster) -> Option<LogServers> {
+        let (log, autopilot) = (roster.log.clone()?, roster.autopilot.clone()?);
+        *autopilot.stability() = Stability::default();
         let (members, changing) = (roster.members.clone(), Arc::clone(&roster.changing));
-        let (names, failed, refused) = Default::default();
-        LogServers { log, members, changing, names, failed, refused }
+        let (names, failed, refused, compared) = Default::default();
+        Some(LogServers { log, members, changing, names, failed, refused, autopilot, compared })
     }
 
     /// Adds and removes servers as long as the future is polled.
@@ -131,7 +150,7 @@ impl LogServers {
                 drop(changing);
                 last = None;
                 // An error means that the time is over, or that this server stops.
-                let _ = timeout(PERIOD, self.members.changed()).await;
+                let _ = timeout(situation.period(), self.members.changed()).await;
                 continue;
             };
             let done = self.carry_out(&change).await;
@@ -160,20 +179,52 @@ impl LogServers {
         self.names.retain(|id, _| servers().any(|server| server.id == *id));
         let is_old = |since: &Instant| now.saturating_duration_since(*since) >= FAILED_FOR;
         let failed = self.failed.iter().filter(|(_, since)| is_old(since)).map(|(id, _)| *id);
+        let (failed, autopilot) = (failed.collect(), self.autopilot.now().0);
+        let stable = self.stable(members, &status, &autopilot);
         Some(Situation {
+            stable,
+            autopilot,
             own: status.node_id,
             cluster: status.cluster_id?,
             format: status.format,
-            failed: failed.collect(),
+            failed,
             voters: status.voters,
             learners: status.learners,
             names: self.names.clone(),
         })
     }
 
+    /// Records which servers are healthy, and returns those that have been for the stable time.
+    fn stable(
+        &mut self,
+        members: &[Member],
+        status: &consensus::Status,
+        autopilot: &Autopilot,
+    ) -> BTreeSet<u64> {
+        // Under load, a server always lacks the entries that were written a moment ago.
+        let due = std::mem::replace(&mut self.compared, status.last_log_index);
+        let others = self.log.progress().into_iter().filter(|server| {
+            autopilot.keeps_up(server.last_contact, due.saturating_sub(server.matched))
+                && may_catch_up(members, server.id, status.cluster_id)
+        });
+        let healthy = others.map(|server| server.id).chain([status.node_id]).collect();
+        let (mut stability, now) = (self.autopilot.stability(), Instant::now());
+        stability.observe(&healthy, now);
+        stability
+            .stable_for(autopilot.server_stabilization_time.positive().unwrap_or_default(), now)
+    }
+
     /// Changes the log's servers. A server that fails while it catches up is not waited for.
     async fn carry_out(&mut self, change: &Change) -> Result<(), ()> {
         let done = match change {
+            Change::Learn { name, server } => {
+                info!(
+                    node = name,
+                    address = server.address,
+                    "server receives the log, and gets a vote when it is stable"
+                );
+                self.log.add_learner(server.clone()).await
+            }
             Change::Add { name, server, replaced } => {
                 let id = server.id;
                 if self.log.status().voters.iter().any(|voter| voter.id == id) {
@@ -264,6 +315,15 @@ impl Situation {
         (change, refusals)
     }
 
+    /// When to compare again if no member changes.
+    fn period(&self) -> Duration {
+        match (self.voters.len(), self.learners.len()) {
+            (1, 0) => ALONE_PERIOD,
+            (_, 0) => PERIOD,
+            _ => WAITING_PERIOD,
+        }
+    }
+
     fn refusal(&self, server: &Seen<'_>) -> Option<Refusal> {
         let (name, tags) = (server.member.name.clone(), &server.tags);
         if tags.cluster.is_some_and(|cluster| cluster != self.cluster) {
@@ -325,8 +385,9 @@ impl Situation {
         if joining.iter().any(|new| has_vote(new.tags.log) && self.replaces(new, server)) {
             return Some((shown(), "it has returned without its data"));
         }
-        let has_replacement = self.voters.len().is_multiple_of(2) || !has_vote(id);
-        (has_replacement && self.failed.contains(&id)).then(|| (shown(), "it has failed"))
+        let is_spare = self.voters.len() as u64 > self.autopilot.min_quorum.max(FEWEST_VOTERS);
+        let may_go = self.autopilot.cleanup_dead_servers && (is_spare || !has_vote(id));
+        (may_go && self.failed.contains(&id)).then(|| (shown(), "it has failed"))
     }
 
     /// Whether a member has the name or address of another server of the log.
@@ -338,6 +399,9 @@ impl Situation {
 
     fn addition(&self, joining: &[&Seen<'_>]) -> Option<Change> {
         let is_alive = |server: &Server| joining.iter().any(|seen| seen.tags.log == server.id);
+        let expected = joining.iter().filter_map(|seen| seen.tags.expect).max().unwrap_or(0);
+        let is_founding = self.voters.len() < expected as usize;
+        let waits = !is_founding && self.autopilot.server_stabilization_time.positive().is_some();
         joining.iter().find_map(|new| {
             let address = server_address(new.member, &new.tags);
             let server = Server { id: new.tags.log, address };
@@ -346,7 +410,11 @@ impl Situation {
             }
             let former = self.voters.iter().find(|old| !is_alive(old) && self.replaces(new, old));
             let (name, replaced) = (new.member.name.clone(), former.map(|old| old.id));
-            Some(Change::Add { name, server, replaced })
+            let has_vote = self.voters.iter().any(|voter| voter.id == server.id);
+            if !waits || has_vote || replaced.is_some() || self.stable.contains(&server.id) {
+                return Some(Change::Add { name, server, replaced });
+            }
+            (!self.learners.contains(&server)).then_some(Change::Learn { name, server })
         })
     }
 }
@@ -358,7 +426,7 @@ mod tests {
 
     const CLUSTER: u128 = 7;
 
-    /// A member as `NAME STATUS [ID] [other] [removed] [old]`: its ID in the log, otherwise the name's position in the
+    /// A member as `NAME STATUS [ID] [other] [removed] [old] [expects]`: its ID in the log, otherwise the name's position in the
     /// alphabet; its address has the name's position, too.
     fn member(text: &str) -> Member {
         let mut words = text.split(' ');
@@ -370,6 +438,7 @@ mod tests {
             Some("failed") => Status::Failed,
             other => panic!("{other:?}"),
         };
+        let expects = text.ends_with("expects").then(|| ("expect".into(), "3".into()));
         let mut own = ServerTags { log: place.into(), format: 2, ..ServerTags::default() };
         own.cluster = Some(CLUSTER);
         for word in words {
@@ -377,11 +446,13 @@ mod tests {
                 "other" => own.cluster = Some(8),
                 "removed" => own.is_removed = true,
                 "old" => own.format = 1,
+                "expects" => {}
                 id => (own.log, own.cluster) = (id.parse().expect("an ID"), None),
             }
         }
         let mut tags =
             Tags::from([("role".into(), "consul".into()), ("port".into(), "8300".into())]);
+        tags.extend(expects);
         own.add_to(&mut tags);
         let address = format!("10.0.0.{place}:8301").parse().expect("an address");
         Member { name, id: place.into(), address, tags, status }
@@ -398,6 +469,18 @@ mod tests {
     /// The next change if server 1 leads, with these voters and learners.
     #[track_caller]
     fn check(voters: &str, learners: &str, members: &[&str], expected: &str) {
+        let at_once = |it: &mut Situation| it.autopilot.server_stabilization_time = model::Nanos(0);
+        check_with(at_once, (voters, learners), members, expected);
+    }
+
+    /// The same with the default configuration of autopilot, and a changed situation.
+    #[track_caller]
+    fn check_with(
+        change: fn(&mut Situation),
+        (voters, learners): (&str, &str),
+        members: &[&str],
+        expected: &str,
+    ) {
         let mut situation = Situation {
             own: 1,
             cluster: CLUSTER,
@@ -410,10 +493,12 @@ mod tests {
         let members: Vec<Member> = members.iter().map(|text| member(text)).collect();
         let failed = members.iter().filter(|member| member.status == Status::Failed);
         situation.failed = failed.filter_map(|one| Some(ServerTags::of(one)?.log)).collect();
+        change(&mut situation);
         let (change, refusals) = situation.compare(&members);
         let mut shown: Vec<String> =
             refusals.iter().map(|refusal| format!("{refusal:?}")).collect();
         shown.extend(change.map(|change| match change {
+            Change::Learn { name, server } => format!("learn {name} {}", server.id),
             Change::Add { name, server, replaced: None } => format!("add {name} {}", server.id),
             Change::Add { name, server, replaced: Some(old) } => {
                 format!("add {name} {} instead of {old}", server.id)
@@ -459,7 +544,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_server_is_removed_only_if_it_has_a_replacement() {
+    fn a_failed_server_is_removed_only_if_three_remain() {
         check("1 2 3", "", &["a alive", "b alive", "c failed"], "");
         let four = ["a alive", "b alive", "c failed", "d alive 4"];
         check("1 2 3", "", &four, "add d 4");
@@ -471,6 +556,47 @@ mod tests {
             "4",
             &["a alive", "b alive", "c alive", "d failed"],
             "remove d 4: it has failed",
+        );
+    }
+
+    #[test]
+    fn a_new_server_gets_its_vote_when_it_is_stable() {
+        let two = ["a alive", "b alive 2"];
+        check_with(|_| (), ("1", ""), &two, "learn b 2");
+        check_with(|_| (), ("1", "2"), &two, "");
+        check_with(|it| it.stable = [2].into(), ("1", "2"), &two, "add b 2");
+        check_with(|_| (), ("1", "2"), &["a alive", "b alive 2", "c alive 3"], "learn c 3");
+    }
+
+    #[test]
+    fn no_server_waits_that_founds_replaces_or_moves() {
+        check_with(|_| (), ("1 2", ""), &["a alive expects", "b alive", "c alive 3"], "add c 3");
+        let four = ["a alive expects", "b alive", "c alive", "d alive 4"];
+        check_with(|_| (), ("1 2 3", ""), &four, "learn d 4");
+        check_with(
+            |_| (),
+            ("1 2 3", ""),
+            &["a alive", "b alive", "c alive 9"],
+            "add c 9 instead of 3",
+        );
+        check_with(|_| (), ("1 12", ""), &["a alive", "c alive 12"], "add c 12");
+    }
+
+    #[test]
+    fn the_configuration_limits_the_removal_of_failed_servers() {
+        let (five, removed) = (("1 2 3 4 5", ""), "remove d 4: it has failed");
+        let members = ["a alive", "b alive", "c alive", "d failed", "e failed"];
+        check_with(|_| (), five, &members, removed);
+        check_with(|it| it.autopilot.min_quorum = 4, five, &members, removed);
+        check_with(|it| it.autopilot.min_quorum = 5, five, &members, "");
+        check_with(|it| it.autopilot.cleanup_dead_servers = false, five, &members, "");
+        check_with(|_| (), five, &["a alive", "b alive", "c failed", "d failed", "e failed"], "");
+        let left = ["a alive", "b alive", "c left"];
+        check_with(
+            |it| it.autopilot.min_quorum = 3,
+            ("1 2 3", ""),
+            &left,
+            "remove c 3: it has left",
         );
     }
 

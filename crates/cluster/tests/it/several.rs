@@ -99,7 +99,7 @@ async fn start(
         gossip: Some(sockets),
         gossip_address: gossip,
         datacenter: "dc1".into(),
-        keys: Vec::new(),
+        keys: gossip::Keys::default(),
         tags: tags(id, port, expect),
         timing: timing(),
         expect,
@@ -109,6 +109,10 @@ async fn start(
             ..Join::default()
         },
         multiplier: None,
+        autopilot: model::Autopilot {
+            server_stabilization_time: model::Nanos(0),
+            ..model::Autopilot::default()
+        },
     };
     let options = Options {
         format: catalog::format::FORMAT,

@@ -27,6 +27,7 @@ mod info;
 mod join;
 mod key_flags;
 mod keygen;
+mod keyring;
 mod kv;
 mod leave;
 mod lock;
@@ -110,6 +111,8 @@ enum Command {
     Join(join::Join),
     /// Generate a key for gossip encryption
     Keygen(keygen::Keygen),
+    /// List and replace the keys for gossip encryption on all members
+    Keyring(keyring::Keyring),
     /// Read and write the key-value store
     Kv(kv::Kv),
     /// Make the agent leave the cluster and exit
@@ -179,6 +182,7 @@ impl Command {
             Command::Info(command) => command.run(),
             Command::Join(command) => command.run(),
             Command::Keygen(command) => command.run(),
+            Command::Keyring(command) => command.run(),
             Command::Kv(command) => command.run(),
             Command::Leave(command) => command.run(),
             Command::Lock(command) => command.run(),

@@ -1,6 +1,8 @@
 //! `rutter operator`: inspect and change the servers of the cluster.
 
 mod allow_join;
+mod autopilot;
+mod health;
 mod raft;
 mod recover;
 
@@ -18,6 +20,10 @@ pub struct Operator {
 enum Command {
     /// Let other servers join a server whose data is from a version without clusters
     AllowJoin(allow_join::AllowJoin),
+    /// Inspect and change how the leader manages the servers
+    Autopilot(autopilot::Autopilot),
+    /// Show what in the cluster needs attention
+    Health(health::Health),
     /// Inspect and change the servers of the replicated log
     Raft(raft::Raft),
 }
@@ -27,6 +33,8 @@ impl Operator {
     pub fn run(self) -> Outcome {
         match self.command {
             Command::AllowJoin(command) => command.run(),
+            Command::Autopilot(command) => command.run(),
+            Command::Health(command) => command.run(),
             Command::Raft(command) => command.run(),
         }
     }

@@ -68,7 +68,6 @@ pub(super) const LATER: &[&str] = &[
     "acl_token_ttl",
     "advertise_reconnect_timeout",
     "build_date",
-    "autopilot",
     "cache",
     "cloud",
     "config_entries",
@@ -274,19 +273,6 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
     ),
     ("auto_config.authorization", &["enabled", "static"]),
     ("auto_encrypt", &["allow_tls", "dns_san", "ip_san", "tls"]),
-    (
-        "autopilot",
-        &[
-            "cleanup_dead_servers",
-            "disable_upgrade_migration",
-            "last_contact_threshold",
-            "max_trailing_logs",
-            "min_quorum",
-            "redundancy_zone_tag",
-            "server_stabilization_time",
-            "upgrade_version_tag",
-        ],
-    ),
     ("cache", &["entry_fetch_max_burst", "entry_fetch_rate"]),
     ("config_entries", &["bootstrap"]),
     (
@@ -365,6 +351,7 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
 /// Blocks and their keys that will be applied later. A key that is also applied gets a warning if it is enabled.
 pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
     ("addresses", &["dns", "http"], &["grpc", "grpc_tls", "https"]),
+    ("autopilot", AUTOPILOT, &[]),
     (
         "dns_config",
         &[
@@ -505,4 +492,16 @@ pub(super) const DURATIONS: &[&str] = &[
     "server_rejoin_age_max",
     "session_ttl_min",
     "telemetry.prometheus_retention_time",
+];
+
+/// The keys of the block `autopilot`.
+pub(super) const AUTOPILOT: &[&str] = &[
+    "cleanup_dead_servers",
+    "disable_upgrade_migration",
+    "last_contact_threshold",
+    "max_trailing_logs",
+    "min_quorum",
+    "redundancy_zone_tag",
+    "server_stabilization_time",
+    "upgrade_version_tag",
 ];

@@ -4,7 +4,7 @@ use super::keys::DURATIONS;
 use super::raw::Raw;
 use super::sort::plain;
 use lang::settings::{Kind, members};
-use lang::tree::{Place, Tree};
+use lang::tree::{Place, Tree, Value};
 use serde_json::json;
 
 /// The complaint about a value of the agent's own settings, with the position of the key or of a member of its block.
@@ -13,7 +13,9 @@ pub(super) fn refusals(path: &[&str], place: Place, tree: &Tree) -> Vec<(Place, 
     let shown = path.join(".");
     let last = path.last().copied().unwrap_or_default();
     let fits = fits(path, plain(last, tree.clone()));
-    if fits && !is_duration(&shown) {
+    // `config/autopilot` warns of a text that is no duration.
+    let is_lenient = shown.starts_with("autopilot.") && !matches!(tree.value, Value::Number(_));
+    if fits && (is_lenient || !is_duration(&shown)) {
         return Vec::new();
     }
     if let Some(kind) = kind_of(path) {

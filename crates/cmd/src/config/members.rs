@@ -30,6 +30,8 @@ pub struct Members {
     pub timing: gossip::Timing,
     /// By how much the times for heartbeats and elections are multiplied; `None` for the default.
     pub multiplier: Option<u32>,
+    /// How the server manages the others as their leader.
+    pub autopilot: model::Autopilot,
     /// Whether the node leaves its cluster on SIGTERM.
     pub leave_on_terminate: bool,
     /// Whether the node leaves its cluster on SIGINT.
@@ -94,6 +96,7 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
         keyring_file: raw.disable_keyring_file != Some(true),
         timing: timing(raw)?,
         multiplier: multiplier.context("performance.raft_multiplier")?,
+        autopilot: super::autopilot::resolve(&raw.autopilot).0,
         leave_on_terminate: raw.leave_on_terminate.unwrap_or(is_client),
         leave_on_interrupt: !raw.skip_leave_on_interrupt.unwrap_or(!is_client),
         rejoins: raw.rejoin_after_leave == Some(true),
@@ -105,7 +108,7 @@ pub const GOSSIP_PORT: u16 = 8301;
 
 /// Warnings about keys of this file that have no effect, or a surprising one.
 pub(super) fn warnings(raw: &Raw) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = super::autopilot::resolve(&raw.autopilot).1;
     let providers = raw.retry_join.iter().flatten().filter(|address| address.contains(PROVIDER));
     warnings.extend(providers.map(|address| {
         let name = address.split_whitespace().find(|word| word.starts_with(PROVIDER));

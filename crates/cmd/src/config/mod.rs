@@ -5,6 +5,7 @@
 
 mod acl;
 mod addresses;
+mod autopilot;
 mod block;
 mod blocks;
 pub mod cloud_map;

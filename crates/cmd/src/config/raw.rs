@@ -17,6 +17,7 @@ pub struct Raw {
     pub advertise_addr_wan_ipv6: Option<String>,
     pub alt_domain: Option<String>,
     pub auto_reload_config: Option<bool>,
+    pub autopilot: BTreeMap<String, serde_json::Value>,
     pub bind_addr: Option<String>,
     pub bootstrap: Option<bool>,
     pub bootstrap_expect: Option<i64>,
@@ -236,6 +237,7 @@ impl Raw {
         take(&mut self.session_ttl_min, over.session_ttl_min);
         take(&mut self.skip_leave_on_interrupt, over.skip_leave_on_interrupt);
         take_all(&mut self.tagged_addresses, over.tagged_addresses);
+        self.autopilot.extend(over.autopilot);
         self.dns_config.merge(over.dns_config);
         self.gossip_lan.merge(over.gossip_lan);
         self.http_config.merge(over.http_config);

@@ -37,7 +37,7 @@ pub struct Ports {
     /// The port for gossip; `None` on a server that runs alone.
     pub gossip: Option<gossip::Sockets>,
     /// The keys for both.
-    pub keys: Vec<gossip::Key>,
+    pub keys: gossip::Keys,
     /// Limits the connections of agents.
     pub connections: Connections,
 }
@@ -104,6 +104,7 @@ pub async fn start(
         expect: members.expect,
         join: members.join.clone(),
         multiplier: members.multiplier,
+        autopilot: members.autopilot.clone(),
     };
     let port = identity.server_address.port();
     let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };

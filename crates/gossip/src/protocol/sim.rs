@@ -6,6 +6,7 @@ mod events;
 mod faults;
 mod joining;
 mod scale;
+mod thousands;
 
 use super::{Answer, Output, Protocol, Rejection, Report, Time};
 use crate::member::{Status, Tags};
@@ -72,6 +73,18 @@ struct World {
     wall_ms: u64,
     /// The result of the last join of each node.
     joined: BTreeMap<usize, Result<(), Rejection>>,
+    /// When any node declared the one at this address failed.
+    declared: Vec<(Time, SocketAddr)>,
+    traffic: Traffic,
+}
+
+/// What all nodes have sent.
+#[derive(Debug, Clone, Copy, Default)]
+struct Traffic {
+    datagrams: usize,
+    datagram_bytes: usize,
+    states: usize,
+    state_bytes: usize,
 }
 
 fn address(index: usize) -> SocketAddr {
@@ -86,9 +99,16 @@ fn options(index: usize) -> Options {
         datacenter: "dc1".into(),
         advertise: address(index),
         tags: Tags::from([("role".into(), "consul".into())]),
-        keys: Vec::new(),
+        keys: crate::Keys::default(),
         is_open: true,
         timing: Timing::default(),
+    }
+}
+
+impl Traffic {
+    fn count_state(&mut self, state: &[u8]) {
+        self.states += 1;
+        self.state_bytes += state.len();
     }
 }
 
@@ -107,6 +127,8 @@ impl World {
             cut: BTreeSet::new(),
             wall_ms: 1_700_000_000_000,
             joined: BTreeMap::new(),
+            declared: Vec::new(),
+            traffic: Traffic::default(),
         }
     }
 
@@ -161,7 +183,12 @@ impl World {
             match output {
                 Output::Send { to, datagram } => self.send(index, to, datagram),
                 Output::Exchange { with } => self.exchange(index, with),
-                Output::Report(report) => self.nodes[index].reports.push(report),
+                Output::Report(report) => {
+                    if let Report::Failed(_, address) = report {
+                        self.declared.push((self.now, address));
+                    }
+                    self.nodes[index].reports.push(report);
+                }
             }
         }
         self.wake(index);
@@ -188,6 +215,8 @@ impl World {
 
     fn send(&mut self, from: usize, to: SocketAddr, bytes: Vec<u8>) {
         assert!(bytes.len() + crate::wire::SEAL_LENGTH <= crate::wire::DATAGRAM_MAX);
+        self.traffic.datagrams += 1;
+        self.traffic.datagram_bytes += bytes.len();
         if self.rng.random_bool(self.doubled) {
             let at = self.now + self.delay();
             self.schedule(at, Event::Datagram { from, to, bytes: bytes.clone() });
@@ -209,6 +238,7 @@ impl World {
     fn exchange(&mut self, from: usize, to: SocketAddr) {
         let node = &mut self.nodes[from];
         let state = node.protocol.state(self.now - node.started);
+        self.traffic.count_state(&state);
         let at = self.now + self.delay();
         self.schedule(at, Event::Request { from, to, state });
     }
@@ -261,6 +291,7 @@ impl World {
                     return;
                 }
                 if let Some(response) = self.answer(index, &state) {
+                    self.traffic.count_state(&response);
                     let at = self.now + self.delay();
                     self.schedule(at, Event::Response { from: index, to: from, response });
                 }

@@ -5,6 +5,7 @@ use super::counters::Counters;
 use crate::node::JoinError;
 use crate::protocol::{Answer, Protocol, Rejection, rejection};
 use crate::stream::{Challenge, ReadError, STATE_MAX, Side, read, write};
+use crate::wire::KeyRequest;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,6 +26,9 @@ const OPENING_TIME: Duration = Duration::from_secs(2);
 
 /// How many exchanges other nodes can begin at the same time. Further ones wait.
 const ACCEPTED_MAX: usize = 32;
+
+/// The beginning of the error if one node cannot read the other.
+const KEYS_DIFFER: &str = "the gossip keys (-encrypt) of both nodes differ";
 
 impl Shell {
     /// Exchanges the state in the background.
@@ -47,7 +51,19 @@ impl Shell {
     }
 
     pub(super) async fn exchange(self: &Arc<Self>, with: SocketAddr) -> Result<(), JoinError> {
-        let result = timeout(EXCHANGE_TIME, self.initiate(with)).await;
+        let attempts = async {
+            match self.initiate(with).await {
+                // One of both may have missed a change of the keys.
+                Err(JoinError::Refused(why)) if why.starts_with(KEYS_DIFFER) => {
+                    match self.compare_keys(with).await {
+                        true => self.initiate(with).await,
+                        false => Err(JoinError::Refused(why)),
+                    }
+                }
+                result => result,
+            }
+        };
+        let result = timeout(EXCHANGE_TIME, attempts).await;
         let result =
             result.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()));
         Counters::add(match result {
@@ -62,18 +78,19 @@ impl Shell {
         let mut challenge = Challenge::default();
         stream.read_exact(&mut challenge).await?;
         let state = self.with(Protocol::state);
-        write(&mut stream, &self.ring, &challenge, Side::Initiator, &state).await?;
-        let response = read(&mut stream, &self.ring, &challenge, Side::Acceptor).await;
+        write(&mut stream, &self.keys.ring(), &challenge, Side::Initiator, &state).await?;
+        let response = read(&mut stream, &self.keys.ring(), &challenge, Side::Acceptor).await;
         let response = response.map_err(|error| match error {
             ReadError::Io(error) => JoinError::Io(error),
-            ReadError::Unreadable(reason) => JoinError::Refused(format!(
-                "the gossip keys (-encrypt) of both nodes differ: {reason}"
-            )),
+            ReadError::Unreadable(reason) => JoinError::Refused(format!("{KEYS_DIFFER}: {reason}")),
             error => JoinError::Refused(format!("invalid response: {error}")),
         })?;
         self.with(|protocol, now| protocol.answered(now, &response)).map_err(|rejection| {
             match rejection {
                 Rejection::Malformed => JoinError::Refused("invalid response".to_owned()),
+                Rejection::Refused(reason) if reason.is_empty() => JoinError::Refused(format!(
+                    "{KEYS_DIFFER}: the other lacks this node's primary key"
+                )),
                 Rejection::Refused(reason) => JoinError::Refused(reason),
                 Rejection::Itself => JoinError::Itself,
             }
@@ -109,20 +126,26 @@ impl Shell {
         let mut challenge = Challenge::default();
         getrandom::fill(&mut challenge).map_err(io::Error::other)?;
         stream.write_all(&challenge).await?;
-        let state = read(stream, &self.ring, &challenge, Side::Initiator).await;
+        let state = read(stream, &self.keys.ring(), &challenge, Side::Initiator).await;
         // A result does not matter: it is checked below.
         let _ = timeout(OPENING_TIME, self.is_open.subscribe().wait_for(|is_open| *is_open)).await;
+        let mut ring = self.keys.ring();
         let response = match &state {
             Ok(_) if !self.is_open() => {
                 self.closed(from);
                 rejection("the node accepts others only after `rutter operator allow-join` on it")
+            }
+            Ok(request) if KeyRequest::is_one(request) => {
+                let response;
+                (response, ring) = self.answer_keys(request).await?;
+                response
             }
             Ok(state) => self.answer(state).await?,
             // It cannot read this either, but from that it knows which key is missing.
             Err(ReadError::Unreadable(_)) => rejection(""),
             Err(_) => return state.map(drop),
         };
-        write(stream, &self.ring, &challenge, Side::Acceptor, &response).await?;
+        write(stream, &ring, &challenge, Side::Acceptor, &response).await?;
         stream.shutdown().await?;
         // With unread bytes, the system would discard the response.
         tokio::io::copy(&mut stream.take(STATE_MAX), &mut tokio::io::sink()).await?;

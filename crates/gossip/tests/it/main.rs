@@ -1,5 +1,7 @@
 //! Nodes with real sockets on loopback.
 
+mod keys;
+
 use gossip::{Gossip, JoinError, Key, Member, Options, Sockets, Status, Tags, Timing};
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
@@ -21,7 +23,7 @@ fn options(name: &str, address: SocketAddr) -> Options {
         datacenter: "dc1".into(),
         advertise: address,
         tags: Tags::from([("name".into(), name.into())]),
-        keys: Vec::new(),
+        keys: gossip::Keys::default(),
         is_open: true,
         timing: Timing::default(),
     }
@@ -90,7 +92,7 @@ async fn leave_and_fail(ip: &str) {
 #[tokio::test]
 async fn only_nodes_with_the_key_join() {
     let key = |byte| Key::new(&[byte; 32]).unwrap();
-    let keys = |keys: Vec<Key>| move |options: &mut Options| options.keys = keys;
+    let keys = |keys: Vec<Key>| move |options: &mut Options| options.keys = keys.into();
     let (a, at) = start_with("a", "127.0.0.1", keys(vec![key(1), key(2)]));
     let (b, _) = start_with("b", "127.0.0.1", keys(vec![key(2), key(1)]));
     let (wrong, _) = start_with("wrong", "127.0.0.1", keys(vec![key(3)]));
@@ -105,7 +107,7 @@ async fn only_nodes_with_the_key_join() {
         assert!(text.contains("-encrypt") && text.contains(reason), "{text}");
     }
     until(&a, |members| statuses(members) == [("a", Status::Alive), ("b", Status::Alive)]).await;
-    assert_eq!(a.counts().dropped_unreadable, 2);
+    assert_eq!(a.counts().dropped_unreadable, 3, "two states, and a request to compare the keys");
     assert_eq!(wrong.members().borrow().len(), 1);
 }
 

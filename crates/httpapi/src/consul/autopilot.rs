@@ -16,14 +16,6 @@ use lang::{duration, number};
 use model::{Autopilot, Index};
 use seams::{Consistency, Member, MemberStatus, ServerHealth};
 use serde_json::{Map, Value, json};
-use std::time::Duration;
-
-/// A server is healthy if its last response to the leader is not older. Longer than Consul's 200 ms, because an idle
-/// leader sends a message only once in a heartbeat, whose period grows with `raft_multiplier`.
-const CONTACT_LIMIT: Duration = Duration::from_secs(2);
-
-/// A server is healthy if it lacks at most so many of the leader's entries.
-const MAX_TRAILING: u64 = 250;
 
 /// The longest tag of the configuration, in bytes.
 const LONGEST_TAG: usize = 512;
@@ -109,10 +101,15 @@ fn read(body: &Json) -> Result<Autopilot, Problem> {
 }
 
 /// A server with all that is known about it.
-struct Server {
-    known: ServerHealth,
-    member: Option<Member>,
-    is_healthy: bool,
+pub(crate) struct Server {
+    /// What it reports.
+    pub known: ServerHealth,
+    /// What gossip knows of it.
+    pub member: Option<Member>,
+    /// How many of the leader's entries it lacks.
+    pub behind: u64,
+    /// Whether it is alive and keeps up with the leader.
+    pub is_healthy: bool,
 }
 
 impl Server {
@@ -122,7 +119,7 @@ impl Server {
 
     /// The common members of `health` and `state`.
     fn shape(&self, call: &Call) -> Value {
-        let ServerHealth { server, last_contact, last_index, last_term, stable_since } =
+        let ServerHealth { server, last_contact, last_index, last_term, stable_since, .. } =
             &self.known;
         let build = self.member.as_ref().and_then(|member| member.tags.get("build"));
         let version = build.and_then(|build| build.split(':').next()).unwrap_or_default();
@@ -142,7 +139,17 @@ impl Server {
         })
     }
 
-    fn serf_status(&self) -> &'static str {
+    /// Its part in the log.
+    pub fn role(&self) -> &'static str {
+        match &self.known.server {
+            server if server.is_leader => "leader",
+            server if server.has_vote => "voter",
+            _ => "non-voter",
+        }
+    }
+
+    /// Its status as a member.
+    pub fn serf_status(&self) -> &'static str {
         match self.member.as_ref().map(|member| member.status) {
             Some(MemberStatus::Alive) => "alive",
             Some(MemberStatus::Leaving) => "leaving",
@@ -154,28 +161,28 @@ impl Server {
 }
 
 /// The servers with their health. An error if there is no leader.
-async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
+pub(crate) async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
     let (access, authorizer) = access(call)?;
     may_read(&authorizer)?;
     access.reader.current(Consistency::Default).await?;
-    let all = servers(call).await?;
+    let (all, (limits, _)) = (servers(call).await?, in_effect(call, true).await?);
     let leader = all.iter().find(|one| one.server.is_leader);
     let (index, term) = leader.map_or((0, 0), |leader| (leader.last_index, leader.last_term));
     let members = members::of_datacenter(&call.context);
     let health = |known: ServerHealth| {
         let name = known.server.name.as_deref();
         let member = members.iter().find(|member| Some(&*member.name) == name).cloned();
+        let behind = index.saturating_sub(known.last_index);
         let is_healthy = member.as_ref().is_some_and(|one| one.status == MemberStatus::Alive)
-            && known.last_contact.is_some_and(|contact| contact <= CONTACT_LIMIT)
             && known.last_term == term
-            && index.saturating_sub(known.last_index) <= MAX_TRAILING;
-        Server { known, member, is_healthy }
+            && limits.keeps_up(known.last_contact, behind);
+        Server { known, member, behind, is_healthy }
     };
     Ok(all.into_iter().map(health).collect())
 }
 
 /// How many servers may fail before the others are no majority.
-fn tolerance(servers: &[Server]) -> usize {
+pub(crate) fn tolerance(servers: &[Server]) -> usize {
     let voters = servers.iter().filter(|one| one.known.server.has_vote);
     let healthy = voters.clone().filter(|one| one.is_healthy).count();
     healthy.saturating_sub(voters.count() / 2 + 1)
@@ -214,15 +221,10 @@ pub async fn state(call: Call) -> Result<Answer, Problem> {
     let servers = examine(&call).await?;
     let id = |one: &Server| one.known.server.id.clone();
     let shown = servers.iter().map(|one| {
-        let status = match &one.known.server {
-            server if server.is_leader => "leader",
-            server if server.has_vote => "voter",
-            _ => "non-voter",
-        };
         let more = [
             ("NodeStatus", one.serf_status().into()),
             ("ReadReplica", false.into()),
-            ("Status", status.into()),
+            ("Status", one.role().into()),
             ("Meta", json!({})),
             ("NodeType", "voter".into()),
         ];

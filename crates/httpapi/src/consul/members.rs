@@ -114,6 +114,11 @@ pub fn servers(context: &Context) -> Vec<LogServer> {
     }
 }
 
+/// Whether a member is a server.
+pub fn is_server(member: &Member) -> bool {
+    member.tags.get("role").is_some_and(|role| role == "consul")
+}
+
 fn shape(member: &Member) -> Value {
     let status = match member.status {
         MemberStatus::Alive => 1,

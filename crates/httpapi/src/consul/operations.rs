@@ -4,6 +4,7 @@
 
 use super::error::format_errors;
 use super::json::{FieldPath, members};
+use super::majority;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -122,6 +123,7 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
     let (is, name) = (&call.context.identity, call.name());
     let left = match &call.context.membership {
         Some(membership) if !call.query.has("wan") => {
+            majority::may_force_leave(&call.context, &name)?;
             membership.force_leave(name.clone(), call.query.has("prune")).await
         }
         _ => {
@@ -145,6 +147,7 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
 /// `PUT leave`: this node leaves the cluster, and the process stops after the response.
 pub async fn leave(call: Call) -> Result<Answer, Problem> {
     agent_write(&call)?;
+    majority::may_leave(&call.context)?;
     let (membership, lifecycle) =
         (call.context.membership.clone(), Arc::clone(&call.context.lifecycle));
     // A task of its own goes on if the client disconnects.

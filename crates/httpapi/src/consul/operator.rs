@@ -1,9 +1,8 @@
-//! `/v1/operator/`: the servers of the log, the keys of gossip, and usage numbers.
+//! `/v1/operator/`: the servers of the log, and usage numbers.
 //!
 //! Source: Consul, "Operator HTTP API"; story 33.
 
 use super::catalog::datacenter;
-use super::json::{FieldPath, members as fields};
 use super::members;
 use super::mesh::is_native;
 use super::params::{consistency_name, read_options};
@@ -11,12 +10,8 @@ use crate::answer::{Answer, json as compact};
 use crate::call::Call;
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadInput, ReadOutput};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use catalog::{Authorizer, Watch};
-use lang::json::Json;
-use lang::{number, quote};
-use model::Text;
+use lang::quote;
 use seams::{CatalogAccess, LogServer, MembershipError, ServerHealth, ServerRef};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -48,6 +43,7 @@ pub(super) async fn servers(call: &Call) -> Result<Vec<ServerHealth>, Problem> {
             last_index: if is_own { log.last_index } else { 0 },
             last_term: if is_own { log.last_term } else { 0 },
             stable_since: None,
+            disk: None,
             server,
         }
     };
@@ -140,88 +136,6 @@ pub async fn transfer_leader(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::json(&json!({ "Success": true })))
 }
 
-/// `/keyring`, all methods. Without keys, Consul's error reports that for each pool.
-pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
-    let lists = call.request.head.method == http::Method::GET;
-    let key = if lists { None } else { Some(read_key(&call.json().await?)?) };
-    check_relay(&call)?;
-    check_local_only(&call, lists)?;
-    let authorizer = call.authorizer();
-    match lists {
-        true => Problem::unless(authorizer.keyring_read(), "keyring:read", "")?,
-        false => Problem::unless(authorizer.keyring_write(), "keyring:write", "")?,
-    }
-    if call.context.identity.encrypted {
-        let text = "the keys of gossip cannot be listed or changed while the agent runs; they are in \
-                    serf/local.keyring in the data directory";
-        return Err(Problem::Unsupported(text.to_owned()));
-    }
-    let (node, dc) = (&call.context.identity.node_name, &call.context.identity.datacenter);
-    if let Some(Err(offset)) = key.map(|key| check_key(key.as_str())) {
-        let why = format!("illegal base64 data at input byte {offset}");
-        return Err(Problem::Invalid(format!(
-            "2 errors occurred:\n\t* WAN error: {why}\n\t* {dc} (LAN) error: {why}\n\n"
-        )));
-    }
-    let why = match lists {
-        true => "Keyring is empty (encryption not enabled)",
-        false => "No keyring to modify (encryption not enabled)",
-    };
-    let failed = "1/1 nodes reported failure";
-    Err(Problem::Invalid(format!(
-        "4 errors occurred:\n\t* WAN error: {failed}\n\t* {node}.{dc}: {why}\n\t* {dc} (LAN) error: \
-         {failed}\n\t* {node}: {why}\n\n"
-    )))
-}
-
-fn read_key(body: &Json) -> Result<Text, Problem> {
-    let path = FieldPath::root("keyringArgs");
-    let mut key = Text::default();
-    fields(body, "agent.keyringArgs", true, &mut |name, value| {
-        match name {
-            "key" => path.text("Key", value, &mut key)?,
-            "token" => path.text("Token", value, &mut Text::default())?,
-            "relayfactor" => path.number("RelayFactor", value, &mut 0)?,
-            "localonly" => path.boolean("LocalOnly", value, &mut false)?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    })?;
-    Ok(key)
-}
-
-/// Checks that a key is base64. The error is the offset that Go reports.
-fn check_key(key: &str) -> Result<(), usize> {
-    match STANDARD.decode(key) {
-        Ok(_) => Ok(()),
-        Err(base64::DecodeError::InvalidByte(at, _)) => Err(at),
-        Err(base64::DecodeError::InvalidLastSymbol(at, _)) => Err(at),
-        Err(_) => Err(key.len() - key.len() % 4),
-    }
-}
-
-fn check_relay(call: &Call) -> Result<(), Problem> {
-    let Some(text) = call.query.given("relay-factor") else { return Ok(()) };
-    let factor = number::parse_int(text)
-        .map_err(|error| Problem::Bad(format!("Error parsing relay factor: {error}")))?;
-    match (0..=5).contains(&factor) {
-        true => Ok(()),
-        false => Err(Problem::bad("Invalid relay-factor: Relay factor must be in range: [0, 5]")),
-    }
-}
-
-fn check_local_only(call: &Call, lists: bool) -> Result<(), Problem> {
-    let Some(text) = call.query.given("local-only") else { return Ok(()) };
-    let local = number::parse_bool(text)
-        .map_err(|error| Problem::Bad(format!("Error parsing local-only: {error}")))?;
-    match local && !lists {
-        true => Err(Problem::bad(
-            "Invalid use of local-only: local-only can only be set for list requests",
-        )),
-        false => Ok(()),
-    }
-}
-
 /// Consul's kinds of mesh instances.
 const MESH_KINDS: [&str; 5] =
     ["api-gateway", "connect-proxy", "ingress-gateway", "mesh-gateway", "terminating-gateway"];
@@ -266,21 +180,4 @@ pub fn usage(input: &ReadInput) -> Result<ReadOutput, Stop> {
     });
     let watches = vec![Watch::Nodes(tenant), Watch::Services(tenant)];
     Ok(ReadOutput { body: Body::Json(compact(&shape)), index, watches, filtered: false })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_error_for_an_invalid_key_has_its_offset() {
-        for (key, offset) in [
-            ("x", Err(0)),
-            ("pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=", Ok(())),
-            ("ab*d", Err(2)),
-            ("abcdx", Err(4)),
-        ] {
-            assert_eq!(check_key(key), offset, "{key}");
-        }
-    }
 }

@@ -4,8 +4,8 @@ use super::blocking::ReadKind;
 use super::params::Enterprise::{self, Both, Partition, Unread};
 use super::{
     absent, acl, agent, autopilot, catalog, config, coordinate, event, hashed, health, host,
-    intentions, kv, local_health, maintenance, members, metrics, operations, operator, query,
-    register, session, snapshot, status, txn, ui,
+    intentions, keyring, kv, local_health, maintenance, members, metrics, operations, operator,
+    query, register, session, snapshot, status, txn, ui,
 };
 use crate::admission::Class;
 use crate::problem::Stop;
@@ -50,7 +50,7 @@ macro_rules! wait {
 }
 
 /// The keys of gossip.
-const KEYRING: Handler = act!(operator::keyring);
+const KEYRING: Handler = act!(keyring::keyring);
 /// This version does not support the endpoint.
 const UNSUPPORTED: Handler = act!(absent::unsupported);
 /// There is no service mesh.

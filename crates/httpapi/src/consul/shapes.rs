@@ -269,7 +269,9 @@ impl<'v> CheckShape<'v> {
     /// A check in the catalog.
     pub fn of(row: &'v Row<Check>) -> CheckShape<'v> {
         let indexes = (row.created.0, row.modified.0);
-        CheckShape { check: &row.claim, indexes, definition: true }
+        // An agent publishes a part of it for the leader only.
+        let definition = row.definition.is_some() && row.owner.as_agent().is_none();
+        CheckShape { check: &row.claim, indexes, definition }
     }
 }
 

@@ -7,6 +7,7 @@ pub mod converge;
 pub mod digest;
 pub mod drain;
 pub mod ecs_events;
+mod health;
 mod rows;
 pub mod sinks;
 pub mod sources;
@@ -57,6 +58,11 @@ pub static ROUTES: &[Route] = &[
             (Put, Handler::Act(|call| Box::pin(drain::begin(call)))),
             (Delete, Handler::Act(|call| Box::pin(drain::end(call)))),
         ],
+    ),
+    Route::new(
+        "/v1/rutter/health",
+        Class::Read,
+        &[(Get, Handler::Act(|call| Box::pin(health::health(call))))],
     ),
     Route::new(
         "/v1/rutter/rows",

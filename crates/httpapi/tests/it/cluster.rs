@@ -4,7 +4,7 @@ use crate::support::{Face, Reply, socket, start_with};
 use catalog::Acl;
 use model::{Autopilot, Index};
 use seams::{
-    BoxFuture, Leadership, LogServer, Member, MemberStatus, Membership, MembershipError,
+    BoxFuture, DiskSpace, Leadership, LogServer, Member, MemberStatus, Membership, MembershipError,
     ServerHealth, ServerRef,
 };
 use serde_json::{Value, json};
@@ -18,6 +18,7 @@ use uuid::Uuid;
 struct ThreeServers {
     requested: Mutex<Vec<String>>,
     failed: Mutex<Option<String>>,
+    free_mib: Mutex<u64>,
     refusal: Mutex<Option<MembershipError>>,
 }
 
@@ -92,6 +93,10 @@ impl Membership for ThreeServers {
                 last_term: 2,
                 last_contact: (!is_failed).then_some(Duration::from_millis(20)),
                 stable_since: None,
+                disk: Some(DiskSpace {
+                    free: *self.free_mib.lock().unwrap() << 20,
+                    reserve: 64 << 20,
+                }),
             }
         };
         let all = self.servers().into_iter().map(health).collect();
@@ -258,4 +263,40 @@ async fn a_failed_server_makes_the_cluster_unhealthy() {
     face.catalog.set_leadership(Leadership::default());
     let reply = face.get("/v1/operator/autopilot/health").await;
     assert_eq!((reply.status, reply.body.as_str()), (500, "No cluster leader"));
+}
+
+#[tokio::test]
+async fn no_server_leaves_if_the_others_would_be_no_majority() {
+    let (face, servers) = three();
+    *servers.failed.lock().unwrap() = Some("n3".to_owned());
+    for (path, name) in [("/v1/agent/leave", "n1"), ("/v1/agent/force-leave/n2", "n2")] {
+        let reply = face.put(path, "").await;
+        let why = format!(
+            "without {name}, the servers that are alive would not be a majority (down: n3); nothing"
+        );
+        assert!(reply.status == 500 && reply.body.starts_with(&why), "{}", reply.body);
+    }
+    assert_eq!(servers.requested(), [""; 0]);
+    face.must("/v1/agent/force-leave/n3", "").await;
+    assert_eq!(servers.requested(), ["force-leave n3 false"]);
+}
+
+#[tokio::test]
+async fn what_needs_attention_is_listed_with_the_worst_first() {
+    let (face, servers) = three();
+    let findings = async || {
+        let health = body(&face.get("/v1/rutter/health").await);
+        let all = health["Findings"].as_array().expect("a list").iter();
+        all.map(|one| one["Kind"].as_str().expect("a text").to_owned()).collect::<Vec<_>>()
+    };
+    *servers.free_mib.lock().unwrap() = 5000;
+    assert_eq!(findings().await, [""; 0]);
+    *servers.free_mib.lock().unwrap() = 500;
+    assert_eq!(findings().await, ["disk-low"; 3]);
+    *servers.free_mib.lock().unwrap() = 63;
+    *servers.failed.lock().unwrap() = Some("n3".to_owned());
+    let full = ["disk-full"; 3].into_iter();
+    assert_eq!(findings().await, Vec::from_iter(full.chain(["no-tolerance", "server-down"])));
+    face.catalog.set_leadership(Leadership::default());
+    assert_eq!(findings().await, ["no-leader", "server-down"]);
 }

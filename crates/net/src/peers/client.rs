@@ -3,7 +3,7 @@
 use super::frames::{Frame, LARGEST_MESSAGE_BYTES, PIECE_BYTES};
 use super::greeting::{self, Rejection};
 use super::link::{Event, Link, PING_PERIOD, prepare};
-use super::{BUDGET, BoxFuture, Secrets, cost};
+use super::{BUDGET, BoxFuture, Secret, Secrets, cost};
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
@@ -173,9 +173,9 @@ impl Task {
             sleep_until(next_attempt).await;
             next_attempt = Instant::now() + CONNECT_PERIOD;
             match self.connect().await {
-                Ok(mut link) => {
+                Ok((mut link, secret)) => {
                     let mut requests = Requests::new();
-                    let ended = self.exchange(&mut link, first, &mut requests).await;
+                    let ended = self.exchange(&mut link, secret, first, &mut requests).await;
                     let Err(error) = ended else { break };
                     debug!(peer = %self.address, %error, "connection to a server ended");
                     let unsent = link.outgoing.unsent();
@@ -214,7 +214,7 @@ impl Task {
     }
 
     /// Connects, and logs if it ended differently than the last attempt.
-    async fn connect(&mut self) -> Result<Link, Rejection> {
+    async fn connect(&mut self) -> Result<(Link, Option<Secret>), Rejection> {
         let connected = connect(self.address, &self.shared.secrets).await;
         let attempt = match &connected {
             Ok(_) => Attempt::Connected,
@@ -238,12 +238,17 @@ impl Task {
     async fn exchange(
         &mut self,
         link: &mut Link,
+        secret: Option<Secret>,
         first: Command,
         requests: &mut Requests,
     ) -> io::Result<()> {
         begin(link, first, requests);
-        let mut idle_periods = 0;
+        let (mut idle_periods, mut is_outdated) = (0, false);
         loop {
+            // Between two requests, before the server ends it because the key was removed.
+            if is_outdated && requests.is_empty() {
+                return Err(io::Error::other("another key is in use now"));
+            }
             tokio::select! {
                 command = self.commands.recv() => {
                     let Some(command) = command else { return Ok(()) };
@@ -257,6 +262,7 @@ impl Task {
                     Event::Frame(frame) => receive(frame, requests)?,
                     Event::Period => {
                         link.outgoing.push(Frame::Ping);
+                        is_outdated = self.shared.secrets.now().first() != secret.as_ref();
                         idle_periods = if requests.is_empty() { idle_periods + 1 } else { 0 };
                         if PING_PERIOD * idle_periods >= IDLE_LIMIT {
                             return Ok(());
@@ -298,12 +304,15 @@ fn receive(frame: Frame, requests: &mut Requests) -> io::Result<()> {
     Ok(())
 }
 
-async fn connect(address: SocketAddr, secrets: &Secrets) -> Result<Link, Rejection> {
+async fn connect(
+    address: SocketAddr,
+    secrets: &Secrets,
+) -> Result<(Link, Option<Secret>), Rejection> {
     let too_late = |what| move |_| io::Error::new(io::ErrorKind::TimedOut, what);
     let connecting = timeout(CONNECT_LIMIT, TcpStream::connect(address));
     let mut stream = connecting.await.map_err(too_late("the server does not answer"))??;
     prepare(&stream)?;
     let greeting = timeout(GREETING_LIMIT, greeting::as_client(&mut stream, secrets));
-    greeting.await.map_err(too_late("the server accepts no connections"))??;
-    Ok(Link::new(stream))
+    let secret = greeting.await.map_err(too_late("the server accepts no connections"))??;
+    Ok((Link::new(stream), secret))
 }

@@ -10,7 +10,7 @@
 //! The server proves second, so that nobody gets a proof without having given one. Both ends send the latest
 //! version that they speak and use the lower one.
 
-use super::Secrets;
+use super::{Secret, Secrets};
 use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign, verify};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -42,16 +42,17 @@ pub(super) enum Rejection {
 
 type Greeting = [u8; GREETING_BYTES];
 
-/// Greets a server to which this one has connected.
+/// Greets a server to which this one has connected. Returns the key that both have proven.
 pub(super) async fn as_client<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     secrets: &Secrets,
-) -> Result<(), Rejection> {
+) -> Result<Option<Secret>, Rejection> {
+    let secrets = &secrets.now();
     let own = own_greeting(secrets)?;
     stream.write_all(&own).await?;
     let theirs = read_greeting(stream).await?;
     check_keys(&theirs, secrets)?;
-    let Some(secret) = secrets.0.first() else { return Ok(()) };
+    let Some(secret) = secrets.first() else { return Ok(None) };
     let key = Key::new(HMAC_SHA256, secret);
     stream.write_all(sign(&key, &statement("client", &own, &theirs)).as_ref()).await?;
     if stream.read_u8().await? != 1 {
@@ -59,40 +60,44 @@ pub(super) async fn as_client<S: AsyncRead + AsyncWrite + Unpin>(
     }
     let mut proof = [0; PROOF_BYTES];
     stream.read_exact(&mut proof).await?;
-    verify(&key, &statement("server", &own, &theirs), &proof).map_err(|_| Rejection::OtherKey)
+    verify(&key, &statement("server", &own, &theirs), &proof).map_err(|_| Rejection::OtherKey)?;
+    Ok(Some(secret.clone()))
 }
 
-/// Greets a client that has connected to this server.
+/// Greets a client that has connected to this server. Returns the key that both have proven.
 pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     secrets: &Secrets,
-) -> Result<(), Rejection> {
+) -> Result<Option<Secret>, Rejection> {
+    let secrets = &secrets.now();
     let theirs = read_greeting(stream).await?;
     let own = own_greeting(secrets)?;
     stream.write_all(&own).await?;
     check_keys(&theirs, secrets)?;
-    if secrets.0.is_empty() {
-        return Ok(());
+    if secrets.is_empty() {
+        return Ok(None);
     }
     let mut proof = [0; PROOF_BYTES];
     stream.read_exact(&mut proof).await?;
     let statement_of_client = statement("client", &theirs, &own);
-    let keys = secrets.0.iter().map(|secret| Key::new(HMAC_SHA256, secret));
-    let Some(key) = keys.into_iter().find(|key| verify(key, &statement_of_client, &proof).is_ok())
+    let keys = secrets.iter().map(|secret| (secret, Key::new(HMAC_SHA256, secret)));
+    let Some((secret, key)) =
+        keys.into_iter().find(|(_, key)| verify(key, &statement_of_client, &proof).is_ok())
     else {
         stream.write_u8(0).await?;
         return Err(Rejection::OtherKey);
     };
     let mut accepted = vec![1];
     accepted.extend_from_slice(sign(&key, &statement("server", &theirs, &own)).as_ref());
-    Ok(stream.write_all(&accepted).await?)
+    stream.write_all(&accepted).await?;
+    Ok(Some(secret.clone()))
 }
 
-fn own_greeting(secrets: &Secrets) -> io::Result<Greeting> {
+fn own_greeting(secrets: &[Secret]) -> io::Result<Greeting> {
     let mut greeting = [0; GREETING_BYTES];
     greeting[..MAGIC.len()].copy_from_slice(MAGIC);
     greeting[6] = VERSION;
-    greeting[7] = u8::from(!secrets.0.is_empty());
+    greeting[7] = u8::from(!secrets.is_empty());
     // From the kernel: the generator of aws-lc takes most of a second for its first number.
     getrandom::fill(&mut greeting[START_BYTES..]).map_err(io::Error::from)?;
     Ok(greeting)
@@ -112,8 +117,8 @@ async fn read_greeting(stream: &mut (impl AsyncRead + Unpin)) -> Result<Greeting
     Ok(greeting)
 }
 
-fn check_keys(theirs: &Greeting, secrets: &Secrets) -> Result<(), Rejection> {
-    match (theirs[7] != 0, !secrets.0.is_empty()) {
+fn check_keys(theirs: &Greeting, secrets: &[Secret]) -> Result<(), Rejection> {
+    match (theirs[7] != 0, !secrets.is_empty()) {
         (false, true) => Err(Rejection::LacksKey),
         (true, false) => Err(Rejection::RequiresKey),
         _ => Ok(()),
@@ -134,8 +139,8 @@ mod tests {
         let secrets = |keys: &[&str]| Secrets::new(keys.iter().map(|key| key.as_bytes().to_vec()));
         let (client, server) = (secrets(client), secrets(server));
         let (mut near, mut far) = duplex(1024);
-        let text = |result: Result<(), Rejection>| {
-            result.map_or_else(|error| error.to_string(), |()| "ok".into())
+        let text = |result: Result<Option<Secret>, Rejection>| {
+            result.map_or_else(|error| error.to_string(), |_| "ok".into())
         };
         let (client, server) =
             tokio::join!(async move { as_client(&mut near, &client).await }, async move {

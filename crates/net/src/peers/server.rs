@@ -136,19 +136,21 @@ impl Shared {
             prepare(&stream)?;
             greeting::as_server(&mut stream, &self.secrets).await
         };
-        match timeout(GREETING_LIMIT, greeting).await {
-            Ok(Ok(())) => drop(self.rejected().remove(&client.ip())),
+        let secret = match timeout(GREETING_LIMIT, greeting).await {
+            Ok(Ok(secret)) => secret,
             Ok(Err(Rejection::Io(error))) => return debug!(%client, %error, "no greeting"),
             Ok(Err(rejection)) => return self.log_rejection(client, &rejection),
             Err(_) => return debug!(%client, "no greeting in time"),
-        }
+        };
+        self.rejected().remove(&client.ip());
         drop(permit);
         let permit = self.servers.acquire_for_total();
         let Some(_permit) = permit.or_else(|| self.further.acquire_for_total()) else {
             let advice = "raise the limit of open files (ulimit -n, LimitNOFILE), or add a server";
             return warn!(%client, advice, "too many connections of servers and agents");
         };
-        let Err(error) = answer_all(Link::new(stream), &self.answer).await;
+        let is_removed = || secret.as_ref().is_some_and(|key| !self.secrets.now().contains(key));
+        let Err(error) = answer_all(Link::new(stream), &self.answer, is_removed).await;
         debug!(%client, %error, "connection of a server ended");
     }
 
@@ -228,12 +230,16 @@ impl Handlers {
     }
 }
 
-/// Answers requests until the connection fails.
+/// For how many periods a connection stays open after its key was removed, so that requests in progress can end.
+const REMOVED_PERIODS: u32 = 4;
+
+/// Answers requests until the connection fails, or its key is removed.
 async fn answer_all(
     mut link: Link,
     answer: &Arc<dyn Answer>,
+    is_removed: impl Fn() -> bool,
 ) -> Result<std::convert::Infallible, io::Error> {
-    let mut handlers = Handlers::default();
+    let (mut handlers, mut removed_periods) = (Handlers::default(), 0);
     loop {
         tokio::select! {
             event = link.next(BUDGET - handlers.cost) => match event? {
@@ -245,7 +251,12 @@ async fn answer_all(
                 Event::Frame(Frame::Pong | Frame::Refuse(_)) => {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, "a response from a client"));
                 }
-                Event::Period => {}
+                Event::Period => {
+                    removed_periods = if is_removed() { removed_periods + 1 } else { 0 };
+                    if removed_periods >= REMOVED_PERIODS {
+                        return Err(io::Error::other("its key was removed"));
+                    }
+                }
             },
             Some(ended) = handlers.tasks.join_next() => {
                 if let Some(response) = handlers.end(ended)? {

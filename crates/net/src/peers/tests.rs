@@ -115,6 +115,26 @@ async fn a_dropped_call_ends_the_work_for_it() {
 }
 
 #[tokio::test]
+async fn a_connection_ends_when_its_key_is_removed_and_the_next_has_the_new_one() {
+    let changing = |first: &str| {
+        let (keys, now) = watch::channel(vec![first.as_bytes().to_vec()]);
+        (keys, Secrets::changing(move || now.borrow().clone()))
+    };
+    let ((accepted, of_server), (used, of_client)) = (changing("old"), changing("old"));
+    let (server, mut waiting) = start(any(), of_server);
+    let (peers, to) = (Peers::new(of_client), server.address().to_string());
+    let call = tokio::spawn(peers.call(&to, WAIT, Bytes::new()));
+    reaches(&mut waiting, 1).await;
+    accepted.send_replace(vec![b"new".to_vec()]);
+    reaches(&mut waiting, 0).await;
+    assert!(call.await.unwrap().is_err());
+    let rejected = peers.call(&to, ECHO, Bytes::new()).await.unwrap_err();
+    assert_eq!(rejected.to_string(), "it has another gossip key (encrypt)");
+    used.send_replace(vec![b"new".to_vec()]);
+    check(&peers, server.address(), vec![1]).await;
+}
+
+#[tokio::test]
 async fn a_restarted_server_is_reached_at_once() {
     let (server, _) = start(any(), Secrets::default());
     let (address, peers) = (server.address(), Peers::new(Secrets::default()));

@@ -110,6 +110,22 @@ fn the_dashboard_uses_existing_metrics_and_labels() -> Result<()> {
 }
 
 #[test]
+fn each_alert_fires_for_its_fault_and_uses_existing_metrics() -> Result<()> {
+    let directory = workspace().join("examples/grafana");
+    let manual = std::fs::read_to_string(workspace().join("docs/manual/metrics.md"))?;
+    let rules = names(&std::fs::read_to_string(directory.join("alerts.yml"))?);
+    for name in rules.keys() {
+        ensure!(manual.contains(&format!("`{name}`")), "docs/manual/metrics.md has no {name}");
+    }
+    if !present("each_alert_fires_for_its_fault_and_uses_existing_metrics", &["promtool"]) {
+        return Ok(());
+    }
+    let mut promtool = Command::new("promtool");
+    promtool.args(["test", "rules", "alerts-test.yml"]).current_dir(directory);
+    blackbox::tools::printed(promtool).map(drop)
+}
+
+#[test]
 fn names_and_labels_are_found_in_a_query() {
     let query = "sum by (le, route) (rate(rutter_a_bucket{instance=~\"$instance\",code!=\"5,}\"}[5m])) / rutter_b";
     let found = names(query);

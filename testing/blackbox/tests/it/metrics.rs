@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// A server on which every kind of counted event has happened.
 pub fn busy() -> Result<Server> {
-    let launch = Launch::dev();
+    let launch = Launch::durable();
     let block = format!("source \"file\" \"none\" {{ path = {:?} }}", launch.dir());
     // A recursor that never responds.
     let silent = UdpSocket::bind("127.0.0.1:0")?;

@@ -1,8 +1,10 @@
-//! Clusters of real servers, each in a network namespace of its own, on disks that lose what was not synced.
+//! Clusters of real servers; for faults each in a network namespace of its own, on disks that lose what was not synced.
 
+mod autopilot;
 mod clients;
 mod disks;
 mod forming;
+mod keys;
 mod operating;
 mod outage;
 mod partitions;

@@ -7,6 +7,7 @@
 // `hold-slot` as its first argument, this program is the holder that a scenario kills. With `lead HOST:PORT KEY` it holds
 // a lock as applications do, for tests of clusters. With `neighbours HOST:PORT HOST:PORT` it uses two agents of one cluster.
 // With `acl HOST:PORT` it bootstraps an agent that denies by default, manages its ACLs and logs in.
+// With `operate HOST:PORT OLD NEW` it replaces the gossip key of three servers.
 package main
 
 import (
@@ -133,6 +134,9 @@ func main() {
 		return
 	case "acl":
 		manageACLs(words[1])
+		return
+	case "operate":
+		operate(client(words[1]), words[2], words[3])
 		return
 	case "neighbours":
 		neighbours(client(words[1]), client(words[2]))

@@ -1,0 +1,61 @@
+//! Metrics of how much more a cluster can bear: failures of servers, their lag, and the space on the disk.
+
+use crate::membership::{Members, all};
+use consensus::Status;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Unit;
+use std::fmt;
+
+/// Encodes all of them.
+pub(crate) fn encode(
+    encoder: &mut DescriptorEncoder<'_>,
+    members: &Members,
+    status: &Status,
+) -> fmt::Result {
+    let (progress, autopilot) = (members.consensus.progress(), members.autopilot.now().0);
+    let of = |id| progress.iter().find(|server| server.id == id);
+    // Only the leader knows of a failure before gossip does.
+    let responds = |id| of(id).is_none_or(|server| autopilot.keeps_up(server.last_contact, 0));
+    let alive = members.alive();
+    let up = status.voters.iter().filter(|voter| alive.contains(&voter.id) && responds(voter.id));
+    let margin = up.count() as i64 - (status.voters.len() / 2 + 1) as i64;
+    let help = "Voters that may still fail before the majority is lost; negative if it is";
+    gauge(encoder, ("quorum_margin", help, None), Some(margin))?;
+
+    let (free, reserve) = members.consensus.disk_space().unzip();
+    let bytes = Some(&Unit::Bytes);
+    let help = "Free space on the file system of the data directory; absent in memory";
+    gauge(encoder, ("disk_free", help, bytes), free)?;
+    let help = "Free space below which the leader rejects writes; absent in memory";
+    gauge(encoder, ("disk_reserve", help, bytes), reserve)?;
+
+    let servers = members.list(status).into_iter().zip(all(status)).filter(|_| status.is_leader);
+    let servers: Vec<_> = servers
+        .map(|(shown, server)| (shown.name.unwrap_or(shown.address), of(server.id)))
+        .collect();
+    let help = "On the leader: entries of its log that each server lacks";
+    let mut lag =
+        encoder.encode_descriptor("replication_lag_entries", help, None, MetricType::Gauge)?;
+    for (name, progress) in &servers {
+        let behind = progress.map_or(0, |it| status.last_log_index.saturating_sub(it.matched));
+        ConstGauge::new(behind).encode(lag.encode_family(&[("server", label(name))])?)?;
+    }
+    Ok(())
+}
+
+/// A name as the value of a label, which the encoder does not escape.
+fn label(name: &str) -> String {
+    name.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+/// Encodes a gauge by its name, help and unit; without a value only these.
+fn gauge(
+    encoder: &mut DescriptorEncoder<'_>,
+    (name, help, unit): (&str, &str, Option<&Unit>),
+    value: Option<impl EncodeGaugeValue>,
+) -> fmt::Result {
+    let gauge = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
+    value.map_or(Ok(()), |value| ConstGauge::new(value).encode(gauge))
+}

@@ -1,0 +1,112 @@
+//! A thousand members or more that have known each other for long: their traffic, and failures under loss.
+//!
+//! `cargo xtask bench gossip` runs the same with `RUTTER_GOSSIP_MEMBERS` and `RUTTER_GOSSIP_SECONDS`, and prints the figures.
+
+use super::*;
+use crate::protocol::timers::{Timer, Timers};
+use crate::wire::{Profile, SEAL_LENGTH};
+
+/// How many members are killed at the same time.
+const KILLED: usize = 5;
+
+/// The headers of IPv4 and UDP.
+const HEADERS: usize = 28;
+
+/// About what an agent's tags add to a state for each member. They are counted and not simulated, which would take
+/// a gigabyte for a thousand members.
+const TAGS: usize = 200;
+
+impl World {
+    /// Members that know each other, without the time that their joins would take. Their timers are spread evenly.
+    fn settled(seed: u64, members: usize) -> World {
+        let mut world = World::new(seed);
+        for index in 0..members {
+            world.now = SECOND.mul_f64(index as f64 / members as f64);
+            world.start(Options { tags: Tags::new(), ..options(index) });
+        }
+        let known = |node: &Node| (*node.protocol.foca.identity(), node.protocol.own.clone());
+        let all: Vec<(_, Profile)> = world.nodes.iter().map(known).collect();
+        let Timing { exchange_period, reconnect_period, .. } = Timing::default();
+        let exchange_period = exchange_period * ((members / 32).ilog2() + 2);
+        for index in 0..members {
+            let (phase, protocol) = (world.rng.random::<f64>(), &mut world.nodes[index].protocol);
+            protocol.timers = Timers::default();
+            protocol.timers.add(exchange_period.mul_f64(phase), Timer::Exchange);
+            protocol.timers.add(reconnect_period.mul_f64(phase), Timer::Reconnect);
+            for (run, profile) in all.iter().filter(|(run, _)| run.id != all[index].0.id) {
+                protocol.apply(foca::Member::alive(*run), false);
+                protocol.settle();
+                protocol.peers.get_mut(&run.id).unwrap().profile = Some(profile.clone());
+            }
+            assert!(protocol.take_outputs().is_empty() && protocol.queue.is_empty());
+            world.wake(index);
+        }
+        world
+    }
+
+    /// What a member has sent in a second since then, in bytes: by UDP and by TCP. Begins a new count.
+    fn take_rates(&mut self, since: Time) -> (usize, usize) {
+        let Traffic { datagrams, datagram_bytes, states, state_bytes } =
+            std::mem::take(&mut self.traffic);
+        let (members, milliseconds) = (self.nodes.len(), (self.now - since).as_millis() as usize);
+        let rate = |bytes: usize| bytes * 1000 / members / milliseconds;
+        let udp = rate(datagram_bytes + datagrams * (SEAL_LENGTH + HEADERS));
+        (udp, rate(state_bytes + states * members * TAGS))
+    }
+
+    /// When members declared this one failed, in order.
+    fn declarations(&self, of: usize) -> Vec<Time> {
+        self.declared
+            .iter()
+            .filter(|(_, failed)| *failed == address(of))
+            .map(|(at, _)| *at)
+            .collect()
+    }
+}
+
+fn setting(name: &str, default: u32) -> u32 {
+    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
+}
+
+#[test]
+fn a_thousand_members_under_loss_find_the_killed_ones_and_no_others() {
+    let members = setting("RUTTER_GOSSIP_MEMBERS", 1000) as usize;
+    let mut world = World::settled(1, members);
+    let began = world.now;
+    world.run(4 * SECOND);
+    let quiet = world.take_rates(began);
+
+    let killed_at = world.now;
+    world.loss = 0.05;
+    (0..KILLED).for_each(|index| world.kill(index));
+    let is_known =
+        |world: &World| (0..KILLED).all(|of| world.declarations(of).len() >= members - KILLED);
+    world.run_until("all know of the failures", 60, is_known);
+    let failing = world.take_rates(killed_at);
+    let known_at = world.now;
+    world.run(setting("RUTTER_GOSSIP_SECONDS", 1) * SECOND);
+    let lossy = world.take_rates(known_at);
+
+    let times = |which: fn(&[Time]) -> Option<&Time>| {
+        let after = |of| (*which(&world.declarations(of)).unwrap() - killed_at).as_secs_f64();
+        let mut times: Vec<f64> = (0..KILLED).map(after).collect();
+        times.sort_by(f64::total_cmp);
+        (times[KILLED / 2], times[KILLED - 1])
+    };
+    let (first, last) = (times(<[Time]>::first), times(<[Time]>::last));
+    let false_ones =
+        world.declared.iter().filter(|(_, of)| world.running_at(*of).is_some()).count();
+    println!("{members} members, of which {KILLED} are killed at 5 % loss");
+    println!("  until the first member knows: median {:.1} s, longest {:.1} s", first.0, first.1);
+    println!("  until all know: median {:.1} s, longest {:.1} s", last.0, last.1);
+    println!("  living members declared failed: {false_ones} in {:.0?}", world.now - killed_at);
+    println!(
+        "  bytes a member a second (UDP, TCP): quiet {quiet:?}, while they fail {failing:?}, then {lossy:?}"
+    );
+
+    assert_eq!(false_ones, 0);
+    // The shortest time of a suspicion, and the time for the first probe and for the news.
+    let suspicion = 4.0 * (members as f64).log10();
+    assert!(first.0 >= suspicion && last.1 <= suspicion + 15.0, "{first:?} {last:?}");
+    assert!(quiet.0 < 500 && failing.0 < 22_000, "{quiet:?} {failing:?}");
+}

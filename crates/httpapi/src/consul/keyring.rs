@@ -1,0 +1,192 @@
+//! `/v1/operator/keyring`: lists and changes the gossip keys of all members.
+//!
+//! Consul has a second pool of the servers, the WAN pool, and its clients expect both. Here a server has one keyring,
+//! which is shown for each.
+//!
+//! Source: Consul, "Keyring Operator HTTP API"; story 33.
+
+use super::error::format_errors;
+use super::json::{FieldPath, members as fields};
+use super::members::{is_server, of_datacenter};
+use crate::answer::Answer;
+use crate::call::Call;
+use crate::problem::Problem;
+use base64::engine::general_purpose::STANDARD;
+use base64::{DecodeError, Engine};
+use http::Method;
+use lang::json::Json;
+use lang::number;
+use model::Text;
+use seams::{KeyAction, KeyReport, Member, MemberStatus};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The most members that an error names; the others are counted.
+const NAMED_MAX: usize = 20;
+
+/// All methods.
+pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
+    let action = match call.request.head.method {
+        Method::POST => Some(KeyAction::Install),
+        Method::PUT => Some(KeyAction::Use),
+        Method::DELETE => Some(KeyAction::Remove),
+        _ => None,
+    };
+    let lists = action.is_none();
+    let key = if lists { Text::default() } else { read_key(&call.json().await?)? };
+    check_relay(&call)?;
+    let is_local_only = is_local_only(&call, lists)?;
+    let authorizer = call.authorizer();
+    match lists {
+        true => Problem::unless(authorizer.keyring_read(), "keyring:read", "")?,
+        false => Problem::unless(authorizer.keyring_write(), "keyring:write", "")?,
+    }
+    let dc = &call.context.identity.datacenter;
+    let in_both = |why: &str| {
+        let errors = [format!("WAN error: {why}"), format!("{dc} (LAN) error: {why}")];
+        Problem::Invalid(format_errors(&errors))
+    };
+    let key = decode(key.as_str());
+    let key = key.map_err(|at| in_both(&format!("illegal base64 data at input byte {at}")))?;
+    if !call.context.identity.encrypted {
+        return Err(not_encrypted(&call, lists));
+    }
+    let Some(pool) = &call.context.pool else {
+        return Err(in_both("this server runs without gossip, because its port is in use"));
+    };
+    let report = pool.keys(action.map(|action| (action, key.as_slice())));
+    let report = report.ok_or_else(|| in_both("key size must be 16, 24 or 32 bytes"))?.await;
+    check(&report, dc, lists)?;
+    if !lists {
+        return Ok(Answer::empty());
+    }
+    let pools = [true, false].into_iter().filter(|is_wan| !(*is_wan && is_local_only));
+    Ok(Answer::json(&pools.map(|is_wan| shape(&call, &report, is_wan)).collect::<Value>()))
+}
+
+/// Consul's error, which has this node for each pool.
+fn not_encrypted(call: &Call, lists: bool) -> Problem {
+    let (node, dc) = (&call.context.identity.node_name, &call.context.identity.datacenter);
+    let why = match lists {
+        true => "Keyring is empty (encryption not enabled)",
+        false => "No keyring to modify (encryption not enabled)",
+    };
+    let failed = "1/1 nodes reported failure";
+    Problem::Invalid(format_errors(&[
+        format!("WAN error: {failed}"),
+        format!("{node}.{dc}: {why}"),
+        format!("{dc} (LAN) error: {failed}"),
+        format!("{node}: {why}"),
+    ]))
+}
+
+/// An error with the members that have failed, if there are any.
+fn check(report: &KeyReport, dc: &str, lists: bool) -> Result<(), Problem> {
+    let failed = report.members.iter().filter_map(|(member, keys)| {
+        keys.as_ref().err().map(|why| format!("{}: {why}", member.name))
+    });
+    let failed: Vec<String> = failed.collect();
+    if failed.is_empty() {
+        return Ok(());
+    }
+    let outcome = match (lists, report.is_sent) {
+        (true, _) => "",
+        (false, false) => "; nothing was changed",
+        (false, true) => "; the others have made the change, repeat it for these",
+    };
+    let (count, all) = (failed.len(), report.members.len());
+    let first = format!("{dc} (LAN) error: {count}/{all} nodes reported failure{outcome}");
+    let errors: Vec<String> =
+        [first].into_iter().chain(failed.into_iter().take(NAMED_MAX)).collect();
+    Err(Problem::Invalid(format_errors(&errors)))
+}
+
+/// How many members of a pool have each key.
+fn shape(call: &Call, report: &KeyReport, is_wan: bool) -> Value {
+    let is_in_pool = |member: &Member| !is_wan || is_server(member);
+    let members = report.members.iter().filter(|(member, _)| is_in_pool(member));
+    let keyrings: Vec<_> = members.filter_map(|(_, keys)| keys.as_ref().ok()).collect();
+    let counted = |of_each: usize| {
+        let mut counts = BTreeMap::<String, usize>::new();
+        for key in keyrings.iter().flat_map(|keys| keys.iter().take(of_each)) {
+            *counts.entry(STANDARD.encode(key)).or_default() += 1;
+        }
+        counts
+    };
+    let mut shape = json!({
+        "WAN": is_wan,
+        "Datacenter": call.context.identity.datacenter,
+        "Segment": "",
+        "Keys": counted(usize::MAX),
+        "PrimaryKeys": counted(1),
+        "NumNodes": keyrings.len(),
+    });
+    let failed = of_datacenter(&call.context).into_iter();
+    for member in failed.filter(|one| one.status == MemberStatus::Failed && is_in_pool(one)) {
+        shape["Messages"][member.name] = "has failed; its keys are not known".into();
+    }
+    shape
+}
+
+fn read_key(body: &Json) -> Result<Text, Problem> {
+    let path = FieldPath::root("keyringArgs");
+    let mut key = Text::default();
+    fields(body, "agent.keyringArgs", true, &mut |name, value| {
+        match name {
+            "key" => path.text("Key", value, &mut key)?,
+            "token" => path.text("Token", value, &mut Text::default())?,
+            "relayfactor" => path.number("RelayFactor", value, &mut 0)?,
+            "localonly" => path.boolean("LocalOnly", value, &mut false)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    })?;
+    Ok(key)
+}
+
+/// Decodes a key. The error is the offset that Go reports.
+fn decode(key: &str) -> Result<Vec<u8>, usize> {
+    STANDARD.decode(key).map_err(|error| match error {
+        DecodeError::InvalidByte(at, _) | DecodeError::InvalidLastSymbol(at, _) => at,
+        _ => key.len() - key.len() % 4,
+    })
+}
+
+fn check_relay(call: &Call) -> Result<(), Problem> {
+    let Some(text) = call.query.given("relay-factor") else { return Ok(()) };
+    let factor = number::parse_int(text)
+        .map_err(|error| Problem::Bad(format!("Error parsing relay factor: {error}")))?;
+    match (0..=5).contains(&factor) {
+        true => Ok(()),
+        false => Err(Problem::bad("Invalid relay-factor: Relay factor must be in range: [0, 5]")),
+    }
+}
+
+fn is_local_only(call: &Call, lists: bool) -> Result<bool, Problem> {
+    let Some(text) = call.query.given("local-only") else { return Ok(false) };
+    let local = number::parse_bool(text)
+        .map_err(|error| Problem::Bad(format!("Error parsing local-only: {error}")))?;
+    match local && !lists {
+        true => Err(Problem::bad(
+            "Invalid use of local-only: local-only can only be set for list requests",
+        )),
+        false => Ok(local),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_for_an_invalid_key_has_its_offset() {
+        for (key, offset) in [
+            ("x", Err(0)),
+            ("pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=", Ok(())),
+            ("ab*d", Err(2)),
+            ("abcdx", Err(4)),
+        ] {
+            assert_eq!(decode(key).map(drop), offset, "{key}");
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! `GET /v1/rutter/health`: the servers and members of the cluster, and what needs an operator's attention.
+//!
+//! Unlike autopilot's health, it also responds without a leader, with what this node knows.
+
+use crate::answer::Answer;
+use crate::call::Call;
+use crate::consul::autopilot::{Server, examine, tolerance};
+use crate::consul::members::{self, is_server};
+use crate::problem::Problem;
+use seams::{DiskSpace, LogServer, Member, MemberStatus, ServerHealth};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// With less than this above its reserve, the space on a disk is low.
+const LOW_DISK: u64 = 1 << 30;
+
+/// The most failed members that are named; the others are counted.
+const NAMED_MAX: usize = 5;
+
+/// What can need attention, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Kind {
+    NoLeader,
+    DiskFull,
+    NoTolerance,
+    ServerDown,
+    ServerSilent,
+    ServerBehind,
+    DiskLow,
+    NoVote,
+    NotInLog,
+    MembersFailed,
+}
+
+/// A finding with its advice.
+type Finding = (Kind, String);
+
+/// Returns the state of the cluster; 200 whatever it is.
+pub async fn health(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
+    let members = members::of_datacenter(&call.context);
+    let has_leader = call.here().reader.leadership().leader.is_some();
+    let examined = if has_leader { examine(&call).await.ok() } else { None };
+    let has_leader = examined.is_some();
+    let servers = examined.unwrap_or_else(|| {
+        let known = members::servers(&call.context).into_iter();
+        known.map(|server| unexamined(server, &members)).collect()
+    });
+    let mut findings = Vec::from_iter(of_majority(&servers, has_leader));
+    findings.extend(servers.iter().filter_map(|server| of_server(server, has_leader)));
+    findings.extend(servers.iter().filter_map(of_disk));
+    findings.extend(of_members(&members, &servers, has_leader));
+    findings.sort();
+    let count = |status| members.iter().filter(|member| member.status == status).count();
+    let finding = |(kind, text): &Finding| json!({ "Kind": kind, "Text": text });
+    Ok(Answer::json(&json!({
+        "Leader": servers.iter().find(|one| one.known.server.is_leader).map(name),
+        "FailureTolerance": tolerance(&servers),
+        "Servers": servers.iter().map(shape).collect::<Value>(),
+        "Members": {
+            "Alive": count(MemberStatus::Alive),
+            "Failed": count(MemberStatus::Failed),
+            "Left": count(MemberStatus::Left),
+        },
+        "Findings": findings.iter().map(finding).collect::<Value>(),
+    })))
+}
+
+/// A server of which only gossip knows something.
+fn unexamined(server: LogServer, members: &[Member]) -> Server {
+    let member = members.iter().find(|member| Some(&member.name) == server.name.as_ref()).cloned();
+    let known = ServerHealth {
+        server: LogServer { is_leader: false, ..server },
+        last_index: 0,
+        last_term: 0,
+        last_contact: None,
+        stable_since: None,
+        disk: None,
+    };
+    Server { known, member, behind: 0, is_healthy: false }
+}
+
+fn name(server: &Server) -> &str {
+    server.known.server.name.as_deref().unwrap_or(&server.known.server.address)
+}
+
+fn is_alive(server: &Server) -> bool {
+    server.member.as_ref().is_some_and(|member| member.status == MemberStatus::Alive)
+}
+
+fn shape(server: &Server) -> Value {
+    let known = &server.known;
+    json!({
+        "Name": name(server),
+        "Address": known.server.address,
+        "Status": server.role(),
+        "NodeStatus": server.serf_status(),
+        "Healthy": server.is_healthy,
+        "LastContactSeconds": known.last_contact.map(|age| age.as_secs_f64()),
+        "EntriesBehind": known.last_contact.map(|_| server.behind),
+        "DiskFreeBytes": known.disk.map(|disk| disk.free),
+    })
+}
+
+fn of_majority(servers: &[Server], has_leader: bool) -> Option<Finding> {
+    let voters = servers.iter().filter(|one| one.known.server.has_vote);
+    let (all, alive) = (voters.clone().count(), voters.filter(|one| is_alive(one)).count());
+    let needed = all / 2 + 1;
+    let advice = match has_leader {
+        true if all == 1 || tolerance(servers) > 0 => return None,
+        true => {
+            let advice = if all == 2 {
+                "Add a third server"
+            } else {
+                "Stop no server until all are healthy"
+            };
+            return Some((
+                Kind::NoTolerance,
+                format!("One more failure of a server stops all writes. {advice}."),
+            ));
+        }
+        false if all == 0 => {
+            "This node knows no server of a cluster. Check -retry-join and -bootstrap-expect".into()
+        }
+        false if alive < needed => format!(
+            "{alive} of {all} voters are alive, and {needed} are needed. Start the others; if they are lost, see \
+             `rutter operator raft recover`"
+        ),
+        false => "If that lasts, check that the servers reach each other's server port".to_owned(),
+    };
+    Some((Kind::NoLeader, format!("There is no leader, so writes fail. {advice}.")))
+}
+
+fn of_server(server: &Server, has_leader: bool) -> Option<Finding> {
+    let (name, address) = (name(server), &server.known.server.address);
+    let (kind, text) = match () {
+        () if server.member.is_none() => (
+            Kind::ServerDown,
+            format!(
+                "is no member. Start it, or run `rutter operator raft remove-peer -address={address}`"
+            ),
+        ),
+        () if !is_alive(server) => (
+            Kind::ServerDown,
+            format!("is down. Start it, or if it is gone for good run `rutter force-leave {name}`"),
+        ),
+        () if !has_leader => return None,
+        () if server.is_healthy && server.known.server.has_vote => return None,
+        () if server.is_healthy => (
+            Kind::NoVote,
+            "has no vote yet. It gets one when it has been healthy for the stable time".to_owned(),
+        ),
+        () if server.known.last_contact.is_some() && server.behind > 0 => (
+            Kind::ServerBehind,
+            format!(
+                "lacks {} entries of the leader. If that lasts, check its disk and network",
+                server.behind
+            ),
+        ),
+        () => (
+            Kind::ServerSilent,
+            format!(
+                "has no contact with the leader. Check that it runs, and that {address} is reachable"
+            ),
+        ),
+    };
+    Some((kind, format!("Server {name} {text}.")))
+}
+
+fn of_disk(server: &Server) -> Option<Finding> {
+    let DiskSpace { free, reserve } = server.known.disk?;
+    let kind = match free.checked_sub(reserve) {
+        None => Kind::DiskFull,
+        Some(left) if left < LOW_DISK => Kind::DiskLow,
+        Some(_) => return None,
+    };
+    let (name, free, reserve) = (name(server), free >> 20, reserve >> 20);
+    Some((
+        kind,
+        format!(
+            "Server {name} has {free} MiB of disk left, and takes no writes below {reserve} MiB. Free space."
+        ),
+    ))
+}
+
+fn of_members(members: &[Member], servers: &[Server], has_leader: bool) -> Vec<Finding> {
+    let others = members.iter().filter(|member| servers.iter().all(|one| name(one) != member.name));
+    let outside = others
+        .clone()
+        .filter(|one| has_leader && is_server(one) && one.status == MemberStatus::Alive);
+    let outside = outside.map(|Member { name, .. }| {
+        (
+            Kind::NotInLog,
+            format!(
+                "Server {name} is a member, but not in the log. The leader's messages say why."
+            ),
+        )
+    });
+    let mut findings: Vec<Finding> = outside.collect();
+    let failed = others.filter(|member| member.status == MemberStatus::Failed);
+    let failed: Vec<&str> = failed.map(|member| member.name.as_str()).collect();
+    if !failed.is_empty() {
+        let (named, rest) = failed.split_at(failed.len().min(NAMED_MAX));
+        let more =
+            if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+        let text = format!(
+            "Failed members: {}{more}. Start them, or remove them with `rutter force-leave`.",
+            named.join(", ")
+        );
+        findings.push((Kind::MembersFailed, text));
+    }
+    findings
+}

@@ -1,0 +1,97 @@
+# For `promtool test rules`: each alert fires for its fault, and none for a healthy cluster or a single server.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: healthy
+    interval: 1m
+    input_series:
+      - {series: 'rutter_leader{job="r",instance="a"}', values: 1x60}
+      - {series: 'rutter_leader{job="r",instance="b"}', values: 0x60}
+      - {series: 'rutter_quorum_margin{job="r",instance="a"}', values: 1x60}
+      - {series: 'rutter_log_servers{job="r",instance="a",vote="true"}', values: 3x60}
+      - {series: 'rutter_quorum_margin{job="single",instance="s"}', values: 0x60}
+      - {series: 'rutter_log_servers{job="single",instance="s",vote="true"}', values: 1x60}
+      - {series: 'rutter_leader_changes_total{job="r",instance="a"}', values: 0x45 2x15}
+      - {series: 'rutter_replication_lag_entries{job="r",instance="a",server="b"}', values: 3x60}
+      - {series: 'rutter_last_contact_seconds{job="r",instance="b"}', values: 0.1x60}
+      - {series: 'rutter_disk_free_bytes{job="r",instance="a"}', values: 50000000000-1000x60}
+      - {series: 'rutter_disk_reserve_bytes{job="r",instance="a"}', values: 67108864x60}
+      - {series: 'rutter_snapshot_scheduled_failures_total{job="r",instance="a"}', values: 2x60}
+      - {series: 'rutter_snapshot_scheduled_last_success_timestamp_seconds{job="r",instance="a"}', values: 60x60}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 55m, exp_samples: []}
+  - name: RutterNoLeader
+    interval: 1m
+    input_series:
+      - {series: 'rutter_leader{job="r",instance="a"}', values: 0x10}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterNoLeader",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterQuorumAtRisk
+    interval: 1m
+    input_series:
+      - {series: 'rutter_quorum_margin{job="r",instance="a"}', values: 0x20}
+      - {series: 'rutter_log_servers{job="r",instance="a",vote="true"}', values: 3x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterQuorumAtRisk",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterLeaderChanges
+    interval: 1m
+    input_series:
+      - {series: 'rutter_leader_changes_total{job="r",instance="a"}', values: 0+1x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterLeaderChanges",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterReplicationLag
+    interval: 1m
+    input_series:
+      - {series: 'rutter_replication_lag_entries{job="r",instance="a",server="b"}', values: 5000x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterReplicationLag",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterNoContact
+    interval: 1m
+    input_series:
+      - {series: 'rutter_last_contact_seconds{job="r",instance="a"}', values: 0+60x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterNoContact",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterDiskLow
+    interval: 1m
+    input_series:
+      - {series: 'rutter_disk_free_bytes{job="r",instance="a"}', values: 50000000000-100000000x60}
+      - {series: 'rutter_disk_reserve_bytes{job="r",instance="a"}', values: 67108864x60}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterDiskLow",alertstate="firing"})
+        eval_time: 50m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterDiskFull
+    interval: 1m
+    input_series:
+      - {series: 'rutter_disk_free_bytes{job="r",instance="a"}', values: 1000x20}
+      - {series: 'rutter_disk_reserve_bytes{job="r",instance="a"}', values: 67108864x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterDiskFull",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterSnapshotFailed
+    interval: 1m
+    input_series:
+      - {series: 'rutter_snapshot_scheduled_failures_total{job="r",instance="a"}', values: 0x5 1x15}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterSnapshotFailed",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterSnapshotOld
+    interval: 1m
+    input_series:
+      - {series: 'rutter_snapshot_scheduled_last_success_timestamp_seconds{job="r",instance="a"}', values: 60x1700}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterSnapshotOld",alertstate="firing"})
+        eval_time: 27h
+        exp_samples: [{labels: '{}', value: 1}]

@@ -1,0 +1,75 @@
+# Alert rules for Prometheus. Each job is one cluster. README.md explains how to load them.
+groups:
+  - name: rutter
+    rules:
+      - alert: RutterNoLeader
+        expr: >-
+          sum by (job) (rutter_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has no leader, so writes fail.
+          description: Run `rutter operator health`.
+      - alert: RutterQuorumAtRisk
+        expr: >-
+          min by (job) (rutter_quorum_margin) < 1 and max by (job) (rutter_log_servers{vote="true"}) > 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: One more failure of a server stops all writes.
+          description: Bring the failed server back or replace it; stop no other.
+      - alert: RutterLeaderChanges
+        expr: >-
+          max by (job) (increase(rutter_leader_changes_total[15m])) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: The leader has changed more than three times in 15 minutes.
+          description: Check the load, disks and network of the servers, or raise performance.raft_multiplier.
+      - alert: RutterReplicationLag
+        expr: >-
+          max by (job, server) (rutter_replication_lag_entries) > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A server lacks more than 1,000 entries of the leader.
+          description: Check its disk and network.
+      - alert: RutterNoContact
+        expr: >-
+          rutter_last_contact_seconds > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A node has no contact with the leader, and serves old data.
+          description: Check that it reaches the server port of the servers.
+      - alert: RutterDiskLow
+        expr: >-
+          rutter_disk_free_bytes - rutter_disk_reserve_bytes < 2^30
+          or predict_linear(rutter_disk_free_bytes[6h], 86400) < rutter_disk_reserve_bytes
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Less than 1 GiB is left for writes, or the disk fills within a day.
+          description: Free space on the file system of the data directory.
+      - alert: RutterDiskFull
+        expr: >-
+          rutter_disk_free_bytes < rutter_disk_reserve_bytes
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A server has less free space than its reserve, and rejects writes as the leader.
+          description: Free space on the file system of the data directory.
+      - alert: RutterSnapshotFailed
+        expr: >-
+          sum by (job) (increase(rutter_snapshot_scheduled_failures_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A scheduled snapshot has failed in the last hour.
+          description: The server's log has the error.
+      - alert: RutterSnapshotOld
+        expr: >-
+          time() - max by (job) (rutter_snapshot_scheduled_last_success_timestamp_seconds > 0) > 26 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The newest scheduled snapshot is older than 26 hours.
+          description: Check the block `snapshot` and the servers' logs.

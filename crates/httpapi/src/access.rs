@@ -76,11 +76,19 @@ impl Caller {
 
     /// Adds to a refusal which token lacks the right and, for those who may read ACLs, why.
     pub fn explain(&self, problem: Problem, context: &Context) -> Problem {
-        let Problem::Denied { right, name, denial: None } = problem else { return problem };
         let view = context.datacenters.here().reader.view();
+        let unknown = || match view.acl(model::Tenant::DEFAULT).bootstrapped().0 {
+            0 => Problem::Unverified(Unverified::NotBootstrapped),
+            _ => Problem::Unverified(Unverified::Unknown),
+        };
+        let (right, name) = match problem {
+            Problem::Denied { right, name, denial: None } => (right, name),
+            Problem::Unverified(Unverified::Unknown) => return unknown(),
+            other => return other,
+        };
         let rights = self.rights(&view);
         if rights.is_unknown() {
-            return Problem::Unverified(Unverified::Unknown);
+            return unknown();
         }
         let needed = right
             .split_once(':')

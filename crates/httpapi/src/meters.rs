@@ -151,7 +151,9 @@ impl Meters {
         let denied = |reason| self.denied.get_or_create(&DenialLabels { reason }).inc();
         match problem {
             Problem::Denied { .. } => denied("permission"),
-            Problem::Unverified(Unverified::Unknown) => denied("unknown_token"),
+            Problem::Unverified(Unverified::Unknown | Unverified::NotBootstrapped) => {
+                denied("unknown_token")
+            }
             Problem::Unverified(Unverified::NoLeader) => denied("no_leader"),
             Problem::OverQuota { quota, limit, .. } => self
                 .over_quota

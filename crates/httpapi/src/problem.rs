@@ -103,6 +103,8 @@ pub struct Denial {
 pub enum Unverified {
     /// It does not exist, or has expired.
     Unknown,
+    /// No token exists yet.
+    NotBootstrapped,
     /// No leader can confirm it.
     NoLeader,
 }

@@ -102,6 +102,10 @@ fn unverified(why: Unverified) -> (&'static str, &'static str) {
             "ACL not found",
             "the token was never created, was deleted or has expired; send the SecretID of a token, not its AccessorID",
         ),
+        Unverified::NotBootstrapped => (
+            "ACL system must be bootstrapped before making any requests that require authorization: ACL not found",
+            "no token exists yet; run `rutter acl bootstrap` without one",
+        ),
         Unverified::NoLeader => (
             "Permission denied: no leader can confirm the token",
             "this agent reaches no leader; retry when the servers are back, or see acl.down_policy",

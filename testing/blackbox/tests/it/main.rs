@@ -16,6 +16,7 @@ macro_rules! dev_and_durable {
     };
 }
 
+mod access;
 mod acl_management;
 mod agent_api;
 mod agent_checks;

@@ -84,7 +84,11 @@ fn plan(scope: &Scope, mut policy: Policy, id: &str) -> Result<Change, Stop> {
         }
     }
     let invalid = |error| Problem::Invalid(format!("Failed to parse ACL rules: {error}"));
-    Rules::parse(&policy.rules).map_err(invalid)?;
+    let rules = Rules::parse(&policy.rules).map_err(invalid)?;
+    if !rules.ignored().is_empty() {
+        let (policy, keys) = (policy.name.as_str(), rules.ignored().join(", "));
+        tracing::warn!(policy, keys, "policy has keys that are no rules and have no effect");
+    }
     scope.put(Object::Policy(policy), old.is_none(), None)
 }
 

@@ -1,0 +1,161 @@
+//! Access control in the real program: what tokens may do on every path, and what happens when they end.
+
+mod agents;
+mod faults;
+mod hidden;
+mod protocols;
+mod quotas;
+mod writes;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::http::{Http, Response};
+use blackbox::server::{Launch, Server};
+use serde_json::{Value, json};
+
+/// The secret of the management token.
+const ROOT: &str = "root-secret";
+
+/// Adds ACLs that deny by default, with more keys of the block.
+fn protected(launch: Launch, keys: &str) -> Launch {
+    let tokens = format!("tokens {{ initial_management = {ROOT:?} }}");
+    launch.args(&[
+        "-hcl",
+        &format!("acl {{ enabled = true default_policy = \"deny\" {tokens} {keys} }}"),
+    ])
+}
+
+/// Starts an agent and waits until it has the management token and its own node.
+fn start(launch: &Launch) -> Result<Server> {
+    let server = launch.listen()?;
+    let root = Caller::new(&server, ROOT);
+    let ready = eventually("the agent's own node", || {
+        let name = root.ok("GET", "/v1/agent/self", &Value::Null)?["Config"]["NodeName"].take();
+        let path = format!("/v1/health/node/{}", name.as_str().context("no name")?);
+        ensure!(root.get(&path)?.text().contains("serfHealth"));
+        Ok(())
+    });
+    ready.with_context(|| server.process.output())?;
+    Ok(server)
+}
+
+/// A client with a token.
+#[derive(Clone)]
+struct Caller {
+    at: std::net::SocketAddr,
+    secret: String,
+    accessor: String,
+    policy: String,
+}
+
+impl Caller {
+    fn new(server: &Server, secret: &str) -> Caller {
+        let (accessor, policy) = Default::default();
+        Caller { at: server.http, secret: secret.to_owned(), accessor, policy }
+    }
+
+    /// The same token at another agent.
+    fn at(&self, server: &Server) -> Caller {
+        Caller { at: server.http, ..self.clone() }
+    }
+
+    fn send(&self, method: &str, path: &str, body: &Value) -> Result<Response> {
+        let body = match body {
+            Value::Null => String::new(),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        Http::new(self.at).send_with(
+            method,
+            path,
+            &[("X-Consul-Token", &self.secret)],
+            body.as_bytes(),
+        )
+    }
+
+    fn get(&self, path: &str) -> Result<Response> {
+        self.send("GET", path, &Value::Null)
+    }
+
+    /// Sends a request that must succeed; returns its JSON, if it has any.
+    fn ok(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
+        let response = self.send(method, path, body)?.expect_status(200);
+        Ok(response.with_context(|| format!("{method} {path} {body}"))?.json().unwrap_or_default())
+    }
+
+    fn put(&self, path: &str, body: &Value) -> Result<Value> {
+        self.ok("PUT", path, body)
+    }
+
+    /// Sends a request that must be refused with this status and a text with these words.
+    fn refused(
+        &self,
+        (method, path, body): (&str, &str, &Value),
+        status: u16,
+        words: &str,
+    ) -> Result<()> {
+        let response = self.send(method, path, body)?;
+        let (found, text) = (response.status, response.text());
+        ensure!(found == status && text.contains(words), "{method} {path} {body}: {found} {text}");
+        Ok(())
+    }
+
+    /// Creates a token with a policy of this name and these rules.
+    fn issue(&self, name: &str, rules: &str) -> Result<Caller> {
+        self.issue_with(name, rules, json!({}))
+    }
+
+    fn issue_with(&self, name: &str, rules: &str, mut token: Value) -> Result<Caller> {
+        let policy = self.put("/v1/acl/policy", &json!({ "Name": name, "Rules": rules }))?;
+        token["Policies"] = json!([{ "Name": name }]);
+        let token = self.put("/v1/acl/token", &token)?;
+        let text = |value: &Value| value.as_str().map(str::to_owned).context("no id");
+        let (secret, accessor) = (text(&token["SecretID"])?, text(&token["AccessorID"])?);
+        Ok(Caller { at: self.at, secret, accessor, policy: text(&policy["ID"])? })
+    }
+
+    /// Replaces the rules of the policy that a token was issued with.
+    fn change(&self, token: &Caller, rules: &str) -> Result<()> {
+        let path = format!("/v1/acl/policy/{}", token.policy);
+        let name = self.ok("GET", &path, &Value::Null)?["Name"].take();
+        self.put(&path, &json!({ "Name": name, "Rules": rules })).map(drop)
+    }
+
+    fn revoke(&self, token: &Caller) -> Result<()> {
+        self.ok("DELETE", &format!("/v1/acl/token/{}", token.accessor), &Value::Null).map(drop)
+    }
+
+    /// Makes a token one of the agent's own.
+    fn assign(&self, of: &str, token: &Caller) -> Result<()> {
+        self.put(&format!("/v1/agent/token/{of}"), &json!({ "Token": token.secret })).map(drop)
+    }
+
+    fn register(&self, node: &str, service: &str, address: &str) -> Result<()> {
+        let instance = json!({ "Service": service, "Port": 80 });
+        let body = json!({ "Node": node, "Address": address, "Service": instance });
+        self.put("/v1/catalog/register", &body).map(drop)
+    }
+}
+
+/// Rules that find one service on all nodes.
+fn finds(service: &str) -> String {
+    format!(r#"service {service:?} {{ policy = "read" }} node_prefix "" {{ policy = "read" }}"#)
+}
+
+/// Waits until DNS has these addresses for a service.
+fn resolves(at: &Server, service: &str, addresses: &[&str]) -> Result<()> {
+    eventually(&format!("{service} at {addresses:?}"), || {
+        let dug = at.dig(&format!("{service}.service.consul"))?;
+        ensure!(dug.status != "SERVFAIL" && dug.data() == addresses, "{dug:?}");
+        Ok(())
+    })
+}
+
+/// Waits until a line of the metrics begins like this.
+fn has_metric(root: &Caller, line: &str) -> Result<()> {
+    eventually(line, || {
+        let text = root.get("/metrics")?.text();
+        ensure!(text.lines().any(|one| one.starts_with(line)), "it is missing");
+        Ok(())
+    })
+}

@@ -1,0 +1,79 @@
+//! Client agents enforce the servers' ACLs, also without a configuration of their own and without a server.
+
+use super::{Caller, ROOT, finds, protected, resolves, start};
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::server::Launch;
+use serde_json::{Value, json};
+use std::os::unix::fs::PermissionsExt;
+
+const STALE: (&str, &str, &Value) = ("GET", "/v1/health/service/web?stale", &Value::Null);
+
+#[test]
+fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
+    let server = start(&protected(Launch::durable(), ""))?;
+    let root = Caller::new(&server, ROOT);
+    let client = |name: &str, keys: &str| {
+        let acl = format!("acl {{ {keys} }}");
+        Launch::client().args(&[
+            "-node",
+            name,
+            "-retry-join",
+            &server.gossip.to_string(),
+            "-hcl",
+            &acl,
+        ])
+    };
+    let kept =
+        client("plain", r#"enable_token_persistence = true tokens { agent_recovery = "rescue" }"#);
+    let plain = start(&kept)?;
+    let strict =
+        start(&client("strict", r#"enabled = true down_policy = "deny" token_ttl = "1s""#))?;
+    let lax = start(&client("lax", r#"enabled = true down_policy = "allow" token_ttl = "1s""#))?;
+    root.register("n1", "web", "10.0.0.1")?;
+    let app = root.issue("app", &finds("web"))?;
+    for agent in [&plain, &strict, &lax] {
+        ensure!(app.at(agent).get("/v1/health/service/web")?.text().contains("10.0.0.1"));
+        ensure!(
+            agent.client().get_json(STALE.1)? == json!([]),
+            "the servers' default policy applies"
+        );
+        agent
+            .client()
+            .put("/v1/agent/service/register", r#"{"Name":"web"}"#)?
+            .expect_status(403)?;
+    }
+    let db = root.issue("db", r#"service "db" { policy = "write" }"#)?.at(&plain);
+    let take_over = json!([{ "Service": { "Verb": "set", "Node": "n1", "Service": { "ID": "web", "Service": "db" } } }]);
+    db.refused(("PUT", "/v1/txn", &take_over), 409, "'service:write' on \\\"web\\\"")?;
+    root.revoke(&db)?;
+    eventually("the deletion to reach the agent", || db.refused(STALE, 403, "ACL not found"))?;
+    ensure!(root.at(&plain).get("/v1/acl/tokens")?.text().contains(&app.secret));
+    root.at(&plain).assign("dns", &app)?;
+    resolves(&plain, "web", &["10.0.0.1"])?;
+
+    server.kill()?;
+    let unconfirmed = "no leader can confirm the token";
+    eventually("down_policy deny", || app.at(&strict).refused(STALE, 403, unconfirmed))?;
+    eventually("down_policy allow", || {
+        ensure!(lax.client().get(STALE.1)?.text().contains("10.0.0.1"));
+        Ok(())
+    })?;
+    lax.client().get("/v1/acl/tokens?stale")?.expect_status(403)?;
+    plain.stop()?;
+    let plain = kept.listen()?;
+    ensure!(app.at(&plain).get(STALE.1)?.text().contains("10.0.0.1"));
+    ensure!(plain.client().get_json(STALE.1)? == json!([]));
+    db.at(&plain).refused(STALE, 403, unconfirmed)?;
+    resolves(&plain, "web", &["10.0.0.1"])?;
+    let rescue = Caller::new(&plain, "rescue");
+    rescue.ok("GET", "/v1/agent/self", &Value::Null)?;
+    ensure!(rescue.get(STALE.1)?.json()? == json!([]));
+    let data = kept.dir().join("data");
+    let held = String::from_utf8_lossy(&std::fs::read(data.join("held"))?).into_owned();
+    ensure!(
+        held.contains("global-management") && !held.contains(ROOT) && !held.contains(&app.secret)
+    );
+    ensure!(std::fs::metadata(data.join("acl-tokens.json"))?.permissions().mode() & 0o777 == 0o600);
+    Ok(())
+}

@@ -6,6 +6,7 @@
 //!
 //! Run by `cargo xtask bench [NAME]`; `bench/RESULTS.md` has the current figures.
 
+mod acl;
 mod agents;
 mod checks;
 mod churn;
@@ -67,6 +68,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "register", run: register::run, seconds: 45, needs: &[ETCD] },
     Bench { name: "kv", run: kv::run, seconds: 45, needs: &[ETCD] },
     Bench { name: "health", run: health::run, seconds: 60, needs: &[NGINX] },
+    Bench { name: "acl", run: acl::run, seconds: 110, needs: &[] },
     Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 120, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },

@@ -7,10 +7,11 @@ use lang::{hcl, json as requests};
 /// The longest text that is written and parsed again: longer ones take time and find nothing new.
 const WRITTEN: usize = 4096;
 
-/// A file in HCL; one that begins with `{` is JSON.
+/// A file in HCL, or the rules of a policy; one that begins with `{` is JSON.
 pub fn hcl(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     file(text, hcl::parse(text));
+    drop(catalog::acl::Rules::parse(text));
 }
 
 /// A file in JSON. The same bytes are also parsed as the body of a request, which need not be UTF-8.

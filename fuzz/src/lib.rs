@@ -7,7 +7,7 @@
 //! | target | bytes | rules |
 //! |---|---|---|
 //! | `packet` | a DNS message | responses are valid and not too long, and both paths agree |
-//! | `hcl`, `json` | a configuration file | errors have a valid position; a written tree is parsed unchanged |
+//! | `hcl`, `json` | a configuration file, or rules | errors have a valid position; a written tree is parsed unchanged |
 //! | `list` | a plain list of instances | a line has at most one instance; a written list is parsed unchanged |
 //! | `marathon_events` | Marathon's stream of events | the events are the same in whatever parts it arrives |
 //! | `marathon_apps` | Marathon's list of apps or pods | each port of a task has a number |

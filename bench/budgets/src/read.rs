@@ -142,6 +142,7 @@ fn context(catalog: &Arc<FakeCatalog>) -> Context {
         sources: None,
         sinks: None,
         registrar: FakeAgent::new("n1", Arc::clone(catalog)),
+        certificates: None,
         lifecycle: Arc::new(FakeProcess::default()),
         meters: httpapi::Meters::default(),
         metrics: httpapi::Metrics::default(),

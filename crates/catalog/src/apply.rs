@@ -152,6 +152,7 @@ impl Tx<'_> {
             }
             Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
             Command::PutVipRange(range, hold) => return Ok(self.put_vip_range(range, hold)),
+            Command::PutAuthority(it, unchanged) => return Ok(self.put_authority(*it, unchanged)),
             Command::PutAutopilot(it, unchanged) => return Ok(self.put_autopilot(*it, unchanged)),
             Command::Restore(_) => return Err(restore::refusal("its entry has other commands")),
         }

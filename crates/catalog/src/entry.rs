@@ -114,6 +114,8 @@ pub enum Command {
     /// Assign the names of virtual IPs addresses in this range from now on. A name without instances keeps its
     /// address for this time. The condition fails if there are too many ranges.
     PutVipRange(crate::vip::Range, model::Nanos),
+    /// Replace the certificate authority if it was last modified at this index; with 0, create it.
+    PutAuthority(Box<model::authority::Authority>, Index),
     /// Replace the configuration of autopilot; with an index only if it was last modified at that one.
     PutAutopilot(Box<model::Autopilot>, Option<Index>),
     /// A step of restoring a backup.

@@ -45,6 +45,8 @@ pub enum Interest {
     Coordinates(Tenant),
     /// The secrets of all tokens. The other objects of access control are always held.
     Secrets(Tenant),
+    /// The roots and the settings of the certificate authority.
+    Authority,
     /// The recent changes with their authors.
     History,
     /// The whole catalog.
@@ -113,6 +115,7 @@ impl Interest {
             Interest::Queries(tenant) => vec![Watch::Queries(*tenant)],
             Interest::ConfigEntries(tenant) => vec![Watch::ConfigEntries(*tenant)],
             Interest::Coordinates(tenant) => vec![Watch::Coordinates(*tenant)],
+            Interest::Authority => vec![Watch::Authority],
             Interest::Secrets(tenant) => vec![Watch::Acl(*tenant)],
             Interest::Everything => {
                 Interest::tables(Tenant::DEFAULT).iter().flat_map(Interest::watches).collect()
@@ -130,6 +133,7 @@ impl Interest {
             Interest::Queries(tenant),
             Interest::ConfigEntries(tenant),
             Interest::Coordinates(tenant),
+            Interest::Authority,
         ]
     }
 }
@@ -155,6 +159,7 @@ impl fmt::Display for Interest {
             Interest::ConfigEntries(_) => write!(out, "the config entries"),
             Interest::Coordinates(_) => write!(out, "the coordinates"),
             Interest::Secrets(_) => write!(out, "the secrets of tokens"),
+            Interest::Authority => write!(out, "the certificate authority"),
             Interest::History => write!(out, "the history"),
             Interest::Everything => write!(out, "the catalog"),
         }

@@ -35,6 +35,8 @@ pub enum Watch {
     ConfigEntries(Tenant),
     /// The coordinates of all nodes.
     Coordinates(Tenant),
+    /// The roots and the settings of the certificate authority.
+    Authority,
     /// All objects of access control.
     Acl(Tenant),
     /// The rights of one token, by a part of its digest.

@@ -14,6 +14,7 @@
 //! | a client agent, and what a server does for it | `client/`; `agents/` |
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |
 //! | servers of different versions | `formats` |
+//! | the certificate authority | `authority/` |
 //! | metrics | `meters`, `member_counts`, `margins` |
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
@@ -22,6 +23,7 @@
 
 mod addresses;
 mod agents;
+mod authority;
 mod autopilot;
 mod backups;
 mod client;
@@ -56,6 +58,7 @@ mod start;
 mod tags;
 mod writer;
 
+pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
 pub use client::{Client, start_client};
 pub use coordinates::publish_coordinate;

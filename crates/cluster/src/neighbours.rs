@@ -31,6 +31,7 @@ pub(crate) struct Neighbours<'s> {
     pub server: &'s ServerRow,
     pub messenger: Option<Arc<dyn Messenger>>,
     pub kept: Kept,
+    pub signer: Arc<crate::authority::Signer>,
     pub addresses: Arc<Addresses>,
     pub autopilot: Arc<Settings>,
     /// The newest format that this server reads.
@@ -73,11 +74,14 @@ impl Neighbours<'_> {
         };
         let gossip = network.gossip.map(|sockets| gossip::start(options, sockets)).transpose()?;
         info!(node = own.name, address = %own.address, "member joined");
+        let signer = Arc::clone(&self.signer);
         let members = Arc::new(self.members(own, gossip.clone()));
         let answers = Answers {
             consensus: members.consensus.clone(),
             forward: Arc::new(Answering(Arc::clone(&connected.leading))),
+            root_keys: signer.key_handler(),
             agents: Arc::new(Agents {
+                signer,
                 access: connected.access.clone(),
                 writer: Arc::clone(&connected.writer),
                 members: Arc::clone(&members),

@@ -29,11 +29,20 @@ pub(crate) enum Kind {
     Operate = 5,
     /// A request of a client agent.
     Agent = 6,
+    /// The key of a root of the certificate authority, or a request to send it.
+    RootKey = 12,
 }
 
 impl Kind {
-    const ALL: [Kind; 6] =
-        [Kind::Log, Kind::Write, Kind::Read, Kind::Renew, Kind::Operate, Kind::Agent];
+    const ALL: [Kind; 7] = [
+        Kind::RootKey,
+        Kind::Log,
+        Kind::Write,
+        Kind::Read,
+        Kind::Renew,
+        Kind::Operate,
+        Kind::Agent,
+    ];
 
     fn from_number(number: u8) -> Option<Kind> {
         Kind::ALL.into_iter().find(|kind| *kind as u8 == number)
@@ -87,6 +96,8 @@ pub(crate) struct Answers {
     pub servers: Arc<dyn Handler>,
     /// For [`Kind::Agent`].
     pub agents: Arc<dyn Handler>,
+    /// For [`Kind::RootKey`].
+    pub root_keys: Arc<dyn Handler>,
 }
 
 impl Answer for Answers {
@@ -99,6 +110,7 @@ impl Answer for Answers {
             }
             Kind::Write | Kind::Read | Kind::Renew => self.forward.answer(kind, request),
             Kind::Operate => self.servers.answer(kind, request),
+            Kind::RootKey => self.root_keys.answer(kind, request),
             Kind::Agent => self.agents.answer(kind, request),
         };
         Box::pin(async move { Some(response.await) })

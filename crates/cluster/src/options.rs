@@ -23,6 +23,8 @@ pub struct Options {
     pub acl_setup: crate::AclSetup,
     /// The newest format that this server reads and allows its cluster to write; at most that of the program.
     pub format: u32,
+    /// The certificate authority.
+    pub authority: crate::AuthoritySetup,
     /// The log's limits.
     pub limits: Limits,
     /// Projections, which are updated with each view before waiting requests are woken.

@@ -5,6 +5,7 @@
 
 use crate::addresses::{Addresses, Located};
 use crate::agents::Feeds;
+use crate::authority::{Local, Signer};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
 use crate::clock::Clock;
@@ -69,6 +70,8 @@ pub struct Cluster {
     core: Core,
     members: Arc<Members>,
     feeds: Arc<Feeds>,
+    certificates: Arc<Local>,
+    signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
     /// Why the configured nodes were not joined.
     failure: watch::Receiver<Option<String>>,
@@ -81,8 +84,17 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Cluster, StartError>
 }
 
 async fn assemble(options: Options) -> Result<Cluster, StartError> {
-    let Options { data, server, acl, acl_setup, format, limits, projections, mut network } =
-        options;
+    let Options {
+        authority,
+        data,
+        server,
+        acl,
+        acl_setup,
+        format,
+        limits,
+        projections,
+        mut network,
+    } = options;
     if let Some(data) = &data {
         peers_file::recover(data, server.node.id, &server.address(), format)?;
         if let Some(network) = network.as_mut().filter(|_| peers_file::is_rejoining(data)) {
@@ -103,7 +115,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     core.published.is_recovering.store(true, Release);
     let multiplier = network.as_ref().and_then(|network| network.multiplier);
     let settings = consensus::Options {
-        data,
+        data: data.clone(),
         format,
         format_of: format::format_of,
         address: server.address(),
@@ -120,7 +132,16 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
     let (autopilot, forgotten_after) = managing(network.as_ref(), &connected.access);
     let backups = Arc::new(ServerBackups::new(&connected.access, consensus.clone()));
+    let signer = Signer::new(
+        authority,
+        data,
+        connected.access.clone(),
+        consensus.clone(),
+        messenger.clone(),
+    );
+    let certificates = signer.local(server.node.name.to_string());
     let neighbours = Neighbours {
+        signer: Arc::clone(&signer),
         consensus: &consensus,
         server: &server,
         messenger,
@@ -134,6 +155,7 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let (members, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
+    tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     tasks.push(tokio::spawn(core.meters.clone().count_leaders(consensus.leadership())));
     let roster = Roster {
@@ -148,7 +170,19 @@ async fn assemble(options: Options) -> Result<Cluster, StartError> {
     let (access, leadership) = (connected.access, consensus.leadership());
     let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
-    Ok(Cluster { consensus, access, duties, core, members, feeds, backups, failure, tasks })
+    Ok(Cluster {
+        certificates,
+        signer,
+        consensus,
+        access,
+        duties,
+        core,
+        members,
+        feeds,
+        backups,
+        failure,
+        tasks,
+    })
 }
 
 /// How this server manages the others as their leader, and for how long it keeps the rows of one that is missing.
@@ -243,6 +277,11 @@ impl Cluster {
         self.consensus.status()
     }
 
+    /// The certificate authority.
+    pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
+        Arc::<Local>::clone(&self.certificates)
+    }
+
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
         Arc::clone(&self.members) as Arc<dyn Membership>
@@ -269,6 +308,7 @@ impl Cluster {
         let (consensus, feeds) = (self.consensus.clone(), Arc::clone(&self.feeds));
         let sizes = Sizes { published, consensus, feeds };
         self.core.meters.register(registry, sizes);
+        self.certificates.register(registry, Some(Arc::clone(&self.signer)));
         registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
     }
 

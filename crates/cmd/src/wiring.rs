@@ -308,6 +308,7 @@ fn serve(
         limits: http_limits,
         datacenters: Datacenters::only(&config.datacenter, access),
         membership: Some(cluster.membership()),
+        certificates: Some(cluster.certificates()),
         backups: Some(cluster.backups()),
         pool: cluster.gossip().map(cluster::pool),
         log: Some(process.log()),

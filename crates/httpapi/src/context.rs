@@ -28,6 +28,8 @@ pub struct Context {
     pub membership: Option<Arc<dyn Membership>>,
     /// Saves and restores the catalog; `None` if this node cannot.
     pub backups: Option<Arc<dyn seams::Backups>>,
+    /// The certificate authority; `None` if the process has none.
+    pub certificates: Option<Arc<dyn seams::Certificates>>,
     /// Carries events to and from other nodes; `None` if this node has no gossip.
     pub pool: Option<Arc<dyn GossipPool>>,
     /// The log of the process; `None` if clients cannot follow it.

@@ -38,6 +38,7 @@ mod templates;
 pub use access::audit::AuditLog;
 pub use access::{AccessSettings, DownPolicy};
 pub use consul::bodies;
+pub use consul::ca::settings::of_config as authority_settings;
 pub use consul::definitions;
 pub use context::{Context, Identity, Settings};
 pub use dialects::{aws_dialects, endpoints, start};

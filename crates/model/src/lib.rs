@@ -11,6 +11,7 @@
 
 pub mod acl;
 mod author;
+pub mod authority;
 mod autopilot;
 mod character;
 mod check;

@@ -96,6 +96,11 @@ impl Issuer {
         &self.key
     }
 
+    /// Its key, without the certificate.
+    pub fn into_key(self) -> Key {
+        self.key
+    }
+
     /// A certificate for the owner of a key.
     pub fn sign(&self, terms: &Terms, subject: &PublicKey) -> Result<Certificate, Error> {
         self.sign_named(terms, subject, None)

@@ -103,6 +103,21 @@ impl PublicKey {
         self.subject_public_key_info()
     }
 
+    /// Whether it is an RSA key, and the bits of its modulus or curve.
+    pub fn size(&self) -> (bool, u32) {
+        let modulus =
+            || Element::first(Element::first(&self.bits)?.content).map(|it| it.content.len());
+        match self.algorithm {
+            it if it == &rcgen::PKCS_ECDSA_P384_SHA384 => (false, 384),
+            it if it == &rcgen::PKCS_ECDSA_P521_SHA512 => (false, 521),
+            // The modulus begins with a zero byte, because it is positive.
+            it if it == &rcgen::PKCS_RSA_SHA256 => {
+                (true, modulus().map_or(0, |bytes| bytes as u32 / 2 * 16))
+            }
+            _ => (false, 256),
+        }
+    }
+
     /// The SHA-256 of [`PublicKey::der`], by which Consul identifies keys.
     pub fn id(&self) -> Vec<u8> {
         aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &self.der()).as_ref().to_vec()

@@ -8,6 +8,7 @@
 
 mod backups;
 mod balanced;
+mod certificates;
 mod consumers;
 mod datacenters;
 pub mod fakes;
@@ -34,6 +35,7 @@ mod writer;
 
 pub use backups::{Backup, BackupError, Backups, RestoreRequest, Restores};
 pub use balanced::{BalancedApp, BalancedTask};
+pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
 pub use consumers::{Consumers, Position};
 pub use datacenters::{CatalogAccess, Datacenters};
 pub use leases::{Candidacy, Leases, NoLeases, RunsOn};

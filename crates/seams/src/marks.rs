@@ -85,6 +85,7 @@ impl Marks {
             | Watch::Checks(_)
             | Watch::Sessions(_)
             | Watch::Acl(_)
+            | Watch::Authority
             | Watch::Queries(_)
             | Watch::ConfigEntries(_)
             | Watch::Everything

@@ -226,6 +226,12 @@ impl From<&Command> for wire::Command {
                 range: range.to_string(),
                 hold_ns: hold.0,
             }),
+            Command::PutAuthority(it, unchanged) => {
+                CommandKind::PutAuthority(Box::new(wire::authority::Change {
+                    authority: (&**it).into(),
+                    unchanged: unchanged.0,
+                }))
+            }
             Command::PutAutopilot(it, unchanged) => {
                 CommandKind::PutAutopilot(Box::new(wire::autopilot::Change::new(it, *unchanged)))
             }
@@ -298,6 +304,9 @@ impl TryFrom<wire::Command> for Command {
             }
             CommandKind::PutVipRange(it) => {
                 Command::PutVipRange(wire::vips::parse(&it.range)?, model::Nanos(it.hold_ns))
+            }
+            CommandKind::PutAuthority(it) => {
+                Command::PutAuthority(Box::new(it.authority.into()), Index(it.unchanged))
             }
             CommandKind::PutAutopilot(change) => (*change).into(),
             CommandKind::Restore(restore) => Command::Restore(Box::new((*restore).try_into()?)),

@@ -33,6 +33,8 @@ const AUTOPILOT: u32 = 10;
 const ACL: u32 = 11;
 /// The format since which backups are restored.
 const RESTORES: u32 = 12;
+/// The format since which there is a certificate authority.
+const AUTHORITY: u32 = 13;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -54,6 +56,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::RemoveConfigEntry { .. }
         | Command::PutCoordinates(_) => QUERIES,
         Command::PutVipRange(..) => VIPS,
+        Command::PutAuthority(..) => AUTHORITY,
         Command::PutAutopilot(..) => AUTOPILOT,
         Command::Restore(restore) => RESTORES.max(restore.format),
         Command::Transact(operations) => {
@@ -121,6 +124,9 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if state.authority.is_some() {
+        return AUTHORITY;
+    }
     let is_refused =
         |outcome: &Outcome| matches!(outcome, Outcome::Refused(Refusal::NotRestored(_)));
     if state.restores != Restores::default()

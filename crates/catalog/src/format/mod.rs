@@ -31,8 +31,9 @@ pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, form
 pub use error::{FormatError, SnapshotError};
 pub use replica::{decode_changes, decode_interest, encode_changes, encode_interest};
 pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
+pub use wire::authority::{decode_authority_settings, encode_authority_settings};
 pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 12;
+pub const FORMAT: u32 = 13;

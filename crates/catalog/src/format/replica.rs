@@ -148,6 +148,7 @@ pub fn encode_interest(interest: &Interest) -> Vec<u8> {
         Interest::Queries(tenant) => bytes(16, *tenant, b""),
         Interest::ConfigEntries(tenant) => bytes(17, *tenant, b""),
         Interest::Coordinates(tenant) => bytes(18, *tenant, b""),
+        Interest::Authority => bytes(20, Tenant::DEFAULT, b""),
         Interest::Secrets(tenant) => bytes(19, *tenant, b""),
     }
 }
@@ -177,6 +178,7 @@ pub fn decode_interest(bytes: &[u8]) -> Option<Interest> {
         17 => Interest::ConfigEntries(tenant),
         18 => Interest::Coordinates(tenant),
         19 => Interest::Secrets(tenant),
+        20 => Interest::Authority,
         _ => return None,
     })
 }

@@ -99,10 +99,10 @@ impl Collector<'_> {
     fn changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
         let Needs { state, interests } = self.needs;
         let is_wide = |interest: &Interest| {
-            use Interest::{ConfigEntries, Coordinates, Kv, Queries, Sessions};
+            use Interest::{Authority, ConfigEntries, Coordinates, Kv, Queries, Sessions};
             let has_own_table = matches!(
                 interest,
-                Kv(_) | Sessions(_) | Queries(_) | ConfigEntries(_) | Coordinates(_)
+                Authority | Kv(_) | Sessions(_) | Queries(_) | ConfigEntries(_) | Coordinates(_)
             );
             !interest.has_one_key() && !has_own_table
         };
@@ -246,6 +246,7 @@ impl Collector<'_> {
             Interest::ConfigEntries(_) => self.table::<config_entries::ConfigEntries>(),
             Interest::Coordinates(_) => self.table::<coordinates::Coordinates>(),
             Interest::Secrets(_) => self.table::<acl::Secrets>(),
+            Interest::Authority => self.table::<crate::tables::authority::Table>(),
             Interest::History => {}
             Interest::Everything => state.rows().for_each(|row| self.add(row)),
         }

@@ -215,6 +215,7 @@ impl<'w> Writing<'w> {
             (Before::PendingHealth(key, _), _) => vec![Watch::CloudMapServices(key.tenant)],
             (Before::Query((tenant, _), _), _) => vec![Watch::Queries(*tenant)],
             (Before::Acl(key, _), Before::Acl(_, new)) => self.state.acl.watches(key, new.as_ref()),
+            (Before::Authority(..), _) => vec![Watch::Authority],
             (Before::Secret((tenant, _), _), _) => vec![Watch::Acl(*tenant)],
             (Before::ConfigEntry(key, _), _) => vec![Watch::ConfigEntries(key.tenant)],
             (Before::Coordinate((node, _), _), _) => vec![Watch::Coordinates(node.tenant)],

@@ -34,6 +34,7 @@ impl Needs<'_> {
             }
             Before::Hold(key, _) => self.has_instances_of(&key.node_key()),
             Before::Kv(key, _) | Before::Tombstone(key, _) => self.has(Interest::Key(key.clone())),
+            Before::Authority(..) => self.has(Interest::Authority),
             Before::Autopilot(..) => self.has(Interest::Everything),
             // Only `apply` reads them.
             Before::LockDelay(..) => false,

@@ -65,6 +65,7 @@ impl HistoryEntry {
                 ) => {
                     format!("cloud-map/{id}")
                 }
+                PastRow::Row(Before::Authority(..)) => "certificate-authority".to_owned(),
                 PastRow::Row(Before::Autopilot(..)) => "autopilot".to_owned(),
                 PastRow::Row(Before::Acl((_, key), _)) => format!("acl/{}", key.0),
                 PastRow::Row(_) => return None,

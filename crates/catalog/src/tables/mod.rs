@@ -34,12 +34,14 @@ macro_rules! each_table {
             26 Autopilot: crate::tables::autopilot::Configuration;
             27 Acl: crate::tables::acl::Objects;
             28 Secret: crate::tables::acl::Secrets;
+            29 Authority: crate::tables::authority::Table;
         }
     };
 }
 pub(crate) use each_table;
 
 pub(crate) mod acl;
+pub(crate) mod authority;
 pub(crate) mod autopilot;
 pub(crate) mod checks;
 pub(crate) mod cloud_map;

@@ -127,6 +127,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
         | Watch::Queries(_)
         | Watch::ConfigEntries(_)
         | Watch::Everything
+        | Watch::Authority
         | Watch::Coordinates(_)
         | Watch::CloudMapServices(_) => unreachable!("not in `watches`"),
     }

@@ -467,6 +467,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::Acl(_) => "Acl",
         Command::PutCoordinates(_) => "PutCoordinates",
         Command::PutVipRange(..) => "PutVipRange",
+        Command::PutAuthority(..) => "PutAuthority",
         Command::PutAutopilot(..) => "PutAutopilot",
         Command::Restore(_) => "Restore",
     }

@@ -4,6 +4,7 @@
 mod acl;
 mod alloc;
 mod answers;
+mod authority;
 mod autopilot;
 mod bytes;
 mod cloud_map;

@@ -81,6 +81,7 @@ fn answer(view: &View, interest: &Interest) -> String {
         Interest::ConfigEntries(_) => {
             format!("{:?}", view.config_entries(TENANT, "").expect(HELD).value)
         }
+        Interest::Authority => format!("{:?}", view.authority().expect(HELD)),
         Interest::Coordinates(_) => format!("{:?}", view.coordinates(TENANT).expect(HELD).value),
         Interest::History => format!("{:?}", (view.state().window(), view.trace(view.index()))),
         _ => all(&[

@@ -34,6 +34,7 @@ pub(crate) struct Agents {
     pub writer: Arc<Writer>,
     pub members: Arc<Members>,
     pub feeds: Arc<Feeds>,
+    pub signer: Arc<crate::authority::Signer>,
     pub backups: Arc<ServerBackups>,
 }
 
@@ -89,6 +90,11 @@ impl Agents {
                 let servers = self.members.servers_at_leader().await?;
                 let servers = servers.into_iter().map(Into::into).collect();
                 Ok(Response { servers, ..Response::default() })
+            }
+            Operation::Authority(request) => {
+                let signed =
+                    self.signer.for_agent(request.operation.ok_or_else(Failure::too_new)?).await?;
+                Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })
             }
             Operation::ReadAutopilot(is_stale) => {
                 let (configuration, index) = self.members.autopilot(is_stale).await?;

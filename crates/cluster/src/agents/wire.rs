@@ -13,7 +13,7 @@ use std::time::{Duration, UNIX_EPOCH};
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20, 30, 31, 32")]
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20, 30, 31, 32, 40")]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
     #[prost(bool, tag = "100")]
@@ -41,6 +41,8 @@ pub(crate) enum Operation {
     /// Reads the configuration of autopilot; whether it may be stale.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
+    #[prost(message, tag = "40")]
+    Authority(crate::authority::wire::Request),
     #[prost(message, tag = "30")]
     Save(Save),
     /// The next piece of the backup with this number.

@@ -14,6 +14,7 @@
 //!
 //! Decision 0022.
 
+mod authority;
 mod backups;
 mod follower;
 mod holding;
@@ -25,6 +26,7 @@ mod saved;
 mod servers;
 mod writer;
 
+use crate::authority::Local;
 use crate::backups::restoring::Restorer;
 use crate::duties::own_node::{self, OwnNode};
 use crate::joining::{failure_of, join};
@@ -60,6 +62,7 @@ pub struct Client {
     backups: Arc<dyn Backups>,
     shared: Arc<Shared>,
     members: Arc<ClientMembers>,
+    certificates: Arc<Local>,
     saved: Option<Arc<Saved>>,
     surroundings: watch::Receiver<Surroundings>,
     /// Why the configured nodes were not joined.
@@ -131,7 +134,21 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let (tasks, _lock) = (Arc::new(tasks), lock.map(Arc::new));
     let restorer = Restorer::new(Arc::clone(&access.writer));
     let backups = Arc::new(backups::ClientBackups { shared: Arc::clone(&shared), restorer });
-    Ok(Client { access, backups, shared, members, saved, surroundings, failure, tasks, _lock })
+    let remote =
+        Arc::new(authority::Remote { shared: Arc::clone(&shared), is_pinned: false.into() });
+    let certificates = Local::new(Arc::clone(&access.reader), remote, shared.node.name.to_string());
+    Ok(Client {
+        certificates,
+        access,
+        backups,
+        shared,
+        members,
+        saved,
+        surroundings,
+        failure,
+        tasks,
+        _lock,
+    })
 }
 
 /// Locks the data directory, unless it is that of a server, whose cluster would lose it unnoticed.
@@ -156,6 +173,11 @@ impl Client {
     /// The interfaces to the catalog.
     pub fn access(&self) -> &CatalogAccess {
         &self.access
+    }
+
+    /// The certificate authority.
+    pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
+        Arc::<Local>::clone(&self.certificates)
     }
 
     /// The members of the datacenter and the servers of the log.
@@ -190,6 +212,7 @@ impl Client {
     /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
     pub fn register(&self, registry: &mut Registry) {
         meters::register(registry, &self.shared, &self.members.gossip);
+        self.certificates.register(registry, None);
     }
 
     /// Waits until this agent holds its own node, as the leader has registered it.

@@ -94,7 +94,7 @@ impl Leading {
                 let (is_alive, index) = renewed.map_err(read_error)?;
                 (index, Bytes::copy_from_slice(&[u8::from(is_alive)]))
             }
-            Kind::Log | Kind::Operate | Kind::Agent => {
+            Kind::Log | Kind::Operate | Kind::Agent | Kind::RootKey => {
                 return Err(Failure::Unreadable(format!("{kind:?} is handled elsewhere")));
             }
         };

@@ -122,6 +122,7 @@ pub(super) async fn start(machine: Machine, invariants: Invariants) -> Result<Se
         forward: Arc::new(Answering(connected.leading)),
         servers: Arc::new(NoOperator),
         agents: Arc::new(NoOperator),
+        root_keys: Arc::new(NoOperator),
     };
     port.listen(Arc::new(move |kind, request| {
         let response = answers.answer(kind, request);

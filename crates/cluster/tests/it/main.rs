@@ -19,6 +19,7 @@ async fn start(data: Option<PathBuf>, projections: Vec<Arc<dyn Projection>>) -> 
     let server = ServerRow { node, port: 8300, version: "1.22.0".into() };
     let limits = consensus::Limits { disk_reserve_bytes: 0, ..Default::default() };
     let options = Options {
+        authority: cluster::AuthoritySetup::default(),
         data,
         server,
         acl: Acl::Off,

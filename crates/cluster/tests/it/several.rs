@@ -115,6 +115,7 @@ async fn start(
         },
     };
     let options = Options {
+        authority: cluster::AuthoritySetup::default(),
         format: catalog::format::FORMAT,
         data: Some(data.to_owned()),
         server: ServerRow { node, port, version: "1.22.0".into() },

@@ -11,6 +11,7 @@ pub mod child;
 pub mod client;
 mod completion;
 mod config;
+mod connect;
 mod converge;
 mod dev;
 mod drain;
@@ -91,6 +92,8 @@ enum Command {
     Completion(completion::Completion),
     /// Store, read and delete config entries, which have no effect
     Config(config::Config),
+    /// Inspect and change the certificate authority of the cluster
+    Connect(connect::Connect),
     /// Wait until DNS and all sinks have applied the catalog
     Converge(converge::Converge),
     /// Run one or more servers with a sample service, without configuration
@@ -173,6 +176,7 @@ impl Command {
             Command::Catalog(command) => command.run(),
             Command::Completion(command) => command.run(tree(invoked_as), invoked_as),
             Command::Config(command) => command.run(),
+            Command::Connect(command) => command.run(),
             Command::Converge(command) => command.run(),
             Command::Drain(command) => command.run(),
             Command::Event(command) => command.run(),

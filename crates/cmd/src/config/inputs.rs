@@ -173,6 +173,7 @@ impl Inputs {
             bail!("{}", complaints::together(all.complaints));
         }
         let mut config = super::Config { access, ..resolved? };
+        config.connect.read(&all.guards, &mut all.warnings);
         let mesos = own.mesos_dns.as_ref().map(|block| &block.zone.domain);
         let domains = [Some(&config.dns.domain), config.dns.alt_domain.as_ref(), mesos];
         let domains: Vec<&str> = domains.into_iter().flatten().map(String::as_str).collect();

@@ -71,7 +71,6 @@ pub(super) const LATER: &[&str] = &[
     "cache",
     "cloud",
     "config_entries",
-    "connect",
     "default_intention_policy",
     "disable_anonymous_signature",
     "disable_host_node_id",
@@ -132,7 +131,7 @@ pub(super) const LATER: &[&str] = &[
     "xds",
 ];
 
-/// The keys of access control, which `acl` reads.
+/// The keys of access control, which `acl` reads, and the block that `connect` reads.
 pub(super) const ACCESS: &[&str] = &[
     "acl",
     "acl_agent_master_token",
@@ -146,6 +145,7 @@ pub(super) const ACCESS: &[&str] = &[
     "acl_token",
     "acl_ttl",
     "audit",
+    "connect",
 ];
 
 /// Keys that can enable protection. If `protection` finds that they do, the agent does not start.

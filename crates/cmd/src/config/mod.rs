@@ -10,6 +10,7 @@ mod block;
 mod blocks;
 pub mod cloud_map;
 mod complaints;
+mod connect;
 mod definitions;
 mod inputs;
 mod keys;

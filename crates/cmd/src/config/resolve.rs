@@ -21,6 +21,8 @@ use uuid::Uuid;
 pub struct Config {
     /// Access control.
     pub access: super::AccessControl,
+    /// The certificate authority.
+    pub connect: super::connect::Connect,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
     /// The file for the process id.
@@ -206,6 +208,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
     }
     Ok(Config {
         access: super::AccessControl::default(),
+        connect: super::connect::Connect::by_default(dev),
         warnings: warnings(&raw, &name, dev),
         members,
         server,

@@ -113,7 +113,9 @@ pub async fn start(
     let (acl, initial_management) = (config.access.acl, config.access.initial_management.clone());
     let acl_setup =
         cluster::AclSetup { datacenter: config.datacenter.as_str().into(), initial_management };
+    let authority = authority(config);
     let options = cluster::Options {
+        authority,
         data,
         server,
         acl,
@@ -124,6 +126,16 @@ pub async fn start(
         network,
     };
     Ok(Role::Server(cluster::start(options).await?))
+}
+
+fn authority(config: &Config) -> cluster::AuthoritySetup {
+    cluster::AuthoritySetup {
+        is_enabled: config.connect.is_enabled,
+        datacenter: config.datacenter.clone(),
+        domain: config.dns.domain.clone(),
+        cluster_id: config.connect.cluster_id.clone(),
+        first: config.connect.first.clone(),
+    }
 }
 
 /// Calls the method of the same name of a server or a client agent.
@@ -170,6 +182,11 @@ impl Role {
         let this = self.clone();
         let run = async move { scheduled.run(this.backups(), this.ready()).await };
         Some(AbortOnDropHandle::new(tokio::spawn(run)))
+    }
+
+    /// The certificate authority.
+    pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
+        either!(self, certificates())
     }
 
     /// This node's gossip; `None` on a server without a port for it.

@@ -2,8 +2,7 @@
 //!
 //! Nothing can be stored behind them. So lists are empty and single objects are not found, as in a new Consul
 //! cluster. Everything else gets a 501: clients print its text and do not mistake it for a missing object
-//! (404), and Go's retrying client repeats all other 5xx. The errors for the mesh are those of a Consul
-//! without `connect`.
+//! (404), and Go's retrying client repeats all other 5xx.
 
 use super::catalog::empty_list;
 use crate::answer::Answer;
@@ -16,11 +15,6 @@ use model::Index;
 pub async fn unsupported(call: Call) -> Result<Answer, Problem> {
     let path = call.request.head.uri.path();
     Err(Problem::Unsupported(format!("{path} is not supported by this version")))
-}
-
-/// The response to requests that need the mesh's certificates.
-pub async fn no_mesh(_: Call) -> Result<Answer, Problem> {
-    Err(Problem::invalid("Connect must be enabled in order to use this endpoint"))
 }
 
 /// Lists that are always empty: peerings, exported services.

@@ -228,6 +228,23 @@ pub async fn check(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::json(&value!({ "Allowed": first.is_none_or(|of| of["Action"] == "allow") })))
 }
 
+/// The intention that decides about a connection, whether or not the caller may read it.
+pub(super) async fn deciding(
+    call: &Call,
+    source: &str,
+    destination: &str,
+) -> Result<Option<Value>, Problem> {
+    let (reader, tenant) = (&*call.here().reader, call.authorizer().tenant());
+    let source = Named { peer: "", name: source };
+    let read = |view: &View| {
+        let rows = view.config_entries(tenant, INTENTIONS)?.value.into_iter();
+        let rows = rows.filter(|row| [destination, "*"].contains(&row.name.as_str()));
+        let matching = rows.flat_map(|row| of_entry(row)).filter(|of| source.matches_source(of));
+        Ok(matching.max_by_key(|of| of["Precedence"].as_i64()))
+    };
+    Ok(seams::evaluate(reader, reader.view(), call.context.settings.hold_limit, read).await?)
+}
+
 /// `GET exact`.
 pub async fn exact(call: Call) -> Result<Answer, Problem> {
     let (source, destination) = Named::pair(&call)?;

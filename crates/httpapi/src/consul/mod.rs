@@ -8,6 +8,7 @@ pub mod agent;
 pub mod autopilot;
 pub mod blocking;
 pub mod bodies;
+pub mod ca;
 pub mod catalog;
 mod checks;
 pub mod config;
@@ -90,6 +91,8 @@ impl Dialect for Consul {
             "/v1/status/leader"
                 | "/v1/status/peers"
                 | "/v1/catalog/datacenters"
+                | "/v1/connect/ca/roots"
+                | "/v1/agent/connect/ca/roots"
                 | "/v1/acl/bootstrap"
                 | "/v1/acl/login"
                 | "/v1/acl/replication"

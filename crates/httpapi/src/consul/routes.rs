@@ -3,7 +3,7 @@
 use super::blocking::ReadKind;
 use super::params::Enterprise::{self, Both, Partition, Unread};
 use super::{
-    absent, acl, agent, autopilot, catalog, config, coordinate, event, hashed, health, host,
+    absent, acl, agent, autopilot, ca, catalog, config, coordinate, event, hashed, health, host,
     intentions, keyring, kv, local_health, maintenance, members, metrics, operations, operator,
     query, register, session, snapshot, status, txn, ui,
 };
@@ -53,8 +53,6 @@ macro_rules! wait {
 const KEYRING: Handler = act!(keyring::keyring);
 /// This version does not support the endpoint.
 const UNSUPPORTED: Handler = act!(absent::unsupported);
-/// There is no service mesh.
-const NO_MESH: Handler = act!(absent::no_mesh);
 
 const CATALOG: &ReadKind = &ReadKind::Catalog;
 const CACHED: &ReadKind = &ReadKind::Cached;
@@ -106,6 +104,11 @@ pub static ROUTES: &[Route] = &[
     route("/v1/catalog/node-services/", Both, Read, &[(Get, read(CATALOG, catalog::node_services))]),
     route("/v1/config", Both, Write, &[(Put, act!(config::put))]),
     route("/v1/config/", Both, Read, &[(Get, Handler::Read(config::READ)), (Delete, act!(config::delete))]),
+    route("/v1/agent/connect/authorize", Unread, Read, &[(Post, act!(ca::authorize::authorize))]),
+    route("/v1/agent/connect/ca/leaf/", Unread, Read, &[(Get, wait!(ca::leaf))]),
+    route("/v1/agent/connect/ca/roots", Unread, Read, &[(Get, wait!(ca::local_roots))]),
+    route("/v1/connect/ca/configuration", Unread, Read, &[(Get, act!(ca::configuration)), (Put, act!(ca::configure))]),
+    route("/v1/connect/ca/roots", Unread, Read, &[(Get, wait!(ca::roots))]),
     route("/v1/connect/intentions", Both, Read, &[(Get, read(PLAIN, intentions::list)), (Post, act!(intentions::write::create))]),
     route("/v1/connect/intentions/", Unread, Read, &[(Get, act!(intentions::by_id)), (Put, act!(intentions::write::update)), (Delete, act!(intentions::write::delete))]),
     route("/v1/connect/intentions/check", Both, Read, &[(Get, act!(intentions::check))]),
@@ -174,11 +177,6 @@ pub static ROUTES: &[Route] = &[
     route("/v1/acl/tokens", Unread, Bulk, &[(Get, Handler::Read(acl::reads::TOKENS))]),
     route("/v1/internal/acl/authorize", Unread, Write, &[(Post, act!(acl::authorize::authorize))]),
     // Disabled features.
-    route("/v1/agent/connect/authorize", Unread, Write, &[(Post, NO_MESH)]),
-    route("/v1/agent/connect/ca/leaf/", Unread, Read, &[(Get, NO_MESH)]),
-    route("/v1/agent/connect/ca/roots", Unread, Read, &[(Get, NO_MESH)]),
-    route("/v1/connect/ca/configuration", Unread, Read, &[(Get, NO_MESH), (Put, NO_MESH)]),
-    route("/v1/connect/ca/roots", Unread, Read, &[(Get, NO_MESH)]),
     // Features that are not supported yet. Reads return an empty result where that is correct, all else is
     // rejected.
     route("/v1/discovery-chain/", Unread, Read, &[(Get, UNSUPPORTED), (Post, UNSUPPORTED)]),

@@ -90,6 +90,7 @@ pub fn start_on(ports: Vec<Listener>, acl: Acl, change: impl FnOnce(&mut Context
         registrar: Arc::<FakeAgent>::clone(&agent),
         sources: None,
         sinks: None,
+        certificates: None,
         lifecycle: Arc::<FakeProcess>::clone(&process),
         meters: httpapi::Meters::default(),
         metrics: httpapi::Metrics::default(),

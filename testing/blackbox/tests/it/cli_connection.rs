@@ -178,7 +178,7 @@ fn an_unknown_command_exits_with_127_and_help_with_0() -> Result<()> {
 
 #[test]
 fn commands_of_absent_features_are_unknown() -> Result<()> {
-    let absent = ["exec", "debug", "connect", "intention", "peering"];
+    let absent = ["exec", "debug", "intention", "peering"];
     for command in absent {
         let ran = Cli::new().run(&[command, "-h"])?;
         ensure!(ran.code == 127 && ran.out.is_empty(), "{command}: {ran:?}");

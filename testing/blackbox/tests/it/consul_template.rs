@@ -196,3 +196,21 @@ fn with_deduplication_one_process_queries_and_both_write() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_certificate_and_the_roots_follow_a_rotation() -> Result<()> {
+    let test = "a_certificate_and_the_roots_follow_a_rotation";
+    let server = Launch::dev().start()?;
+    let text = "{{ range caRoots }}{{ .RootCertPEM }}{{ end }}{{ with caLeaf \"web\" }}{{ .CertPEM }}{{ end }}";
+    let Some(template) = Template::start(test, &server, text, &[])? else { return Ok(()) };
+    let mut http = server.client();
+    for config in [json!({}), json!({ "Rotate": true })] {
+        http.put_ok("/v1/connect/ca/configuration", json!({ "Config": config }).to_string())?;
+        let roots = http.get_json("/v1/connect/ca/roots")?["Roots"].take();
+        let leaf = http.get_json("/v1/agent/connect/ca/leaf/web")?["CertPEM"].take();
+        let all =
+            roots.as_array().into_iter().flatten().map(|root| &root["RootCert"]).chain([&leaf]);
+        template.comes_to("it is written", &all.filter_map(Value::as_str).collect::<String>())?;
+    }
+    Ok(())
+}

@@ -28,6 +28,7 @@ mod bad_dns;
 mod bad_http;
 mod blocking;
 mod catalog_api;
+mod certificates;
 mod cli_agent;
 mod cli_catalog;
 mod cli_connection;

@@ -171,3 +171,9 @@ fn data_of_format_11_is_served_unchanged_to_its_token_only() -> Result<()> {
 fn data_of_format_10_is_served_unchanged_with_the_configuration_of_autopilot() -> Result<()> {
     check(10).map(drop)
 }
+
+/// Its authority has two roots, and the key of the active one is not part of the fixture.
+#[test]
+fn data_of_format_13_is_served_unchanged_with_the_roots_of_its_authority() -> Result<()> {
+    check_with(13, "connect { enabled = true }").map(drop)
+}

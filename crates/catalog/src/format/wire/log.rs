@@ -43,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -109,6 +109,9 @@ pub(in crate::format) enum CommandKind {
     /// Since format 10.
     #[prost(message, tag = "28")]
     PutAutopilot(Box<super::autopilot::Change>),
+    /// Since format 13.
+    #[prost(message, tag = "40")]
+    PutAuthority(Box<super::authority::Change>),
     /// Since format 11.
     #[prost(message, tag = "30")]
     Acl(Box<super::acl::Change>),

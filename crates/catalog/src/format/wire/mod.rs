@@ -6,6 +6,7 @@
 //! every server.
 
 pub(super) mod acl;
+pub(super) mod authority;
 pub(super) mod autopilot;
 pub(super) mod cloud_map;
 mod log;

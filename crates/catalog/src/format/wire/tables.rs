@@ -98,7 +98,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -164,6 +164,9 @@ pub(in crate::format) enum Claim {
     /// Since format 10.
     #[prost(message, tag = "23")]
     Autopilot(Box<super::autopilot::Configuration>),
+    /// Since format 13.
+    #[prost(message, tag = "40")]
+    Authority(Box<super::authority::Authority>),
     /// Since format 11, like the next one.
     #[prost(message, tag = "24")]
     Acl(Box<super::acl::Object>),
@@ -212,6 +215,7 @@ claims! {
     Arc<model::NodeCoordinate>: Coordinate(it) = (&**it).into(), it.try_into().map(Arc::new);
     model::Nanos: Nanos(time) = time.0, Ok(model::Nanos(time));
     crate::vip::Assignment: VipAddress(it) = it.into(), it.try_into();
+    model::authority::Authority: Authority(it) = Box::new(it.into()), Ok((*it).into());
     model::Autopilot: Autopilot(it) = Box::new(it.into()), Ok((*it).into());
     Index: NodeMark(index) = index.0, Ok(Index(index));
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));

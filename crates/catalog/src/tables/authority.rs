@@ -1,0 +1,68 @@
+//! The certificate authority: one row for the whole cluster, without private keys.
+//!
+//! The row exists only after the authority was first used, so that a cluster without it keeps its format.
+
+use super::rows::Rows;
+use crate::entry::Reply;
+use crate::state::{State, Tx};
+use crate::{Held, Interest, View, Watch};
+use model::authority::Authority;
+use model::{Index, Row};
+use std::sync::Arc;
+
+/// The table.
+pub(crate) struct Table;
+
+impl Rows for Table {
+    type Key = ();
+    type Row = Arc<Row<Authority>>;
+    const COUNTED: Option<&'static str> = None;
+
+    fn get(state: &State, (): &()) -> Option<Self::Row> {
+        state.authority.clone()
+    }
+
+    fn put(state: &mut State, (): &(), row: Option<Self::Row>) {
+        state.authority = row;
+    }
+
+    fn all(state: &State) -> impl Iterator<Item = ((), Self::Row)> {
+        state.authority.iter().map(|row| ((), Arc::clone(row)))
+    }
+
+    fn count(state: &State) -> usize {
+        state.authority.iter().count()
+    }
+
+    fn weight((): &(), row: Option<&Self::Row>) -> u64 {
+        row.map_or(0, |row| {
+            let roots =
+                row.roots.iter().map(|root| root.certificate.len() + root.cross_signed.len());
+            (row.settings.shown.len() + roots.sum::<usize>()) as u64
+        })
+    }
+}
+
+impl View {
+    /// The certificate authority; `None` before its first use.
+    pub fn authority(&self) -> Held<Option<&Arc<Row<Authority>>>> {
+        self.holds(|| Interest::Authority)?;
+        Ok(self.state().authority.as_ref())
+    }
+}
+
+impl Tx<'_> {
+    /// Replaces the authority if it was last modified at `unchanged`, or creates it if that is 0.
+    pub fn put_authority(&mut self, mut claim: Authority, unchanged: Index) -> Reply {
+        let old = self.state.authority.clone();
+        if old.as_ref().map_or(Index(0), |row| row.modified) != unchanged {
+            return Reply::ConditionFailed;
+        }
+        let new = claim.roots.iter_mut().filter(|root| root.created == Index(0));
+        new.for_each(|root| root.created = self.index);
+        let row = self.row(claim, old.as_deref());
+        self.write::<Table>(&(), Some(Arc::new(row)));
+        self.touched.touch(Watch::Authority);
+        Reply::Done
+    }
+}

@@ -1,0 +1,53 @@
+//! The certificate authority keeps its bytes, and raises the format only when it exists.
+
+use crate::bytes::{load, save};
+use crate::golden::check_bytes;
+use crate::samples::entry;
+use catalog::format::{decode_entry, encode_entry, format_of};
+use catalog::{Command, Entry, View, apply};
+use model::Index;
+use model::authority::{Authority, KeyKind, Root, Settings};
+
+fn put(unchanged: u64) -> Entry {
+    let old = Root {
+        id: "0a:0b".into(),
+        certificate: "root".into(),
+        cross_signed: "cross".into(),
+        key: "0c0d".into(),
+        key_id: "0e:0f".into(),
+        key_kind: KeyKind { is_rsa: true, bits: 2048 },
+        serial: 7,
+        not_before: 100,
+        not_after: 900,
+        longest_leaf: 60,
+        listed_until: Some(500),
+        created: Index(2),
+    };
+    let new = Root { listed_until: None, created: Index(0), ..old.clone() };
+    let settings = Settings { key_kind: old.key_kind, is_forced: true, ..Settings::default() };
+    let authority = Authority { cluster_id: "id".into(), roots: vec![old, new], settings };
+    Entry {
+        request: None,
+        ..entry(vec![Command::PutAuthority(Box::new(authority), Index(unchanged))])
+    }
+}
+
+#[test]
+fn the_entry_and_the_snapshot_keep_their_bytes() {
+    let bytes = encode_entry(&put(4));
+    check_bytes(13, "entry-put-authority.bin", &bytes);
+    assert_eq!(decode_entry(&bytes), Ok(put(4)));
+    let view = apply(&View::default(), [(Index(4), put(0)), (Index(5), put(4))]).view;
+    let bytes = save(&view);
+    check_bytes(13, "snapshot.bin", &bytes);
+    assert_eq!(&load(&bytes).expect("read"), view.state());
+}
+
+#[test]
+fn of_two_servers_that_create_the_authority_only_the_first_succeeds() {
+    let view = apply(&View::default(), [(Index(3), put(1))]).view;
+    assert_eq!((view.authority(), format_of(&save(&view))), (Ok(None), 1));
+    let view = apply(&view, [(Index(4), put(0)), (Index(5), put(0))]).view;
+    let row = view.authority().expect("held").expect("created");
+    assert_eq!([row.modified, row.roots[0].created, row.roots[1].created], [4, 2, 4].map(Index));
+}

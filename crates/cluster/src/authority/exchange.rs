@@ -1,0 +1,140 @@
+//! How the key of a root reaches the other servers.
+//!
+//! A key is never the response to a request, because client agents can send requests to the same port. A server that
+//! lacks one names itself, and the holder connects to the address that the log has for that server.
+
+use super::keys::Keys;
+use crate::membership::all;
+use crate::network::{Handler, Kind, Messenger};
+use bytes::Bytes;
+use consensus::{Consensus, Server};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use pki::Key;
+use prost::Message;
+use seams::BoxFuture;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::warn;
+
+/// How long another server may take to store a key, or to send one.
+const CALL_LIMIT: Duration = Duration::from_secs(4);
+
+/// The responses, each one byte: the key was stored or sent, the server does not have it, or it failed.
+const DONE: u8 = 1;
+const MISSING: u8 = 2;
+const FAILED: u8 = 3;
+
+/// A key to store, or else a request to send one to a server.
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+struct Request {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(string, tag = "2")]
+    wanted: String,
+    #[prost(uint64, tag = "3")]
+    by: u64,
+}
+
+/// Why a key did not arrive.
+pub(super) enum NotFetched {
+    /// All servers have responded that they do not have it.
+    Lost,
+    /// The servers at these addresses may have it.
+    Unreached(Vec<String>),
+}
+
+/// The keys of this server, and its connections to the others.
+#[derive(Clone)]
+pub(crate) struct Exchange {
+    pub(super) keys: Arc<Keys>,
+    pub(super) consensus: Consensus,
+    pub(super) messenger: Option<Arc<dyn Messenger>>,
+}
+
+impl Exchange {
+    fn call(&self, to: &Server, request: &Request) -> impl Future<Output = u8> + use<> {
+        let request = Bytes::from(request.encode_to_vec());
+        let call = self.messenger.as_ref().map(|it| it.call(to.clone(), Kind::RootKey, request));
+        async move {
+            let Some(call) = call else { return FAILED };
+            let response = tokio::time::timeout(CALL_LIMIT, call).await.ok().and_then(Result::ok);
+            response.and_then(|bytes| bytes.first().copied()).unwrap_or(FAILED)
+        }
+    }
+
+    async fn store(&self, key: Key) -> Result<(), String> {
+        let keys = Arc::clone(&self.keys);
+        let added = tokio::task::spawn_blocking(move || keys.add(&key)).await;
+        added
+            .map_err(|error| error.to_string())?
+            .map_err(|error| format!("cannot store the key of the root: {error}"))
+    }
+
+    /// Stores a key here and on a majority of the voters, so that it survives whatever the log survives. The others
+    /// fetch it when they apply its root.
+    pub(super) async fn spread(&self, key: Key) -> Result<(), String> {
+        let request = Request { key: key.pem(), ..Request::default() };
+        self.store(key).await?;
+        let status = self.consensus.status();
+        let others = status.voters.iter().filter(|server| server.id != status.node_id);
+        let mut calls: FuturesUnordered<_> = others.map(|to| self.call(to, &request)).collect();
+        let (voters, mut holders) = (status.voters.len(), status.voters.len() - calls.len());
+        while holders <= voters / 2 {
+            let Some(response) = calls.next().await else {
+                return Err(format!(
+                    "only {holders} of {voters} servers have stored the key of the new root, so nothing was changed; \
+                     start or upgrade the others"
+                ));
+            };
+            holders += usize::from(response == DONE);
+        }
+        Ok(())
+    }
+
+    /// A key as PEM: from this server's own, or from another server.
+    pub(super) async fn fetch(&self, name: &str) -> Result<String, NotFetched> {
+        if let Some(key) = self.keys.get(name) {
+            return Ok(key);
+        }
+        let status = self.consensus.status();
+        let request =
+            &Request { wanted: name.to_owned(), by: status.node_id, ..Request::default() };
+        let others = all(&status).filter(|server| server.id != status.node_id).cloned();
+        let call = |to: Server| async move { (self.call(&to, request).await, to.address) };
+        let mut calls: FuturesUnordered<_> = others.map(call).collect();
+        let mut unreached = Vec::new();
+        while let Some((response, address)) = calls.next().await {
+            if let Some(key) = self.keys.get(name) {
+                return Ok(key);
+            }
+            unreached.extend((response != MISSING).then_some(address));
+        }
+        Err(if unreached.is_empty() { NotFetched::Lost } else { NotFetched::Unreached(unreached) })
+    }
+
+    async fn execute(&self, request: Request) -> u8 {
+        if request.wanted.is_empty() {
+            let Ok(key) = Key::from_pem(request.key.as_bytes()) else { return FAILED };
+            let stored =
+                self.store(key).await.inspect_err(|error| warn!(error, "key of a root not stored"));
+            return if stored.is_ok() { DONE } else { FAILED };
+        }
+        let Some(key) = self.keys.get(&request.wanted) else { return MISSING };
+        let to = all(&self.consensus.status()).find(|server| server.id == request.by).cloned();
+        match to {
+            Some(to) => self.call(&to, &Request { key, ..Request::default() }).await,
+            None => FAILED,
+        }
+    }
+}
+
+impl Handler for Exchange {
+    fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
+        let this = self.clone();
+        Box::pin(async move {
+            vec![this.execute(Request::decode(request).unwrap_or_default()).await].into()
+        })
+    }
+}

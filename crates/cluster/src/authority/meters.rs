@@ -1,0 +1,63 @@
+//! The metrics of the authority; `docs/manual/metrics.md` lists them.
+
+use super::{Local, Signer, seconds};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
+use std::fmt;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+impl Local {
+    /// Adds the metrics to a registry. A client agent has no signer.
+    pub fn register(self: &Arc<Self>, registry: &mut Registry, signer: Option<Arc<Signer>>) {
+        let help = "Certificates that this node has received from the authority";
+        registry.register("ca_certificates_issued", help, self.issued.clone());
+        let help = "Certificates that the authority could not sign for this node";
+        registry.register("ca_certificates_failed", help, self.failed.clone());
+        registry.register_collector(Box::new(Ends(Arc::clone(self), signer)));
+    }
+}
+
+/// The metrics that are read when they are scraped.
+struct Ends(Arc<Local>, Option<Arc<Signer>>);
+
+impl fmt::Debug for Ends {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Ends")
+    }
+}
+
+impl Collector for Ends {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let (view, now) = (self.0.reader.view(), SystemTime::now());
+        let root = view.authority().ok().flatten().and_then(|row| row.active());
+        let leaves = self.0.leaves();
+        let ends = leaves.values().filter_map(|it| it.issued.as_ref()).map(|it| it.not_after);
+        let leaf = ends.filter(|end| *end > now).min().map_or(0, seconds);
+        drop(leaves);
+        let is_missing = self.1.as_ref().is_some_and(|signer| signer.lacks_key());
+        for (name, help, value) in [
+            (
+                "ca_root_expiry_timestamp_seconds",
+                "When the active root ends; 0 without one",
+                root.map_or(0, |it| it.not_after),
+            ),
+            (
+                "ca_leaf_expiry_timestamp_seconds",
+                "When the first valid certificate of a service on this node ends; 0 without one",
+                leaf,
+            ),
+            (
+                "ca_root_key_missing",
+                "1 while this server lacks the key of the active root",
+                is_missing.into(),
+            ),
+        ] {
+            let gauge = ConstGauge::new(value);
+            gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,266 @@
+//! The certificate authority: roots in the catalog, their keys in files of the servers, and certificates whose keys stay
+//! on the node that requested them.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | what every node does: its cache of certificates, and when they are due | here |
+//! | what a server does: signing, rotating, keeping the active key | `signer` |
+//! | what a certificate states, and which names are refused | `terms` |
+//! | the next list of roots | `rotation` |
+//! | the files of the keys, and how keys reach other servers | `keys`, `exchange` |
+//! | the requests of client agents | `wire` |
+//!
+//! Decision 0029.
+
+mod exchange;
+mod keys;
+mod meters;
+mod rotation;
+mod signer;
+mod terms;
+pub(crate) mod wire;
+
+use catalog::Watch;
+use model::acl::Secret;
+use model::authority::Authority;
+use model::{Index, Row};
+use pki::{Algorithm, Certificate, Key};
+use prometheus_client::metrics::counter::Counter;
+use seams::{
+    AuthorityChange, BoxFuture, CertificateError, Certificates, Issued, NodeCertificate, Reader,
+};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tracing::warn;
+use wire::{Operation, Signed, Signing};
+
+pub(crate) use signer::Signer;
+
+/// The most services whose certificates a node caches. The one that was not requested for longest is dropped.
+const MOST_LEAVES: usize = 4096;
+
+/// The longest wait before the wall clock is read again; it may have jumped.
+const CLOCK_PERIOD: Duration = Duration::from_secs(60);
+
+/// The time after a failed renewal in which the old certificate is returned without another attempt.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// What a server needs for the authority.
+#[derive(Debug, Clone, Default)]
+pub struct AuthoritySetup {
+    /// Whether this server creates the authority at its first use, and signs.
+    pub is_enabled: bool,
+    /// This datacenter.
+    pub datacenter: String,
+    /// The DNS domain, for the names of nodes.
+    pub domain: String,
+    /// The first label of the trust domain; random if `None`.
+    pub cluster_id: Option<String>,
+    /// The configuration with which the authority is created.
+    pub first: AuthorityChange,
+}
+
+/// A server that signs: this process, or the one that this client agent follows.
+pub(crate) trait Server: Send + Sync {
+    /// The authority as this node has it, after it was created if necessary.
+    fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>>;
+
+    /// Executes a request. Afterwards this node has the authority of the response's index.
+    fn execute(&self, operation: Operation) -> BoxFuture<'_, Result<Signed, CertificateError>>;
+}
+
+/// The authority on one node.
+pub(crate) struct Local {
+    reader: Arc<dyn Reader>,
+    server: Arc<dyn Server>,
+    node: String,
+    leaves: Mutex<BTreeMap<String, Cached>>,
+    issued: Counter,
+    failed: Counter,
+}
+
+/// The certificate of a service.
+struct Cached {
+    /// Held during a renewal, so that concurrent requests get the same certificate. It has the time of the last failure.
+    renewing: Arc<tokio::sync::Mutex<Option<Instant>>>,
+    issued: Option<Arc<Issued>>,
+    used: Instant,
+}
+
+/// The wall clock in seconds since 1970.
+fn now() -> i64 {
+    seconds(SystemTime::now())
+}
+
+fn seconds(time: SystemTime) -> i64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs().cast_signed())
+}
+
+fn unavailable(error: impl ToString) -> CertificateError {
+    CertificateError::Unavailable(error.to_string())
+}
+
+fn refused(error: impl ToString) -> CertificateError {
+    CertificateError::Refused(error.to_string())
+}
+
+impl Local {
+    pub fn new(reader: Arc<dyn Reader>, server: Arc<dyn Server>, node: String) -> Arc<Local> {
+        let (leaves, issued, failed) = Default::default();
+        Arc::new(Local { reader, server, node, leaves, issued, failed })
+    }
+
+    fn leaves(&self) -> MutexGuard<'_, BTreeMap<String, Cached>> {
+        self.leaves.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes a key, and has a server sign it.
+    async fn issue(&self, signing: Signing) -> Result<Issued, CertificateError> {
+        let issued = async {
+            self.server.authority().await?;
+            let key = Key::generate(Algorithm::P256).map_err(unavailable)?;
+            let signing = Signing { public_key: key.public().der(), ..signing };
+            let Signed { chain, uri, root, index } =
+                self.server.execute(Operation::Sign(signing)).await?;
+            let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
+            let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
+            let (begin, not_after) = (SystemTime::now(), time(certificate.not_after));
+            // The serial number is random, so the nodes of a cluster renew at different times.
+            let share =
+                0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;
+            let kept = not_after.duration_since(begin).unwrap_or_default().mul_f64(share);
+            Ok(Issued {
+                chain,
+                key: Secret(key.pem().into()),
+                serial: pki::colon_hex(&certificate.serial),
+                uri,
+                not_before: time(certificate.not_before),
+                not_after,
+                renew_at: begin + kept.max(Duration::from_secs(1)),
+                root,
+                authority_index: Index(index),
+                index: self.reader.view().index(),
+            })
+        };
+        let issued = issued.await;
+        match &issued {
+            Ok(_) => _ = self.issued.inc(),
+            Err(CertificateError::Unavailable(_)) => _ = self.failed.inc(),
+            Err(_) => {}
+        }
+        issued
+    }
+
+    fn is_due(&self, issued: &Issued) -> bool {
+        let view = self.reader.view();
+        let is_replaced = view.authority().is_ok_and(|row| {
+            row.and_then(|row| row.active()).is_none_or(|root| root.id.as_str() != issued.root)
+        });
+        SystemTime::now() >= issued.renew_at
+            || is_replaced && view.index() >= issued.authority_index
+    }
+
+    /// The lock of a service's entry, which is added if necessary.
+    fn entry(&self, service: &str) -> Arc<tokio::sync::Mutex<Option<Instant>>> {
+        let mut leaves = self.leaves();
+        if leaves.len() >= MOST_LEAVES && !leaves.contains_key(service) {
+            let oldest = leaves.iter().min_by_key(|(_, it)| it.used).map(|(name, _)| name.clone());
+            leaves.remove(&oldest.unwrap_or_default());
+        }
+        let new = || Cached { renewing: Arc::default(), issued: None, used: Instant::now() };
+        let cached = leaves.entry(service.to_owned()).or_insert_with(new);
+        cached.used = Instant::now();
+        Arc::clone(&cached.renewing)
+    }
+
+    async fn cached_leaf(&self, service: &str) -> Result<(Arc<Issued>, bool), CertificateError> {
+        terms::check_name("service", service)?;
+        let renewing = self.entry(service);
+        let mut failed_at = renewing.lock().await;
+        let old = self.leaves().get(service).and_then(|cached| cached.issued.clone());
+        let valid = old.clone().filter(|old| SystemTime::now() < old.not_after);
+        let has_just_failed = failed_at.is_some_and(|at| at.elapsed() < RETRY);
+        if let Some(valid) = valid.clone().filter(|it| has_just_failed || !self.is_due(it)) {
+            return Ok((valid, true));
+        }
+        match self.issue(Signing { service: service.to_owned(), ..Signing::default() }).await {
+            Ok(mut new) => {
+                new.index = new.index.max(Index(old.map_or(0, |old| old.index.0) + 1));
+                let new = Arc::new(new);
+                if let Some(cached) = self.leaves().get_mut(service) {
+                    cached.issued = Some(Arc::clone(&new));
+                }
+                *failed_at = None;
+                Ok((new, false))
+            }
+            Err(error) => {
+                let valid = valid.ok_or_else(|| error.clone())?;
+                if failed_at.replace(Instant::now()).is_none() {
+                    warn!(service, %error, "certificate not renewed; the old one is still valid");
+                }
+                Ok((valid, true))
+            }
+        }
+    }
+}
+
+impl Certificates for Local {
+    fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>> {
+        self.server.authority()
+    }
+
+    fn roots_changed(&self, since: Index) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let changes = self.reader.subscribe(&[Watch::Authority]);
+            let modified = || self.reader.view().authority().map(|row| row.map(|row| row.modified));
+            // A client agent that does not hold the authority knows of no change.
+            while modified().ok().is_none_or(|index| index == Some(since)) {
+                changes.changed().await;
+            }
+        })
+    }
+
+    fn configure(&self, change: AuthorityChange) -> BoxFuture<'_, Result<(), CertificateError>> {
+        Box::pin(async move {
+            self.server.authority().await?;
+            self.server.execute(Operation::Configure(change.into())).await.map(drop)
+        })
+    }
+
+    fn leaf<'c>(
+        &'c self,
+        service: &'c str,
+    ) -> BoxFuture<'c, Result<(Arc<Issued>, bool), CertificateError>> {
+        Box::pin(self.cached_leaf(service))
+    }
+
+    fn due<'c>(&'c self, issued: &'c Issued) -> BoxFuture<'c, ()> {
+        Box::pin(async move {
+            let changes = self.reader.subscribe(&[Watch::Authority]);
+            while !self.is_due(issued) {
+                let left = issued.renew_at.duration_since(SystemTime::now()).unwrap_or_default();
+                _ = tokio::time::timeout(left.min(CLOCK_PERIOD), changes.changed()).await;
+            }
+        })
+    }
+
+    fn node(
+        &self,
+        dns_names: Vec<String>,
+        addresses: Vec<IpAddr>,
+    ) -> BoxFuture<'_, Result<NodeCertificate, CertificateError>> {
+        Box::pin(async move {
+            let addresses = addresses.iter().map(ToString::to_string).collect();
+            let signing =
+                Signing { node: self.node.clone(), dns_names, addresses, ..Signing::default() };
+            let issued = self.issue(signing).await?;
+            let authority = self.server.authority().await?;
+            let roots = authority.roots.iter().map(|root| root.certificate.as_str()).collect();
+            // If the root was replaced meanwhile, the caller is notified at once.
+            let roots_index = authority.modified.min(issued.authority_index);
+            Ok(NodeCertificate { issued, roots, roots_index })
+        })
+    }
+}

@@ -1,0 +1,183 @@
+//! The authority after a change of its configuration. Pure, except for random numbers.
+//!
+//! A replaced root signs the new one, so that clients which know only the old root accept new certificates. It stays
+//! in the list for twice the longest lifetime of the certificates that it has signed.
+
+use super::keys::name_of;
+use super::{refused, unavailable};
+use model::authority::{Authority, KeyKind, Root};
+use pki::{Algorithm, Certificate, Issuer, Key, Purpose, Terms};
+use seams::{AuthorityChange, CertificateError};
+
+/// The most roots in the list. A rotation beyond it is refused, or removes the oldest if it is forced.
+const MOST_ROOTS: usize = 16;
+
+/// A certificate is valid this long before it was made, for machines whose clocks are behind.
+pub(super) const BACKDATED_SECONDS: i64 = 60;
+
+/// The key of the active root: it is here, or the error says why not.
+pub(super) type Active<'a> = Result<&'a Issuer, CertificateError>;
+
+/// The next authority, and the key of its active root if the servers may not have it yet.
+pub(super) fn next(
+    mut authority: Authority,
+    change: &AuthorityChange,
+    active: Active<'_>,
+    now: i64,
+) -> Result<(Authority, Option<Key>), CertificateError> {
+    let invalid = |field: &'static str| move |error| refused(format!("{field}: {error}"));
+    let key = change.key.as_ref().map(|key| Key::from_pem(key.0.as_bytes()));
+    let key = key.transpose().map_err(invalid("PrivateKey"))?;
+    let given = change.root.as_ref().map(|root| Certificate::from_pem(root.as_bytes()));
+    let given = given.transpose().map_err(invalid("RootCert"))?;
+    let settings = &change.settings;
+    let keeps_root = authority.active().is_some_and(|root| {
+        let is_same = match &key {
+            Some(key) => name_of(key) == root.key.as_str(),
+            None => {
+                settings.key_kind == authority.settings.key_kind
+                    && (active.is_ok() || !settings.is_forced)
+            }
+        };
+        is_same
+            && !change.rotates
+            && given.as_ref().is_none_or(|it| it.fingerprint() == root.id.as_str())
+    });
+    authority.settings = settings.clone();
+    if let Some(root) = authority.roots.last_mut().filter(|_| keeps_root) {
+        root.longest_leaf = root.longest_leaf.max(settings.leaf_lifetime);
+        return Ok((authority, key));
+    }
+    let new = match (given, key) {
+        (Some(_), None) => return Err(refused("RootCert needs its PrivateKey")),
+        (Some(root), Some(_)) if !(root.not_before..root.not_after).contains(&now) => {
+            return Err(refused("RootCert: the certificate is not valid now"));
+        }
+        (Some(root), Some(key)) => Issuer::new(root, key).map_err(invalid("RootCert"))?,
+        (None, key) => {
+            let key = key.map_or_else(|| Key::generate(algorithm(settings.key_kind)), Ok);
+            let terms = terms(&authority, now, now.saturating_add(settings.root_lifetime))?;
+            Issuer::root(&terms, key.map_err(unavailable)?).map_err(invalid("RootCertTTL"))?
+        }
+    };
+    let mut root = describe(&new, settings.leaf_lifetime);
+    if let Some(old) = authority.roots.last_mut() {
+        let until = now + 2 * old.longest_leaf;
+        old.listed_until = Some(until);
+        if !settings.is_forced {
+            // Certificates that are signed until then contain it.
+            let terms = terms(&authority, now, until + settings.leaf_lifetime)?;
+            root.cross_signed =
+                active?.cross_sign(&terms, new.certificate()).map_err(unavailable)?.pem().into();
+        }
+    }
+    authority.roots.retain(|old| old.id != root.id);
+    if authority.roots.len() >= MOST_ROOTS {
+        if !settings.is_forced {
+            return Err(refused(format!(
+                "the authority has {MOST_ROOTS} roots; wait until the oldest is removed, or set ForceWithoutCrossSigning to remove it now"
+            )));
+        }
+        authority.roots.remove(0);
+    }
+    authority.roots.push(root);
+    Ok((authority, Some(new.into_key())))
+}
+
+/// The authority without the roots whose time is over; `None` if there are none.
+pub(super) fn pruned(authority: &Authority, now: i64) -> Option<Authority> {
+    let mut next = Authority { roots: Vec::new(), ..authority.clone() };
+    let mut follows_removed = false;
+    for root in &authority.roots {
+        let is_over = root.listed_until.is_some_and(|until| until <= now);
+        if !is_over {
+            let cross_signed = if follows_removed { "".into() } else { root.cross_signed.clone() };
+            next.roots.push(Root { cross_signed, ..root.clone() });
+        }
+        follows_removed = is_over;
+    }
+    (next.roots.len() < authority.roots.len()).then_some(next)
+}
+
+fn algorithm(kind: KeyKind) -> Algorithm {
+    match (kind.is_rsa, kind.bits) {
+        (true, 4096) => Algorithm::Rsa4096,
+        (true, _) => Algorithm::Rsa2048,
+        (false, 384) => Algorithm::P384,
+        (false, 521) => Algorithm::P521,
+        (false, _) => Algorithm::P256,
+    }
+}
+
+fn terms(authority: &Authority, now: i64, not_after: i64) -> Result<Terms, CertificateError> {
+    // 53 bits, because clients read `SerialNumber` as a number of JSON.
+    let serial = (pki::random_serial().map_err(unavailable)? >> 75).max(1);
+    Ok(Terms {
+        common_name: format!("Consul CA {serial}"),
+        serial,
+        not_before: now - BACKDATED_SECONDS,
+        not_after,
+        uri: Some(format!("spiffe://{}", authority.trust_domain())),
+        purpose: Purpose::Authority { permitted: Vec::new() },
+        ..Terms::default()
+    })
+}
+
+fn describe(issuer: &Issuer, longest_leaf: i64) -> Root {
+    let (certificate, (is_rsa, bits)) = (issuer.certificate(), issuer.key().public().size());
+    Root {
+        id: certificate.fingerprint().into(),
+        certificate: certificate.pem().into(),
+        key: name_of(issuer.key()).into(),
+        key_id: pki::colon_hex(&certificate.key_id).into(),
+        key_kind: KeyKind { is_rsa, bits },
+        serial: certificate.serial.iter().fold(0, |sum, &byte| sum << 8 | u64::from(byte)),
+        not_before: certificate.not_before,
+        not_after: certificate.not_after,
+        longest_leaf,
+        ..Root::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::authority::Settings;
+
+    const NOW: i64 = 1_800_000_000;
+
+    fn change(leaf_lifetime: i64, rotates: bool, is_forced: bool) -> AuthorityChange {
+        let settings = Settings { leaf_lifetime, is_forced, ..Settings::default() };
+        AuthorityChange { settings, rotates, ..AuthorityChange::default() }
+    }
+
+    fn lost() -> Active<'static> {
+        Err(unavailable("lost"))
+    }
+
+    #[test]
+    fn a_replaced_root_is_listed_until_its_longest_certificates_have_ended() {
+        let (first, key) =
+            next(Authority::default(), &change(900, false, false), lost(), NOW).unwrap();
+        let certificate = Certificate::from_pem(first.roots[0].certificate.as_bytes()).unwrap();
+        let issuer = Issuer::new(certificate, key.unwrap()).unwrap();
+        let (shorter, _) = next(first, &change(10, false, false), Ok(&issuer), NOW).unwrap();
+        let (rotated, _) = next(shorter, &change(10, true, false), Ok(&issuer), NOW).unwrap();
+        assert!(rotated.roots.len() == 2 && !rotated.roots[1].cross_signed.is_empty());
+        assert_eq!(pruned(&rotated, NOW + 1799), None);
+        let left = pruned(&rotated, NOW + 1800).unwrap().roots;
+        assert_eq!(left, [Root { cross_signed: "".into(), ..rotated.roots[1].clone() }]);
+    }
+
+    #[test]
+    fn without_the_key_only_a_forced_change_rotates() {
+        let (mut authority, _) =
+            next(Authority::default(), &change(9, false, false), lost(), NOW).unwrap();
+        let error = next(authority.clone(), &change(9, true, false), lost(), NOW).unwrap_err();
+        assert_eq!(error, unavailable("lost"));
+        for count in 2..MOST_ROOTS + 3 {
+            authority = next(authority, &change(9, false, true), lost(), NOW).unwrap().0;
+            assert_eq!(authority.roots.len(), count.min(MOST_ROOTS));
+        }
+    }
+}

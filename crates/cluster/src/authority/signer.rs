@@ -1,0 +1,287 @@
+//! What a server does as the authority. Every server signs with its own copy of the key, also without a leader.
+
+use super::exchange::{Exchange, NotFetched};
+use super::keys::Keys;
+use super::rotation::{self, BACKDATED_SECONDS};
+use super::terms::{self, Requester};
+use super::wire::{Operation, Signed, Signing};
+use super::{AuthoritySetup, CLOCK_PERIOD, Server, now, refused, unavailable};
+use crate::network::{Handler, Messenger};
+use catalog::{Claim, Command, Outcome, Reply, Watch};
+use consensus::Consensus;
+use model::authority::{Authority, Root};
+use model::{Author, Index, Origin, Owner, Row, Tenant};
+use pki::{Certificate, Issuer, Key, PublicKey, Terms};
+use seams::{AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Proposal};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tracing::{error, info, warn};
+
+/// The time between two attempts to get a missing key, or to remove a root.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// From this many seconds before the end of the root, it is logged.
+const WARNING_SECONDS: i64 = 30 * 24 * 3600;
+
+/// A problem that lasts is logged this often.
+const REPORT_PERIOD: Duration = Duration::from_secs(3600);
+
+/// How often a change is computed again because another was committed first.
+const MOST_ATTEMPTS: usize = 4;
+
+const ROTATE: &str = "run `rutter connect ca rotate`";
+const FORCE: &str = "run `rutter connect ca rotate -force-without-cross-signing`";
+
+/// The authority on a server.
+pub(crate) struct Signer {
+    setup: AuthoritySetup,
+    access: CatalogAccess,
+    exchange: Exchange,
+    /// Held during a change, so that concurrent first requests make one key.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl Signer {
+    pub fn new(
+        setup: AuthoritySetup,
+        data: Option<PathBuf>,
+        access: CatalogAccess,
+        consensus: Consensus,
+        messenger: Option<Arc<dyn Messenger>>,
+    ) -> Arc<Signer> {
+        let exchange = Exchange { keys: Arc::new(Keys::open(data)), consensus, messenger };
+        Arc::new(Signer { setup, access, exchange, changing: Default::default() })
+    }
+
+    /// The authority for this node's own clients.
+    pub fn local(self: &Arc<Self>, node: String) -> Arc<super::Local> {
+        super::Local::new(Arc::clone(&self.access.reader), Arc::<Signer>::clone(self), node)
+    }
+
+    /// Handles the requests of other servers about keys.
+    pub fn key_handler(&self) -> Arc<dyn Handler> {
+        Arc::new(self.exchange.clone())
+    }
+
+    /// Whether there is an active root whose key is not here.
+    pub(super) fn lacks_key(&self) -> bool {
+        let lacks = |root: &Root| self.exchange.keys.get(&root.key).is_none();
+        self.stored().is_some_and(|row| row.active().is_some_and(lacks))
+    }
+
+    fn stored(&self) -> Option<Arc<Row<Authority>>> {
+        self.access.reader.view().authority().ok().flatten().cloned()
+    }
+
+    /// Executes the request of a client agent.
+    pub async fn for_agent(&self, operation: Operation) -> Result<Signed, CertificateError> {
+        self.carry_out(operation, Requester::Agent).await
+    }
+
+    async fn carry_out(
+        &self,
+        operation: Operation,
+        requester: Requester,
+    ) -> Result<Signed, CertificateError> {
+        let mut authority = self.created().await?;
+        match operation {
+            Operation::Create(()) => {}
+            Operation::Sign(signing) => return self.sign(&authority, &signing, requester).await,
+            Operation::Configure(change) => {
+                let change = change.read().ok_or_else(|| refused("unreadable settings"))?;
+                authority = self.change(Some(change)).await?;
+            }
+        }
+        Ok(Signed { index: authority.modified.0, ..Signed::default() })
+    }
+
+    async fn created(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
+        match self.stored() {
+            _ if !self.setup.is_enabled => Err(CertificateError::Disabled),
+            Some(row) => Ok(row),
+            None => self.change(None).await,
+        }
+    }
+
+    /// Makes a change; without one, only creates the authority.
+    async fn change(
+        &self,
+        change: Option<AuthorityChange>,
+    ) -> Result<Arc<Row<Authority>>, CertificateError> {
+        // Outside of the lock, so that requests without a leader fail together.
+        self.access.reader.current(Consistency::Default).await.map_err(unavailable)?;
+        let _changing = self.changing.lock().await;
+        for _ in 0..MOST_ATTEMPTS {
+            let old = self.stored();
+            let wanted = match (&old, &change) {
+                (Some(row), None) => return Ok(Arc::clone(row)),
+                (_, change) => change.as_ref().unwrap_or(&self.setup.first).clone(),
+            };
+            let unchanged = old.as_ref().map_or(Index(0), |row| row.modified);
+            if wanted.unchanged.is_some_and(|index| index != unchanged) {
+                return Err(refused(format!(
+                    "the configuration was modified at index {unchanged}; nothing was changed"
+                )));
+            }
+            let cluster_id =
+                self.setup.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
+            let empty = || Authority { cluster_id: cluster_id.into(), ..Authority::default() };
+            let before = old.map_or_else(empty, |row| row.claim.clone());
+            let (active, old_root) =
+                (self.issuer(&before).await, before.active().map(|it| it.id.clone()));
+            // An RSA key takes seconds.
+            let compute = move || {
+                rotation::next(before, &wanted, active.as_ref().map_err(Clone::clone), now())
+            };
+            let (next, key) = tokio::task::spawn_blocking(compute).await.map_err(unavailable)??;
+            if let Some(key) = key {
+                self.exchange.spread(key).await.map_err(unavailable)?;
+            }
+            let new_root =
+                next.active().map(|it| it.id.clone()).filter(|id| Some(id) != old_root.as_ref());
+            if let (true, Some(row)) = (self.write(next, unchanged).await?, self.stored()) {
+                new_root.inspect(|root| info!(%root, "the certificate authority has a new root"));
+                return Ok(row);
+            }
+        }
+        Err(unavailable(
+            "other changes of the authority were faster; nothing was changed, try again",
+        ))
+    }
+
+    /// Returns whether the authority was unchanged.
+    async fn write(
+        &self,
+        authority: Authority,
+        unchanged: Index,
+    ) -> Result<bool, CertificateError> {
+        // Not `Origin::Leader`: such writes are not forwarded, and any server may get the request.
+        let proposal = Proposal {
+            author: Author { actor: "authority".into(), origin: Origin::Http, ..Author::default() },
+            owner: Owner::leader(),
+            claim: Claim::Reconcile,
+            tenant: Tenant::DEFAULT,
+            request: None,
+            fence: None,
+            commands: vec![Command::PutAuthority(Box::new(authority), unchanged)],
+        };
+        let committed = self.access.writer.propose(proposal).await.map_err(unavailable)?;
+        self.access.reader.reached(committed.index).await;
+        match committed.outcome {
+            Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
+            Outcome::Refused(refusal) => Err(unavailable(refusal)),
+        }
+    }
+
+    /// The active root with its key.
+    async fn issuer(&self, authority: &Authority) -> Result<Issuer, CertificateError> {
+        let root = authority.active().ok_or_else(|| unavailable("the authority has no root"))?;
+        let key = self.exchange.fetch(&root.key).await.map_err(|cause| {
+            let file = format!("ca/{}.pem", root.key);
+            unavailable(match cause {
+                NotFetched::Lost => format!(
+                    "the key of the active root is lost: no server has {file} in its data directory, and snapshots do \
+                     not contain it. Put the file back and restart that server, or {FORCE}"
+                ),
+                NotFetched::Unreached(servers) => format!(
+                    "this server lacks the key of the active root ({file}), and did not get it from {}. Start them, or \
+                     if they are gone for good, {FORCE}",
+                    servers.join(", ")
+                ),
+            })
+        })?;
+        let certificate =
+            Certificate::from_pem(root.certificate.as_bytes()).map_err(unavailable)?;
+        Issuer::new(certificate, Key::from_pem(key.as_bytes()).map_err(unavailable)?)
+            .map_err(unavailable)
+    }
+
+    async fn sign(
+        &self,
+        authority: &Row<Authority>,
+        signing: &Signing,
+        requester: Requester,
+    ) -> Result<Signed, CertificateError> {
+        let names = terms::names(signing, requester, &self.setup, &authority.trust_domain())?;
+        let subject = PublicKey::from_der(&signing.public_key).map_err(refused)?;
+        let (issuer, now) = (self.issuer(authority).await?, now());
+        let Some(root) = authority.active().filter(|root| root.not_after > now) else {
+            return Err(unavailable(format!("the active root has expired; {ROTATE}")));
+        };
+        let terms = Terms {
+            serial: pki::random_serial().map_err(unavailable)?,
+            not_before: now - BACKDATED_SECONDS,
+            not_after: now.saturating_add(authority.settings.leaf_lifetime).min(root.not_after),
+            ..names
+        };
+        let chain =
+            issuer.sign(&terms, &subject).map_err(refused)?.pem() + root.cross_signed.as_str();
+        let uri = terms.uri.unwrap_or_default();
+        Ok(Signed { chain, uri, root: root.id.to_string(), index: authority.modified.0 })
+    }
+
+    /// For ever: gets the key of the active root, warns of its end, and as the leader removes former roots.
+    pub async fn maintain(self: Arc<Self>) {
+        let changes = self.access.reader.subscribe(&[Watch::Authority]);
+        let mut reported: Option<(Instant, String)> = None;
+        // Until then, the catalog may name a root that was replaced long ago.
+        self.exchange.consensus.caught_up().await;
+        loop {
+            let Some(authority) = self.stored() else {
+                changes.changed().await;
+                continue;
+            };
+            let missing = self.issuer(&authority).await.err().map(|error| error.to_string());
+            let left = authority.active().map_or(0, |root| root.not_after - now());
+            let ending = (left < WARNING_SECONDS).then(|| {
+                format!("the active root ends in {} days; {ROTATE}", left.max(0) / 86_400)
+            });
+            let pause = if missing.is_some() { RETRY } else { CLOCK_PERIOD };
+            let is_new = |text: &String| {
+                reported
+                    .as_ref()
+                    .is_none_or(|(at, last)| last != text || at.elapsed() > REPORT_PERIOD)
+            };
+            if let Some(error) = missing.clone().or(ending).filter(is_new) {
+                match missing {
+                    Some(_) => error!(error, "this server cannot sign certificates"),
+                    None => warn!(error, "the certificate authority needs a new root"),
+                }
+                reported = Some((Instant::now(), error));
+            }
+            let next_removal = self.prune(authority).await;
+            _ = tokio::time::timeout(next_removal.min(pause), changes.changed()).await;
+        }
+    }
+
+    /// Removes former roots and their keys. Returns the time until the next root is to be removed.
+    async fn prune(&self, authority: Arc<Row<Authority>>) -> Duration {
+        let is_leader = self.access.reader.leadership().is_leader;
+        if let Some(next) = rotation::pruned(&authority, now()).filter(|_| is_leader)
+            && let Err(error) = self.write(next, authority.modified).await
+        {
+            warn!(%error, "former roots not removed");
+        }
+        let first = authority.roots.iter().filter_map(|root| root.listed_until).min();
+        let keys = Arc::clone(&self.exchange.keys);
+        let prune = move || {
+            keys.prune(&authority.roots.iter().map(|it| it.key.as_str()).collect::<Vec<_>>())
+        };
+        _ = tokio::task::spawn_blocking(prune).await;
+        first.map_or(Duration::MAX, |until| match until - now() {
+            ..=0 => RETRY,
+            left => Duration::from_secs(left.unsigned_abs()),
+        })
+    }
+}
+
+impl Server for Signer {
+    fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>> {
+        Box::pin(self.created())
+    }
+
+    fn execute(&self, operation: Operation) -> BoxFuture<'_, Result<Signed, CertificateError>> {
+        Box::pin(self.carry_out(operation, Requester::Server))
+    }
+}

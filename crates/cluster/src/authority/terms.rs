@@ -1,0 +1,163 @@
+//! What the certificate of a service or a node states.
+//!
+//! | for | SPIFFE id after the trust domain | DNS names |
+//! |---|---|---|
+//! | a service | `/ns/default/dc/DC/svc/NAME` | none |
+//! | a client agent | `/agent/client/dc/DC/id/NODE` | `client.DC.DOMAIN`, `localhost`, the requested ones |
+//! | a server | `/agent/server/dc/DC` | `server.DC.DOMAIN`, `localhost`, the requested ones |
+//!
+//! Source: Consul, `agent/connect/uri_service.go`, `uri_agent.go` and `uri_server.go`.
+
+use super::wire::Signing;
+use super::{AuthoritySetup, refused};
+use pki::Terms;
+use seams::CertificateError;
+use std::net::{IpAddr, Ipv4Addr};
+
+/// The longest name of a service or a node, and the longest DNS name, in bytes.
+const LONGEST_NAME: usize = 256;
+
+/// The most DNS names and addresses that a node can request, together.
+const MOST_NAMES: usize = 128;
+
+/// The most characters of a common name (RFC 5280, appendix A.1).
+const LONGEST_COMMON_NAME: usize = 64;
+
+/// Who requests a certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Requester {
+    /// This server's own process.
+    Server,
+    /// Another process, over the network.
+    Agent,
+}
+
+/// Rejects a name that cannot be part of a SPIFFE id.
+pub(super) fn check_name(what: &str, name: &str) -> Result<(), CertificateError> {
+    match name {
+        _ if name.is_empty() || name.len() > LONGEST_NAME => {
+            Err(refused(format!("the name of a {what} has 1 to {LONGEST_NAME} bytes")))
+        }
+        "*" | "." | ".." => Err(refused(format!("{name:?} is not the name of a {what}"))),
+        _ => Ok(()),
+    }
+}
+
+/// The names in a certificate; the caller adds the serial number and the times.
+pub(super) fn names(
+    signing: &Signing,
+    requester: Requester,
+    setup: &AuthoritySetup,
+    trust_domain: &str,
+) -> Result<Terms, CertificateError> {
+    let (datacenter, domain) = (&setup.datacenter, setup.domain.trim_matches('.'));
+    let uri = |path: String| Some(format!("spiffe://{trust_domain}/{path}"));
+    if !signing.service.is_empty() {
+        check_name("service", &signing.service)?;
+        let service = segment(&signing.service);
+        // OpenSSL takes the common name for a host's if there is no DNS name. With a space it matches none.
+        let common_name = format!("Service {service}").chars().take(LONGEST_COMMON_NAME).collect();
+        let uri = uri(format!("ns/default/dc/{datacenter}/svc/{service}"));
+        return Ok(Terms { common_name, uri, ..Terms::default() });
+    }
+    check_name("node", &signing.node)?;
+    if signing.dns_names.len() + signing.addresses.len() > MOST_NAMES {
+        return Err(refused(format!(
+            "a certificate has at most {MOST_NAMES} additional names and addresses"
+        )));
+    }
+    let (role, path) = match requester {
+        Requester::Server => ("server", format!("agent/server/dc/{datacenter}")),
+        Requester::Agent => {
+            ("client", format!("agent/client/dc/{datacenter}/id/{}", segment(&signing.node)))
+        }
+    };
+    let common_name = format!("{role}.{datacenter}.{domain}");
+    let mut dns_names = vec![common_name.clone(), "localhost".to_owned()];
+    for name in &signing.dns_names {
+        check_name("host", name)?;
+        if requester == Requester::Agent && passes_for_server(name, domain) {
+            return Err(refused(format!(
+                "a client agent cannot have the name {name:?}, which could be that of a server"
+            )));
+        }
+        dns_names.extend((!dns_names.contains(name)).then(|| name.clone()));
+    }
+    let mut addresses = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
+    for text in &signing.addresses {
+        let address =
+            text.parse().map_err(|_| refused(format!("{text:?} is not an IP address")))?;
+        addresses.extend((!addresses.contains(&address)).then_some(address));
+    }
+    Ok(Terms { common_name, dns_names, addresses, uri: uri(path), ..Terms::default() })
+}
+
+/// Whether a name begins with `server.`, or matches `server.DC.DOMAIN` or `NODE.server.DC.DOMAIN` of any datacenter.
+fn passes_for_server(name: &str, domain: &str) -> bool {
+    let name = name.trim_matches('.').to_ascii_lowercase();
+    let inside = name.strip_suffix(&format!(".{}", domain.to_ascii_lowercase()));
+    name.starts_with("server.")
+        || inside.is_some_and(|it| it.contains('*') || it.split('.').rev().nth(1) == Some("server"))
+}
+
+/// A name as one segment of a URI's path.
+fn segment(name: &str) -> String {
+    let escaped = |byte: u8| match byte {
+        _ if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) => {
+            char::from(byte).to_string()
+        }
+        _ => format!("%{byte:02X}"),
+    };
+    name.bytes().map(escaped).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn terms(service: &str, name: &str, requester: Requester) -> Result<Terms, CertificateError> {
+        let setup = AuthoritySetup {
+            datacenter: "dc1".into(),
+            domain: "consul.".into(),
+            ..Default::default()
+        };
+        let (service, node, dns_names) = (service.into(), "n 1".into(), vec![name.into()]);
+        names(
+            &Signing { service, node, dns_names, ..Signing::default() },
+            requester,
+            &setup,
+            "t.consul",
+        )
+    }
+
+    #[test]
+    fn only_a_server_gets_a_name_of_a_server() {
+        for name in [
+            "server.dc1.consul",
+            "SERVER.dc2.consul.",
+            "a.server.dc1.consul",
+            "*.dc1.consul",
+            "s*.dc1.Consul",
+            "server.org",
+        ] {
+            assert!(terms("", name, Requester::Agent).is_err(), "{name}");
+            assert!(terms("", name, Requester::Server).is_ok(), "{name}");
+        }
+        let client = terms("", "*.example.com", Requester::Agent).unwrap();
+        assert_eq!(client.dns_names, ["client.dc1.consul", "localhost", "*.example.com"]);
+        assert_eq!(client.uri.unwrap(), "spiffe://t.consul/agent/client/dc/dc1/id/n%201");
+        let server = terms("", "localhost", Requester::Server).unwrap();
+        assert_eq!(server.dns_names, ["server.dc1.consul", "localhost"]);
+    }
+
+    #[test]
+    fn a_service_has_no_name_of_a_host_and_stays_in_its_segment() {
+        let service = terms("server.dc1.consul/../x", "localhost", Requester::Server).unwrap();
+        assert!(service.dns_names.is_empty() && service.addresses.is_empty());
+        assert!(service.common_name.contains(' '));
+        assert_eq!(
+            service.uri.unwrap(),
+            "spiffe://t.consul/ns/default/dc/dc1/svc/server.dc1.consul%2F..%2Fx"
+        );
+    }
+}

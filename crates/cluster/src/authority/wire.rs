@@ -1,0 +1,120 @@
+//! The requests of a node to a server that signs. None of the responses has a private key.
+
+use crate::agents::wire::{Cause, Failure};
+use catalog::format::{decode_authority_settings, encode_authority_settings};
+use model::Index;
+use model::acl::Secret;
+use prost::{Message, Oneof};
+use seams::{AuthorityChange, CertificateError};
+
+/// A request.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Request {
+    #[prost(oneof = "Operation", tags = "1, 2, 3")]
+    pub operation: Option<Operation>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(crate) enum Operation {
+    /// Creates the authority unless it exists.
+    #[prost(message, tag = "1")]
+    Create(()),
+    #[prost(message, tag = "2")]
+    Sign(Signing),
+    #[prost(message, tag = "3")]
+    Configure(Change),
+}
+
+/// Requests the certificate of a service, or that of a node if `service` is empty.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Signing {
+    #[prost(bytes = "vec", tag = "1")]
+    pub public_key: Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub service: String,
+    #[prost(string, tag = "3")]
+    pub node: String,
+    #[prost(string, repeated, tag = "4")]
+    pub dns_names: Vec<String>,
+    #[prost(string, repeated, tag = "5")]
+    pub addresses: Vec<String>,
+}
+
+/// An [`AuthorityChange`].
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+pub(crate) struct Change {
+    #[prost(bytes = "vec", tag = "1")]
+    settings: Vec<u8>,
+    #[prost(string, optional, tag = "2")]
+    key: Option<String>,
+    #[prost(string, optional, tag = "3")]
+    root: Option<String>,
+    #[prost(bool, tag = "4")]
+    rotates: bool,
+    #[prost(uint64, optional, tag = "5")]
+    unchanged: Option<u64>,
+}
+
+impl std::fmt::Debug for Change {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("Change")
+    }
+}
+
+/// The response. Only `index` is set unless a certificate was requested.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Signed {
+    #[prost(string, tag = "1")]
+    pub chain: String,
+    #[prost(string, tag = "2")]
+    pub uri: String,
+    /// The id of the root that signed.
+    #[prost(string, tag = "3")]
+    pub root: String,
+    /// The last change of the authority.
+    #[prost(uint64, tag = "4")]
+    pub index: u64,
+}
+
+impl From<AuthorityChange> for Change {
+    fn from(
+        AuthorityChange { settings, key, root, rotates, unchanged }: AuthorityChange,
+    ) -> Change {
+        let (settings, key) =
+            (encode_authority_settings(&settings), key.map(|key| key.0.to_string()));
+        Change { settings, key, root, rotates, unchanged: unchanged.map(|index| index.0) }
+    }
+}
+
+impl Change {
+    /// `None` if the settings are unreadable.
+    pub fn read(self) -> Option<AuthorityChange> {
+        let Change { settings, key, root, rotates, unchanged } = self;
+        let (settings, key) =
+            (decode_authority_settings(&settings)?, key.map(|key| Secret(key.into())));
+        Some(AuthorityChange { settings, key, root, rotates, unchanged: unchanged.map(Index) })
+    }
+}
+
+impl From<CertificateError> for Failure {
+    fn from(error: CertificateError) -> Failure {
+        match error {
+            CertificateError::Disabled => Failure::new(Cause::NotFound, ""),
+            CertificateError::Refused(text) => Failure::new(Cause::Refused, text),
+            // Not `Unavailable`, which the agent would repeat for seconds before it reports the cause.
+            CertificateError::Unavailable(text) => Failure::new(Cause::Busy, text),
+        }
+    }
+}
+
+impl From<Failure> for CertificateError {
+    fn from(failure: Failure) -> CertificateError {
+        match failure.cause() {
+            Cause::NotFound => CertificateError::Disabled,
+            Cause::Refused => CertificateError::Refused(failure.text),
+            Cause::NoLeader => CertificateError::Unavailable("No known Consul servers".to_owned()),
+            _ => CertificateError::Unavailable(failure.text),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The certificate authority as a client agent reaches it: the roots are among its rows, and a server signs.
+
+use super::Shared;
+use crate::agents::wire::Operation as AgentOperation;
+use crate::authority::Server;
+use crate::authority::wire::{Operation, Request, Signed};
+use crate::forward::route::PATIENCE;
+use catalog::{Interest, Interests};
+use model::authority::Authority;
+use model::{Index, Row};
+use prost::Message;
+use seams::{BoxFuture, CertificateError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use tokio::time::Instant;
+
+/// The server that this agent follows.
+pub(super) struct Remote {
+    pub shared: Arc<Shared>,
+    /// Whether the agent holds the authority from now on. It does so only after the first use, because older servers
+    /// do not know it.
+    pub is_pinned: AtomicBool,
+}
+
+impl Remote {
+    fn stored(&self) -> Option<Arc<Row<Authority>>> {
+        self.shared.published.view.load().authority().ok().flatten().cloned()
+    }
+
+    async fn held(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
+        let stored = self.stored();
+        if stored.is_none() {
+            self.call(Operation::Create(())).await?;
+        }
+        if !self.is_pinned.load(Relaxed) {
+            let mut interests = Interests::default();
+            interests.insert(Interest::Authority);
+            self.shared.holding.lock().await.pin(&interests);
+            self.is_pinned.store(true, Relaxed);
+        }
+        if let Some(stored) = stored {
+            return Ok(stored);
+        }
+        let held = self.shared.hold(Interest::Authority, PATIENCE).await;
+        held.map_err(|error| CertificateError::Unavailable(error.to_string()))?;
+        let late = || {
+            CertificateError::Unavailable("the roots have not arrived yet; try again".to_owned())
+        };
+        self.stored().ok_or_else(late)
+    }
+
+    async fn call(&self, operation: Operation) -> Result<Signed, CertificateError> {
+        // A repeated change could rotate twice.
+        let is_repeatable = !matches!(operation, Operation::Configure(_));
+        let request = AgentOperation::Authority(Request { operation: Some(operation) });
+        let response = match is_repeatable {
+            true => self.shared.link.call_repeatedly(|_| request.clone()).await?,
+            false => self.shared.link.call(request, Instant::now() + PATIENCE).await?,
+        };
+        let signed = Signed::decode(response.bytes);
+        let signed = signed.map_err(|error| CertificateError::Unavailable(error.to_string()))?;
+        self.shared.reach(Index(signed.index)).await;
+        Ok(signed)
+    }
+}
+
+impl Server for Remote {
+    fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>> {
+        Box::pin(self.held())
+    }
+
+    fn execute(&self, operation: Operation) -> BoxFuture<'_, Result<Signed, CertificateError>> {
+        Box::pin(self.call(operation))
+    }
+}

@@ -1,0 +1,125 @@
+//! `rutter connect ca`: reads and changes the configuration of the cluster's certificate authority.
+
+use super::client::{self, Client, Query};
+use super::failure::Outcome;
+use super::flags::{ClientFlags, ServerFlags};
+use super::output;
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+const PATH: &str = "/v1/connect/ca/configuration";
+const FORCE: &str = "ForceWithoutCrossSigning";
+
+/// Manages the certificate authority.
+#[derive(Args)]
+pub struct Connect {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Inspect and change the certificate authority of the cluster
+    #[command(subcommand)]
+    Ca(CaCommand),
+}
+
+#[derive(Subcommand)]
+enum CaCommand {
+    /// Print the configuration as JSON
+    #[command(after_help = "Examples:\n  $ rutter connect ca get-config")]
+    GetConfig(Agent),
+    /// Replace the root by a new one, and keep the configuration
+    #[command(after_help = "Examples:\n  $ rutter connect ca rotate")]
+    Rotate(Change),
+    /// Replace the configuration by that in a file of JSON
+    #[command(after_help = "Examples:\n  $ rutter connect ca set-config -config-file ca.json")]
+    SetConfig {
+        /// The file
+        #[arg(long, value_name = "FILE")]
+        config_file: Option<PathBuf>,
+        #[command(flatten)]
+        change: Change,
+    },
+}
+
+#[derive(Args)]
+struct Agent {
+    #[command(flatten)]
+    client: ClientFlags,
+    #[command(flatten)]
+    server: ServerFlags,
+}
+
+#[derive(Args)]
+struct Change {
+    /// Do not let the old root sign the new one; clients then reject new certificates until they have the new root
+    #[arg(long)]
+    force_without_cross_signing: bool,
+    #[command(flatten)]
+    agent: Agent,
+}
+
+impl Connect {
+    /// Runs the subcommand.
+    pub fn run(self) -> Outcome {
+        let Command::Ca(command) = self.command;
+        match command {
+            CaCommand::GetConfig(agent) => {
+                let client = agent.client.client()?;
+                client::run(async {
+                    output::print_json(&read(&client, &agent.server).await?, "\t")
+                })
+            }
+            CaCommand::Rotate(change) => rotate(change),
+            CaCommand::SetConfig { config_file, change } => set(config_file, change),
+        }
+    }
+}
+
+async fn read(client: &Client, server: &ServerFlags) -> Result<Value, String> {
+    let response = client.get(PATH, &server.query()).await.and_then(|response| response.json());
+    response.map_err(|error| format!("Error querying CA configuration: {error}"))
+}
+
+async fn write(client: &Client, query: &Query, configuration: &Value, done: &str) -> Outcome {
+    let response = client.put(PATH, query, configuration.to_string()).await;
+    response.map_err(|error| format!("Error setting CA configuration: {error}"))?;
+    output::print(done);
+    Ok(())
+}
+
+fn set(file: Option<PathBuf>, Change { force_without_cross_signing, agent }: Change) -> Outcome {
+    let file = file.ok_or("The -config-file flag is required")?;
+    let text = std::fs::read(&file)
+        .map_err(|error| format!("Error reading config file: {}: {error}", file.display()))?;
+    let parsed = serde_json::from_slice(&text)
+        .map_err(|error| format!("Error parsing config file: {error}"))?;
+    let Value::Object(mut configuration) = parsed else {
+        return Err("Error parsing config file: it must have one object".into());
+    };
+    if force_without_cross_signing {
+        configuration.shift_remove(FORCE);
+        configuration.insert(FORCE.to_owned(), true.into());
+    }
+    let client = agent.client.client()?;
+    client::run(write(
+        &client,
+        &agent.server.write(),
+        &configuration.into(),
+        "Configuration updated!",
+    ))
+}
+
+fn rotate(Change { force_without_cross_signing, agent }: Change) -> Outcome {
+    let client = agent.client.client()?;
+    client::run(async {
+        let old = read(&client, &agent.server).await?;
+        let mut config = old["Config"].as_object().cloned().unwrap_or_default();
+        config.insert("Rotate".to_owned(), true.into());
+        let new = json!({ "Provider": old["Provider"], "Config": config, FORCE: force_without_cross_signing });
+        let query = agent.server.write().with_some("cas", Some(&old["ModifyIndex"].to_string()));
+        write(&client, &query, &new, "Root rotated!").await
+    })
+}

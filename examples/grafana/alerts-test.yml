@@ -95,3 +95,19 @@ tests:
       - expr: count(ALERTS{alertname="RutterSnapshotOld",alertstate="firing"})
         eval_time: 27h
         exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterCertificateEnds
+    interval: 1m
+    input_series:
+      - {series: 'rutter_tls_file_expiry_timestamp_seconds{job="r",instance="a",file="a.pem"}', values: 864000x10}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterCertificateEnds",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterCertificateNotRenewed
+    interval: 1m
+    input_series:
+      - {series: 'rutter_tls_node_expiry_timestamp_seconds{job="r",instance="a"}', values: 500x10}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterCertificateNotRenewed",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{}', value: 1}]

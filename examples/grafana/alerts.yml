@@ -73,3 +73,18 @@ groups:
         annotations:
           summary: The newest scheduled snapshot is older than 26 hours.
           description: Check the block `snapshot` and the servers' logs.
+      - alert: RutterCertificateEnds
+        expr: >-
+          rutter_tls_file_expiry_timestamp_seconds - time() < 30 * 86400
+          or (rutter_ca_root_expiry_timestamp_seconds > 0) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate ends within 30 days.
+          description: Replace the file, or for the root run `rutter connect ca rotate`.
+      - alert: RutterCertificateNotRenewed
+        expr: >-
+          (rutter_tls_node_expiry_timestamp_seconds > 0) - time() < 300
+        labels: {severity: critical}
+        annotations:
+          summary: A node has not got its next certificate from the cluster's authority.
+          description: The node's log has the cause.

@@ -42,6 +42,8 @@ pub(crate) struct Neighbours<'s> {
 /// The members, the tasks to abort at the end, and why the configured nodes could not be joined.
 type Started = (Arc<Members>, Vec<JoinHandle<()>>, watch::Receiver<Option<String>>);
 
+const CLOSED: &str = "no node is joined before `rutter operator allow-join`, because the data is from an older version";
+
 impl Neighbours<'_> {
     /// Starts all of them; without a network, there is only this node.
     pub fn start(
@@ -59,8 +61,8 @@ impl Neighbours<'_> {
         if self.kept.is_removed() {
             error!("{REMOVED}");
         }
-        let (secrets, addresses) = (secrets(&network.keys), Arc::clone(&self.addresses));
-        let backups = Arc::clone(&self.backups);
+        let secrets = secrets(&network.keys, &network.tls);
+        let (addresses, backups) = (Arc::clone(&self.addresses), Arc::clone(&self.backups));
         let options = gossip::Options {
             name: own.name.clone(),
             id: own.id,
@@ -68,6 +70,7 @@ impl Neighbours<'_> {
             advertise: own.address,
             tags: own.tags.clone(),
             keys: network.keys,
+            tls: network.tls,
             // Other servers connect as soon as they know this one.
             is_open: false,
             timing: network.timing,
@@ -95,9 +98,7 @@ impl Neighbours<'_> {
             members.port.open()?;
             gossip.iter().for_each(Gossip::open);
         } else if !network.join.addresses.is_empty() {
-            warn!(
-                "no node is joined before `rutter operator allow-join`, because the data is from an older version"
-            );
+            warn!("{CLOSED}");
         }
         let mut tasks = Vec::new();
         if let Some(gossip) = gossip {

@@ -3,9 +3,11 @@
 //! A [`Messenger`] sends them: [`Peers`] in the program, and the simulation's network in tests. [`Answers`]
 //! passes each received request to the part that handles its kind.
 
+use crate::agents;
 use bytes::Bytes;
 use consensus::{Consensus, Server, Transport};
 use net::peers::{Answer, Peers};
+use net::tls::Role;
 use seams::BoxFuture;
 use std::fmt;
 use std::io;
@@ -114,6 +116,24 @@ impl Answer for Answers {
             Kind::Agent => self.agents.answer(kind, request),
         };
         Box::pin(async move { Some(response.await) })
+    }
+
+    fn answer_other(
+        &self,
+        role: Role,
+        kind: u8,
+        request: Bytes,
+    ) -> BoxFuture<'static, Option<Bytes>> {
+        match Kind::from_number(kind).filter(|kind| *kind == Kind::Agent) {
+            None => Box::pin(async { None }),
+            Some(_)
+                if role == Role::Applicant && !agents::wire::requests_own_certificate(&request) =>
+            {
+                let cause = "this agent has no certificate yet, and the server has verify_incoming";
+                Box::pin(async move { Some(agents::wire::unavailable(cause)) })
+            }
+            Some(_) => self.answer(kind, request),
+        }
     }
 }
 

@@ -71,6 +71,8 @@ pub struct Network {
     pub datacenter: String,
     /// The keys for gossip and for the connections between servers; without any, both are open.
     pub keys: gossip::Keys,
+    /// The TLS of both.
+    pub tls: net::tls::Tls,
     /// What this node publishes about itself, with the names and values of Consul.
     pub tags: gossip::Tags,
     /// Periods and time limits of gossip.

@@ -47,7 +47,13 @@ impl GossipPool for Pool {
     fn stats(&self) -> PoolStats {
         let gossip::Counts { event_time, unsent_events, health_score, coordinate_resets, .. } =
             self.0.counts();
-        PoolStats { event_time, unsent_events, health_score, coordinate_resets }
+        PoolStats {
+            event_time,
+            unsent_events,
+            health_score,
+            coordinate_resets,
+            has_key: self.0.has_key(),
+        }
     }
 }
 

@@ -83,49 +83,53 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Cluster, StartError>
     Box::pin(assemble(options))
 }
 
-async fn assemble(options: Options) -> Result<Cluster, StartError> {
-    let Options {
-        authority,
-        data,
-        server,
-        acl,
-        acl_setup,
-        format,
-        limits,
-        projections,
-        mut network,
-    } = options;
-    if let Some(data) = &data {
-        peers_file::recover(data, server.node.id, &server.address(), format)?;
+/// The log after its replay, and what it needs to reach other servers.
+struct Opened {
+    consensus: Consensus,
+    core: Core,
+    kept: Kept,
+    addresses: Arc<Addresses>,
+    messenger: Option<Arc<dyn Messenger>>,
+}
+
+async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
+    let Options { data, server, acl, format, limits, projections, network, .. } = options;
+    if let Some(data) = data {
+        peers_file::recover(data, server.node.id, &server.address(), *format)?;
         if let Some(network) = network.as_mut().filter(|_| peers_file::is_rejoining(data)) {
             network.expect = Expect::Unknown;
             network.tags.retain(|name, _| name != "expect" && name != "bootstrap");
         }
     }
-    let limits = below_dedup(limits);
     let kept = Kept::open(data.clone())?;
     let addresses = Arc::<Addresses>::default();
     let messenger = network.as_ref().map(|network| {
-        let inner = Arc::new(Peers::new(secrets(&network.keys)));
+        let inner = Arc::new(Peers::new(secrets(&network.keys, &network.tls)));
         Arc::new(Located { inner, addresses: Arc::clone(&addresses) }) as Arc<dyn Messenger>
     });
-    let core = Core::new(acl, projections);
+    let core = Core::new(*acl, std::mem::take(projections));
     let expect = network.as_ref().map_or(Expect::Alone, |network| network.expect);
     core.published.is_incomplete.store(kept.begin_incomplete(expect != Expect::Alone)?, Release);
     core.published.is_recovering.store(true, Release);
     let multiplier = network.as_ref().and_then(|network| network.multiplier);
     let settings = consensus::Options {
         data: data.clone(),
-        format,
+        format: *format,
         format_of: format::format_of,
         address: server.address(),
         origin: if expect == Expect::Alone { Origin::Found } else { Origin::Wait },
         transport: messenger.clone().map(|messenger| Arc::new(LogTransport(messenger)) as Arc<_>),
         timing: multiplier.map_or_else(Timing::default, Timing::multiplied),
-        limits: limits.clone(),
+        limits: below_dedup(limits.clone()),
     };
     let consensus = consensus::start(settings, Box::new(core.machine())).await?;
     core.published.end_replay();
+    Ok(Opened { consensus, core, kept, addresses, messenger })
+}
+
+async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
+    let Opened { consensus, core, kept, addresses, messenger } = open_log(&mut options).await?;
+    let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
     let clock = Arc::new(Clock::new());
     let log = Arc::new(consensus.clone());
     let (node, largest) = (server.node.name.clone(), limits.max_entry_bytes);
@@ -203,9 +207,18 @@ async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
 }
 
 /// The keys that both ends of a connection between servers must know: those of gossip.
-pub(crate) fn secrets(keys: &gossip::Keys) -> Secrets {
+pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls) -> Secrets {
     let keys = keys.clone();
-    Secrets::changing(move || crate::pool::bytes(keys.keyring()))
+    let now = move || {
+        let mut all = crate::pool::bytes(keys.keyring());
+        match keys.plain() {
+            gossip::Plain::Sent => all.insert(0, Vec::new()),
+            gossip::Plain::Accepted => all.push(Vec::new()),
+            gossip::Plain::Refused => {}
+        }
+        all
+    };
+    Secrets::changing(now).with_tls(tls.clone())
 }
 
 /// Limits the proposals in flight to fewer than the outcomes that are remembered (law 6).

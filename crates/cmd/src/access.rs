@@ -8,9 +8,7 @@ use httpapi::{AccessSettings, AuditLog};
 use model::acl::Secret;
 use seams::{AgentTokens, TokenUse};
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use tracing::warn;
@@ -80,24 +78,13 @@ impl Tokens {
             let mut kept = self.kept.clone();
             kept.retain(|name, _| !of.names().contains(&name.as_str()));
             kept.insert(of.names()[0].to_owned(), secret.0.to_string());
-            write(file, &kept)
+            crate::private_file::replace(file, &serde_json::json!(kept).to_string())
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
             self.kept = kept;
         }
         self.present.set(of, Token::new(&secret.0));
         Ok(())
     }
-}
-
-/// Writes the file completely or not at all, readable by its owner only.
-fn write(file: &Path, secrets: &BTreeMap<String, String>) -> io::Result<()> {
-    let new = file.with_extension("new");
-    let mut out =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    out.write_all(&serde_json::to_vec(secrets)?)?;
-    out.sync_all()?;
-    fs::rename(&new, file)?;
-    file.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 #[derive(Debug)]
@@ -141,7 +128,8 @@ pub fn summary(config: &Config) -> &'static str {
 pub fn warn_of_open_ports(config: &Config, is_encrypted: bool) {
     let denies = matches!(config.access.acl, Acl::On(settings) if !settings.default_allows);
     if !denies && config.http.iter().any(|address| !address.is_loopback()) {
-        let hint = "set acl.enabled, and acl.default_policy = \"deny\"";
+        let hint =
+            "run `rutter operator secure`, or set acl.enabled and acl.default_policy = \"deny\"";
         warn!(
             access = summary(config),
             hint, "everyone who reaches the HTTP port can change the catalog"

@@ -3,6 +3,7 @@
 //! Scripts search for `agent running!`, for a row by its name, and rutter's own tests for `ports:`.
 
 use crate::config::Config;
+use crate::secure::Step;
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
@@ -11,6 +12,10 @@ use std::net::{IpAddr, SocketAddr};
 pub struct Bound {
     /// The HTTP addresses, one for each client address.
     pub http: Vec<SocketAddr>,
+    /// The addresses for HTTPS.
+    pub https: Vec<SocketAddr>,
+    /// The addresses for DNS over TLS.
+    pub dns_tls: Vec<SocketAddr>,
     /// The addresses of Mesos-DNS's HTTP API.
     pub mesos_dns: Vec<SocketAddr>,
     /// The addresses of the port for Cloud Map and Route 53.
@@ -64,6 +69,9 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     if let Some(cloud_map) = bound.cloud_map.first() {
         write!(text, " cloud_map={cloud_map}").expect("a string");
     }
+    for (name, addresses) in [("https", &bound.https), ("dns_tls", &bound.dns_tls)] {
+        text.extend(addresses.first().map(|address| format!(" {name}={address}")));
+    }
     text + "\n"
 }
 
@@ -83,7 +91,8 @@ fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, S
         false => env!("CARGO_PKG_VERSION"),
     };
     let clients: Vec<String> = config.http.iter().map(IpAddr::to_string).collect();
-    let (http, dns) = (port(&bound.http), port(&bound.dns));
+    let (http, https, dns) = (port(&bound.http), port(&bound.https), port(&bound.dns));
+    let (tls, has) = (&config.tls, |step| config.secured.has(step));
     let segment = if config.server { "<all>" } else { "" };
     let mut rows = vec![
         ("Version", format!("'{version}'")),
@@ -91,13 +100,19 @@ fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, S
         ("Node name", format!("'{}'", config.node.name)),
         ("Datacenter", format!("'{}' (Segment: '{segment}')", config.datacenter)),
         ("Server", format!("{} (Bootstrap: {})", config.server, config.bootstrap)),
-        ("Client Addr", format!("[{}] (HTTP: {http}, HTTPS: -1, DNS: {dns})", clients.join(" "))),
+        (
+            "Client Addr",
+            format!("[{}] (HTTP: {http}, HTTPS: {https}, DNS: {dns})", clients.join(" ")),
+        ),
         ("Cluster Addr", cluster(config, bound, as_consul)),
         (
             "Encrypt",
             format!(
-                "Gossip: {}, TLS-Outgoing: false, TLS-Incoming: false, Auto-Encrypt-TLS: false",
-                bound.encrypted
+                "Gossip: {}, TLS-Outgoing: {}, TLS-Incoming: {}, Auto-Encrypt-TLS: {}",
+                bound.encrypted,
+                tls.verifies_outgoing || has(Step::UseTls),
+                tls.nodes.verifies_incoming || has(Step::RequireTls),
+                tls.auto.requests || tls.auto.allows || has(Step::Certificates),
             ),
         ),
     ];

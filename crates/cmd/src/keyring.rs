@@ -9,18 +9,17 @@
 //! Source: Consul, `agent/keyring.go`.
 
 use crate::config::{Config, decode_key};
+use crate::private_file::replace;
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gossip::{Key, Keyring, Keys};
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 use tracing::warn;
 
 /// The file in the data directory, as Consul names it.
-const FILE: &str = "serf/local.keyring";
+pub const FILE: &str = "serf/local.keyring";
 
 /// The keys to use; none if messages are not encrypted.
 pub fn load(config: &Config) -> anyhow::Result<Keys> {
@@ -32,16 +31,27 @@ pub fn load(config: &Config) -> anyhow::Result<Keys> {
     let keyring = if file.exists() {
         read(&file).with_context(|| format!("cannot use {}", file.display()))?
     } else {
-        let Some(key) = configured.clone() else { return Ok(Keys::default()) };
-        let keyring = Keyring { keys: vec![key], version: 0 };
-        begin(&file, &keyring).with_context(|| format!("cannot write {}", file.display()))?;
+        let keyring = Keyring { keys: Vec::from_iter(configured.clone()), version: 0 };
+        let needs_key = config.secured.has(crate::secure::Step::UseKey);
+        ensure!(
+            configured.is_some() || !needs_key,
+            "{} is missing; copy it from another node",
+            file.display()
+        );
+        if configured.is_some() {
+            begin(&file, &keyring).with_context(|| format!("cannot write {}", file.display()))?;
+        }
         keyring
     };
     if configured.is_some_and(|key| !keyring.keys.contains(&key)) {
         let file = file.display();
         warn!(%file, "the keyring does not have the configured key, and is used without it");
     }
-    Ok(Keys::new(keyring, Some(Box::new(move |keyring| write(&file, keyring)))))
+    let store =
+        move |new: &Keyring| if new.version == 0 { begin(&file, new) } else { write(&file, new) };
+    let keys = Keys::new(keyring, Some(Box::new(store)));
+    keys.set_plain(config.secured.plain());
+    Ok(keys)
 }
 
 fn version_file(file: &Path) -> PathBuf {
@@ -64,26 +74,18 @@ fn begin(file: &Path, keyring: &Keyring) -> io::Result<()> {
     write(file, keyring)
 }
 
-fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
+/// The text of the file.
+pub fn text(keyring: &Keyring) -> String {
     let text = |key: &Key| STANDARD.encode(key.bytes());
-    replace(file, &serde_json::to_string(&keyring.keys.iter().map(text).collect::<Vec<_>>())?)?;
+    keyring.keys.iter().map(text).collect::<serde_json::Value>().to_string()
+}
+
+fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
+    replace(file, &text(keyring))?;
     match keyring.version {
         0 => Ok(()),
         version => replace(&version_file(file), &format!("{version}\n")),
     }
-}
-
-/// Writes a file under another name, syncs it and renames it: after a crash it is the old one or the new one.
-fn replace(file: &Path, text: &str) -> io::Result<()> {
-    let directory = file.parent().unwrap_or(file);
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let new = file.with_extension(format!("{}.new", std::process::id()));
-    let mut options = OpenOptions::new();
-    let mut writing = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    writing.write_all(text.as_bytes())?;
-    writing.sync_all()?;
-    fs::rename(&new, file)?;
-    File::open(directory)?.sync_all()
 }
 
 #[cfg(test)]

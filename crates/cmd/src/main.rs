@@ -23,11 +23,14 @@ mod nofile;
 mod notify;
 mod pages;
 mod pid;
+mod private_file;
 mod process;
 mod sample;
+mod secure;
 mod signals;
 mod snapshots;
 mod sockets;
+mod tls;
 mod watches;
 mod wiring;
 

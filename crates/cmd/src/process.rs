@@ -15,6 +15,7 @@ use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::Mutex;
+use tokio::task::block_in_place;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -70,6 +71,10 @@ pub struct Parts {
     pub aws: Option<httpapi::aws::SharedSettings>,
     /// The settings with which Cloud Map's names are served now, if they are.
     pub cloud_map_dns: std::sync::Mutex<Option<dns::CloudMapDns>>,
+    /// The TLS of all ports.
+    pub protection: Arc<crate::tls::Protection>,
+    /// Takes the steps of `operator secure`; `None` without gossip.
+    pub securing: Option<Arc<dyn seams::Securing>>,
     /// The DNS server.
     pub dns: dns::Live,
     /// The DNS settings at the start, whose zones cannot be changed.
@@ -194,10 +199,13 @@ impl Process {
             let names = cloud_map::dns::wanted(&config, &loaded.own, served().clone());
             cloud_map::dns::add_to(names.clone(), &mut config)?;
             loaded.own.add_vip_names(&mut config)?;
+            block_in_place(|| parts.protection.check(&config.tls)).map_err(anyhow::Error::msg)?;
             let registered = parts.registrar.instances();
             let definitions = loaded.definitions(registered.clone())?;
             let followed = parts.files.follow(definitions).await;
             followed.map_err(|error| loaded.refused(error, &registered))?;
+            block_in_place(|| parts.protection.reconfigure(&config.tls))
+                .map_err(anyhow::Error::msg)?;
             lock(&self.tokens).follow(&config.access);
             config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
@@ -275,6 +283,10 @@ impl Lifecycle for Process {
             });
             set.await.unwrap_or_else(|error| Err(error.to_string()))
         })
+    }
+
+    fn securing(&self) -> Option<Arc<dyn seams::Securing>> {
+        self.parts.get()?.securing.clone()
     }
 
     fn leave(&self) {

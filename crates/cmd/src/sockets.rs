@@ -11,6 +11,10 @@ use tracing::warn;
 pub struct Sockets {
     /// For HTTP.
     pub http: Vec<TcpListener>,
+    /// For HTTPS.
+    pub https: Vec<TcpListener>,
+    /// For DNS over TLS.
+    pub dns_tls: Vec<TcpListener>,
     /// For the HTTP API of Mesos-DNS.
     pub mesos_dns: Vec<TcpListener>,
     /// For the APIs of AWS.
@@ -31,9 +35,17 @@ const TRIES: usize = 32;
 impl Sockets {
     /// Binds all addresses of the configuration.
     pub fn bind(config: &Config, own: &Own) -> anyhow::Result<Sockets> {
-        let http: Result<Vec<_>, _> =
-            addresses(&config.http, config.ports.http).into_iter().map(net::listen).collect();
-        let http = http.context("HTTP (-http-port, -client)")?;
+        let http = listen(&config.http, config.ports.http).context("HTTP (-http-port, -client)")?;
+        let https = config
+            .ports
+            .https
+            .map(|_| config.https.clone())
+            .transpose()
+            .map_err(anyhow::Error::msg)?;
+        let https = listen(&https.unwrap_or_default(), config.ports.https)
+            .context("HTTPS (-https-port, -client)")?;
+        let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls)
+            .context("DNS over TLS (ports.dns_tls)")?;
         let mesos_dns = own.mesos_dns.as_ref().map_or(Vec::new(), |block| block.http(config));
         let mesos_dns: Result<Vec<_>, _> = mesos_dns.into_iter().map(net::listen).collect();
         let mesos_dns = mesos_dns.context("HTTP of mesos_dns (http_port, http_listener)")?;
@@ -52,7 +64,7 @@ impl Sockets {
             config.server.then(|| net::listen(SocketAddr::new(config.bind, config.ports.server)));
         let server = server.transpose().context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
-        Ok(Sockets { http, mesos_dns, cloud_map, templates, dns, server, gossip })
+        Ok(Sockets { http, https, dns_tls, mesos_dns, cloud_map, templates, dns, server, gossip })
     }
 
     /// The port for gossip; without one, the port that was configured.
@@ -65,6 +77,10 @@ impl Sockets {
 /// The addresses of these listeners.
 pub fn local_addresses(listeners: &[TcpListener]) -> io::Result<Vec<SocketAddr>> {
     listeners.iter().map(TcpListener::local_addr).collect()
+}
+
+fn listen(ips: &[IpAddr], port: Option<u16>) -> anyhow::Result<Vec<TcpListener>> {
+    addresses(ips, port).into_iter().map(|address| Ok(net::listen(address)?)).collect()
 }
 
 /// The socket addresses for a port; none if the port is disabled.

@@ -5,6 +5,8 @@
 //! a complete catalog. A client agent, or a server that has yet to join a cluster, serves HTTP at once, because it is configured and
 //! observed through it; its reads, sources and sinks wait for the catalog.
 
+mod faces;
+mod protection;
 mod role;
 
 use crate::access;
@@ -15,11 +17,13 @@ use crate::config::{Config, Inputs, Loaded, Own};
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, local_addresses};
-use crate::{identity, keyring, logs, nofile, pages, pid, sample, signals};
+use crate::{identity, logs, nofile, pages, pid, sample, signals};
 use anyhow::{Context, anyhow};
 use cluster::{Client, Expect};
-use httpapi::{Identity, Listener, Settings};
+use faces::HttpSockets;
+use httpapi::{Identity, Settings};
 use net::connections::Connections;
+use protection::Secrets;
 use role::{Ports, Role, largest_entry};
 use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
 use std::collections::BTreeMap;
@@ -193,14 +197,25 @@ async fn start(
     // Checks get the limit that this process was started with.
     let open_files = nofile::soft_limit();
     let shares = shares();
-    let keys = keyring::load(config)?;
-    let identity = identity_of(config, &sockets, !keys.is_empty())?;
-    let Sockets { http, mesos_dns, cloud_map, templates, dns, server, gossip } = sockets;
-    let bound = server.as_ref().map(TcpListener::local_addr).transpose()?;
+    let secrets = Secrets::load(config)?;
+    let identity = identity_of(config, &sockets, !secrets.keys.is_empty())?;
+    let Sockets { http, https, dns_tls, mesos_dns, cloud_map, templates, mut dns, server, gossip } =
+        sockets;
+    let bound = Bound {
+        http: local_addresses(&http)?,
+        https: local_addresses(&https)?,
+        mesos_dns: local_addresses(&mesos_dns)?,
+        cloud_map: local_addresses(&cloud_map)?,
+        dns: Vec::new(),
+        dns_tls: faces::add_dns_tls(&mut dns, dns_tls, &secrets.tls.ports)?,
+        server: server.as_ref().map(TcpListener::local_addr).transpose()?,
+        gossip_port: identity.serf_lan_port,
+        encrypted: identity.encrypted,
+    };
     // The connections of agents need file descriptors from the share of HTTP.
     let http_limits = http_limits(config, &shares);
     let connections = Connections::in_pool(usize::MAX, shares.http, &http_limits.pool);
-    let ports = Ports { server, gossip, keys, connections };
+    let ports = Ports { server, gossip, secrets: secrets.clone(), connections };
     let table = dns::table(&config.dns);
     let cluster =
         role::start((config, &loaded.own), &identity, ports, Arc::<dns::Table>::clone(&table))
@@ -219,8 +234,10 @@ async fn start(
     let definitions = loaded.definitions(registered.clone())?;
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
-    let core = Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits };
-    let faces = Faces { http, mesos_dns, cloud_map, templates, dns, server: bound };
+    let core =
+        Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits, secrets };
+    let faces =
+        Faces { http: HttpSockets { http, https, mesos_dns, cloud_map, templates }, dns, bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
     process.start_watches(&running.http, &loaded.own);
@@ -241,16 +258,14 @@ struct Core {
     table: Arc<dns::Table>,
     shares: nofile::Shares,
     http_limits: net::http::Limits,
+    secrets: Secrets,
 }
 
-/// The sockets for clients, and the address for other servers.
+/// The sockets for clients, and the addresses of all ports.
 struct Faces {
-    http: Vec<TcpListener>,
-    mesos_dns: Vec<TcpListener>,
-    cloud_map: Vec<TcpListener>,
-    templates: Vec<(sinks::template::Api, TcpListener)>,
+    http: HttpSockets,
     dns: dns::Sockets,
-    server: Option<SocketAddr>,
+    bound: Bound,
 }
 
 /// Serves DNS and HTTP.
@@ -262,12 +277,17 @@ fn serve(
     faces: Faces,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
-    let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits } = core;
+    let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits, secrets } =
+        core;
     let access = cluster.access().clone();
-    let http = local_addresses(&faces.http)?;
-    let sinks =
-        start_sinks(config, (&http, &faces.templates), &access, (&sources, process.tokens()))?;
+    let sinks = start_sinks(
+        config,
+        (&faces.bound.http, &faces.http.templates),
+        &access,
+        (&sources, process.tokens()),
+    )?;
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
+    secrets.tls.register(&mut numbers.registry);
     let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
     let settings = dns_settings(config, &shares);
     let readers = dns::Readers { own: Arc::clone(&access.reader), others: BTreeMap::new() };
@@ -286,18 +306,12 @@ fn serve(
         registrar: agent.registrar(),
         sources: Arc::clone(&sources),
         sinks: Arc::clone(&sinks),
+        protection: Arc::clone(&secrets.tls),
+        securing: secrets.maintain(config, &cluster),
         dns: dns.live(),
         dns_started_with: config.dns.clone(),
     });
-    let bound = Bound {
-        http,
-        mesos_dns: local_addresses(&faces.mesos_dns)?,
-        cloud_map: local_addresses(&faces.cloud_map)?,
-        dns: dns.addresses().to_vec(),
-        server: faces.server,
-        gossip_port: identity.serf_lan_port,
-        encrypted: identity.encrypted,
-    };
+    let bound = Bound { dns: dns.addresses().to_vec(), ..faces.bound };
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
     let context = httpapi::Context {
         identity,
@@ -320,33 +334,10 @@ fn serve(
         meters: numbers.http,
         metrics: httpapi::Metrics::new(numbers.registry),
     };
-    let mesos_dns = mesos_dns.map(|(_, api)| (faces.mesos_dns, api));
-    let listeners = listeners(faces.http, mesos_dns, (faces.cloud_map, aws), faces.templates);
+    let tls = (&secrets.tls.ports, &config.tls.dialects[..]);
+    let listeners = faces.http.listeners(mesos_dns.map(|(_, api)| api), aws, tls);
     let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health, snapshots })
-}
-
-/// The ports for HTTP with their dialects. Those of AWS are on the agent's own port too.
-fn listeners(
-    http: Vec<TcpListener>,
-    mesos_dns: Option<(Vec<TcpListener>, Arc<httpapi::mesos_dns::MesosDns>)>,
-    (cloud_map, settings): (Vec<TcpListener>, Option<httpapi::aws::SharedSettings>),
-    templates: Vec<(sinks::template::Api, TcpListener)>,
-) -> Vec<Listener> {
-    let aws = httpapi::aws_dialects(settings);
-    let mut all: Vec<_> =
-        http.into_iter().map(|socket| Listener::http(socket).with(&aws)).collect();
-    all.extend(cloud_map.into_iter().map(|socket| Listener { socket, dialects: aws.clone() }));
-    if let Some((sockets, api)) = mesos_dns {
-        all.extend(
-            sockets.into_iter().map(|socket| Listener { socket, dialects: vec![api.clone()] }),
-        );
-    }
-    all.extend(templates.into_iter().map(|(api, socket)| match api.dialect {
-        lang::template::Dialect::Bamboo => Listener::bamboo(socket, api.sink),
-        _ => Listener::nixy(socket, api.sink),
-    }));
-    all
 }
 
 /// Starts what needs the whole catalog: now, or when this node has joined its cluster.

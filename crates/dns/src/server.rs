@@ -14,6 +14,7 @@ use crate::table::Table;
 use crate::tcp::Acceptor;
 use crate::zone::BadDomain;
 use net::connections::Connections;
+use net::tls::Tls;
 use net::udp::{BindError, Bound, Socket};
 use seams::Reader;
 use std::collections::BTreeMap;
@@ -66,7 +67,14 @@ const MOST_THREADS: usize = 4;
 
 /// Addresses that are bound but not served yet.
 #[derive(Debug)]
-pub struct Sockets(Vec<Bound>);
+pub struct Sockets(Vec<Bound>, Vec<(std::net::TcpListener, Tls)>);
+
+impl Sockets {
+    /// Adds a port for DNS over TLS.
+    pub fn add_tls(&mut self, listener: std::net::TcpListener, tls: Tls) {
+        self.1.push((listener, tls));
+    }
+}
 
 /// Binds these addresses for UDP and TCP. Port 0 selects a free port, the same for both.
 ///
@@ -75,7 +83,7 @@ pub fn bind(listen: &[SocketAddr], config: &Config) -> Result<Sockets, StartErro
     let threads = threads(config);
     let bound: Result<Vec<Bound>, BindError> =
         listen.iter().map(|address| net::udp::bind(*address, threads)).collect();
-    Ok(Sockets(bound?))
+    Ok(Sockets(bound?, Vec::new()))
 }
 
 fn threads(config: &Config) -> usize {
@@ -96,7 +104,7 @@ pub fn start(
     readers: Readers,
     meters: &Meters,
 ) -> Result<Server, StartError> {
-    let Sockets(bound) = sockets;
+    let Sockets(bound, with_tls) = sockets;
     let own: Vec<SocketAddr> = bound.iter().map(|bound| bound.address).collect();
     let options = Options::new(config, readers.others.keys().map(String::as_str), &own)?;
     let recursion = Arc::new(Recursion::new(&config.limits, meters.recursion()));
@@ -133,9 +141,13 @@ pub fn start(
         slow_tally: meters.tally(Transport::Tcp, Path::Slow),
         stop: stopped,
     });
+    for (listener, tls) in with_tls {
+        listener.set_nonblocking(true)?;
+        tokio::spawn(Arc::clone(&acceptor).run(TcpListener::from_std(listener)?, Some(tls)));
+    }
     for Bound { address, tcp, udp } in bound {
         let listener = TcpListener::from_std(tcp)?;
-        Handle::current().spawn(Arc::clone(&acceptor).run(listener));
+        Handle::current().spawn(Arc::clone(&acceptor).run(listener, None));
         let threads = udp.len();
         for (nth, socket) in udp.into_iter().enumerate() {
             let responder = Responder::with(Arc::clone(&live.settings), Arc::clone(table));

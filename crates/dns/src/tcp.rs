@@ -1,11 +1,12 @@
-//! TCP: answers pipelined queries in order, and closes idle and slow connections.
+//! TCP, also with TLS (RFC 7858): answers pipelined queries in order, and closes idle and slow connections.
 
 use crate::answer::Channel;
 use crate::meters::{Count, Tally};
 use crate::slow::{Client, Slow};
 use net::connections::Connections;
+use net::tls::{Connection, HANDSHAKE_LIMIT, Tls};
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
@@ -29,7 +30,7 @@ pub(crate) struct Acceptor {
 
 impl Acceptor {
     /// Accepts connections until it is stopped.
-    pub async fn run(self: Arc<Self>, listener: TcpListener) {
+    pub async fn run(self: Arc<Self>, listener: TcpListener, tls: Option<Tls>) {
         let mut stop = self.stop.clone();
         loop {
             let accepted = tokio::select! {
@@ -37,7 +38,7 @@ impl Acceptor {
                 _ = stop.wait_for(|stop| *stop) => return,
             };
             match accepted {
-                Ok((stream, client)) => self.take(stream, client.ip()),
+                Ok((stream, client)) => self.take(stream, client, tls.clone()),
                 Err(error) => {
                     // Most likely the process has no free file descriptors; closing connections will free some.
                     tracing::warn!(%error, "dns connection cannot be accepted");
@@ -47,8 +48,8 @@ impl Acceptor {
         }
     }
 
-    fn take(self: &Arc<Self>, stream: TcpStream, client: IpAddr) {
-        let Ok(permit) = self.connections.acquire(client) else {
+    fn take(self: &Arc<Self>, stream: TcpStream, client: SocketAddr, tls: Option<Tls>) {
+        let Ok(permit) = self.connections.acquire(client.ip()) else {
             self.tally.count(Count::ConnectionsRefused);
             return;
         };
@@ -56,7 +57,7 @@ impl Acceptor {
         let mut stop = self.stop.clone();
         tokio::spawn(async move {
             tokio::select! {
-                ended = acceptor.serve_connection(stream, client) => {
+                ended = acceptor.begin(stream, client, tls) => {
                     if ended.is_err() {
                         acceptor.tally.count(Count::ConnectionsDropped);
                     }
@@ -67,10 +68,29 @@ impl Acceptor {
         });
     }
 
-    /// Answers a connection's queries until the client closes it.
-    async fn serve_connection(&self, stream: TcpStream, client: IpAddr) -> io::Result<()> {
+    /// Makes the handshake, if the port has TLS.
+    async fn begin(
+        &self,
+        stream: TcpStream,
+        client: SocketAddr,
+        tls: Option<Tls>,
+    ) -> io::Result<()> {
         stream.set_nodelay(true)?;
-        let (reader, writer) = stream.into_split();
+        let Some(tls) = tls else {
+            return self.serve_connection(Box::new(stream), client.ip()).await;
+        };
+        match tokio::time::timeout(HANDSHAKE_LIMIT, Box::pin(tls.accept(stream))).await? {
+            Ok(stream) => self.serve_connection(Box::new(stream), client.ip()).await,
+            Err(refusal) => {
+                tls.refuse(client, &refusal);
+                Err(io::Error::other(refusal))
+            }
+        }
+    }
+
+    /// Answers a connection's queries until the client closes it.
+    async fn serve_connection(&self, stream: Connection, client: IpAddr) -> io::Result<()> {
+        let (reader, writer) = tokio::io::split(stream);
         let mut reader = BufReader::with_capacity(2048, reader);
         let mut writer = BufWriter::with_capacity(4096, writer);
         let mut packet = Vec::new();

@@ -14,6 +14,7 @@ fn node(id: u128, started_ms: u64) -> Protocol {
         advertise: ([127, 0, 0, 1], u16::try_from(id).expect("a small ID")).into(),
         tags: Tags::new(),
         keys: crate::Keys::default(),
+        tls: net::tls::Tls::default(),
         is_open: true,
         timing: Timing::default(),
     };

@@ -23,6 +23,17 @@ pub struct Keyring {
     pub version: u64,
 }
 
+/// What a node with keys does about messages that are not encrypted. A cluster gets its first key by passing through these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Plain {
+    /// It sends and accepts them.
+    Sent,
+    /// It only accepts them.
+    Accepted,
+    /// It rejects them.
+    Refused,
+}
+
 /// A change of the keys. Repeating it changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyChange {
@@ -95,9 +106,29 @@ impl Keys {
         self.0.current.read().unwrap_or_else(PoisonError::into_inner).0.clone()
     }
 
-    /// Whether messages are plain. This never changes.
+    /// Whether there is no key.
     pub fn is_empty(&self) -> bool {
         self.keyring().keys.is_empty()
+    }
+
+    /// What the node does about plain messages; at first it refuses them.
+    pub fn plain(&self) -> Plain {
+        self.ring().plain
+    }
+
+    /// Changes that.
+    pub fn set_plain(&self, plain: Plain) {
+        let mut current = self.0.current.write().unwrap_or_else(PoisonError::into_inner);
+        current.1 = Arc::new(Ring::with(&current.0.keys, plain));
+    }
+
+    /// Stores the first key, in place of one that is not in use yet. Blocks.
+    pub fn begin_with(&self, key: Key) -> Result<(), String> {
+        let first = |_: &Keyring| match self.plain() {
+            Plain::Sent => Ok(Keyring { keys: vec![key], version: 0 }),
+            _ => Err("it already uses a key".to_owned()),
+        };
+        self.update(first).map(drop)
     }
 
     pub(crate) fn ring(&self) -> Arc<Ring> {
@@ -118,8 +149,9 @@ impl Keys {
         if let Some(store) = store.as_ref() {
             store(&new).map_err(|error| format!("The keyring cannot be stored: {error}"))?;
         }
-        let current = (new.clone(), Arc::new(Ring::new(&new.keys)));
-        *self.0.current.write().unwrap_or_else(PoisonError::into_inner) = current;
+        let mut current = self.0.current.write().unwrap_or_else(PoisonError::into_inner);
+        *current = (new.clone(), Arc::new(Ring::with(&new.keys, current.1.plain)));
+        drop(current);
         let is_other_primary = new.keys.first() != old.keys.first();
         let (keys, version) = (new.keys.len(), new.version);
         tracing::info!(keys, is_other_primary, version, "gossip keys changed");

@@ -4,7 +4,7 @@
 //! network coordinate. This crate does not interpret the tags of a member or the content of an event, and
 //! knows nothing of services or of the replicated log.
 //!
-//! Decisions 0002, 0027.
+//! Decisions 0002, 0027, 0030.
 
 mod counts;
 mod event;
@@ -23,8 +23,9 @@ mod wire;
 
 pub use counts::Counts;
 pub use event::{EVENT_MAX, Event, EventTooLong};
-pub use keyring::{KEYS_MAX, KeyChange, KeyReport, KeyStore, Keyring, Keys};
+pub use keyring::{KEYS_MAX, KeyChange, KeyReport, KeyStore, Keyring, Keys, Plain};
 pub use member::{Member, NAME_MAX, ProfileError, Status, TAG_COUNT_MAX, TAGS_MAX, Tags};
 pub use node::{Gossip, JoinError, StartError, start};
 pub use options::{Key, Options, Sockets, Timing};
+pub use shell::{Answered, Answerer};
 pub use vivaldi::{Coordinate, DIMENSIONS};

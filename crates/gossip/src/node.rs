@@ -5,7 +5,7 @@ use crate::event::{EVENT_MAX, Event, EventTooLong};
 use crate::keyring::{KeyChange, KeyReport};
 use crate::member::{Member, ProfileError, Tags, check_name, check_tags};
 use crate::options::{Options, Sockets};
-use crate::shell::{Shell, Stopped};
+use crate::shell::{Answered, Answerer, Shell, Stopped};
 use crate::vivaldi::Coordinate;
 use std::io;
 use std::net::SocketAddr;
@@ -117,6 +117,21 @@ impl Gossip {
     /// Lists the keys of all members that are alive. With a change, makes it at each, unless one would refuse it.
     pub async fn manage_keys(&self, change: Option<KeyChange>) -> KeyReport {
         self.shell.manage_keys(change).await
+    }
+
+    /// Whether this node has a key.
+    pub fn has_key(&self) -> bool {
+        !self.shell.keys.is_empty()
+    }
+
+    /// Sends a request to all members that are alive, also to this one, and returns their responses.
+    pub async fn request_all(&self, request: Vec<u8>) -> Vec<(Member, Answered)> {
+        self.shell.send_to_all(request).await
+    }
+
+    /// Sets what answers such requests; only the first call counts.
+    pub fn answer_with(&self, answerer: Answerer) {
+        self.shell.answerer.get_or_init(|| answerer);
     }
 
     /// What this node has counted.

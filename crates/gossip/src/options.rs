@@ -21,6 +21,8 @@ pub struct Options {
     pub tags: Tags,
     /// The keys of encrypted messages.
     pub keys: Keys,
+    /// The TLS of its connections over TCP.
+    pub tls: net::tls::Tls,
     /// Whether it exchanges messages with others. If not, it ignores all of them until
     /// [`Gossip::open`](crate::Gossip::open).
     pub is_open: bool,
@@ -45,6 +47,12 @@ impl Key {
     /// A key; `None` if the length is not 16, 24 or 32 bytes.
     pub fn new(bytes: &[u8]) -> Option<Key> {
         matches!(bytes.len(), 16 | 24 | 32).then(|| Key(bytes.to_vec()))
+    }
+
+    /// A text by which nodes compare keys without showing them.
+    pub fn fingerprint(&self) -> String {
+        let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &self.0);
+        digest.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
     /// The bytes of the key.

@@ -5,8 +5,10 @@
 //! | plain | 1, the content |
 //! | encrypted | 2, a random nonce (12), the encrypted content, its tag (16) |
 //!
-//! A node with keys rejects plain messages, and one without keys rejects encrypted ones.
+//! A node with keys rejects plain messages, and one without keys rejects encrypted ones. [`Plain`] has the two states
+//! between these.
 
+use crate::keyring::Plain;
 use crate::options::Key;
 use aws_lc_rs::aead::{AES_128_GCM, AES_192_GCM, AES_256_GCM, Aad, LessSafeKey, NONCE_LEN};
 use aws_lc_rs::aead::{Nonce, UnboundKey};
@@ -18,6 +20,7 @@ const ENCRYPTED: u8 = 2;
 /// The keys of a node. The first encrypts, all decrypt.
 pub(crate) struct Ring {
     keys: Vec<LessSafeKey>,
+    pub(crate) plain: Plain,
 }
 
 impl fmt::Debug for Ring {
@@ -41,12 +44,21 @@ pub(crate) enum Unreadable {
 
 impl Ring {
     pub(crate) fn new(keys: &[Key]) -> Ring {
-        Ring { keys: keys.iter().map(Key::cipher).collect() }
+        Ring::with(keys, Plain::Refused)
+    }
+
+    pub(crate) fn with(keys: &[Key], plain: Plain) -> Ring {
+        Ring { keys: keys.iter().map(Key::cipher).collect(), plain }
+    }
+
+    /// Whether all messages are encrypted.
+    pub(crate) fn is_strict(&self) -> bool {
+        !self.keys.is_empty() && self.plain == Plain::Refused
     }
 
     /// Encrypts a message, if there is a key. `context` must be the same to read it; it is not sent.
     pub(crate) fn seal(&self, content: &[u8], context: &[u8]) -> Vec<u8> {
-        let Some(key) = self.keys.first() else {
+        let Some(key) = self.keys.first().filter(|_| self.plain != Plain::Sent) else {
             return [&[PLAIN], content].concat();
         };
         let mut nonce = [0; NONCE_LEN];
@@ -65,8 +77,8 @@ impl Ring {
     pub(crate) fn open(&self, message: &[u8], context: &[u8]) -> Result<Vec<u8>, Unreadable> {
         let (kind, rest) = message.split_first().ok_or(Unreadable::Foreign)?;
         match (*kind, self.keys.is_empty()) {
-            (PLAIN, true) => return Ok(rest.to_vec()),
-            (PLAIN, false) => return Err(Unreadable::Plain),
+            (PLAIN, _) if self.is_strict() => return Err(Unreadable::Plain),
+            (PLAIN, _) => return Ok(rest.to_vec()),
             (ENCRYPTED, true) => return Err(Unreadable::NoKey),
             (ENCRYPTED, false) => {}
             _ => return Err(Unreadable::Foreign),

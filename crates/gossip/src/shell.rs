@@ -3,10 +3,14 @@
 //! One thread with its own runtime does all of it, so that a busy process still responds to other nodes. The protocol is
 //! behind a lock, which is never held while waiting.
 
+mod connect;
 mod counters;
 mod exchange;
 mod keys;
 mod report;
+mod requests;
+
+pub use requests::{Answered, Answerer};
 
 use crate::counts::Counts;
 use crate::event::Event;
@@ -44,7 +48,10 @@ pub(crate) struct Shell {
     /// The protocol has events of other nodes.
     has_events: Notify,
     udp: UdpSocket,
-    keys: Keys,
+    pub(crate) keys: Keys,
+    tls: net::tls::Tls,
+    /// Answers the requests of the users of other nodes.
+    pub(crate) answerer: std::sync::OnceLock<Answerer>,
     /// Held while this node lists or changes the keys of all members.
     managing: tokio::sync::Mutex<()>,
     id: u128,
@@ -99,6 +106,8 @@ impl Shell {
             has_events: Notify::new(),
             udp,
             keys: options.keys.clone(),
+            tls: options.tls.clone(),
+            answerer: std::sync::OnceLock::new(),
             managing: tokio::sync::Mutex::default(),
             id: options.id,
             datacenter: options.datacenter.clone(),

@@ -3,6 +3,7 @@
 //! | who | sends |
 //! |---|---|
 //! | the acceptor | 16 random bytes, so that a recorded exchange cannot be repeated |
+//! | both | the handshake of TLS, if the initiator begins one |
 //! | the initiator | its state |
 //! | the acceptor | its response |
 //!
@@ -11,8 +12,7 @@
 
 use crate::seal::{Ring, Unreadable};
 use std::io;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const PART_MAX: usize = 64 * 1024;
 
@@ -47,7 +47,7 @@ fn context(challenge: &Challenge, side: Side, index: u32) -> Vec<u8> {
 
 /// Sends a state or a response.
 pub(crate) async fn write(
-    stream: &mut TcpStream,
+    stream: &mut (impl AsyncWrite + Unpin),
     ring: &Ring,
     challenge: &Challenge,
     side: Side,
@@ -64,12 +64,13 @@ pub(crate) async fn write(
         out.extend(u32::try_from(sealed.len()).map_err(io::Error::other)?.to_be_bytes());
         out.extend(sealed);
     }
-    stream.write_all(&out).await
+    stream.write_all(&out).await?;
+    stream.flush().await
 }
 
 /// Receives what [`write()`] has sent.
 pub(crate) async fn read(
-    stream: &mut TcpStream,
+    stream: &mut (impl AsyncRead + Unpin),
     ring: &Ring,
     challenge: &Challenge,
     side: Side,

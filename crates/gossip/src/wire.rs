@@ -13,11 +13,13 @@ mod codec;
 mod keys;
 mod reader;
 mod record;
+mod requests;
 
 pub(crate) use codec::{Codec, Identity, read_header, readdress, suspect_instead};
 pub(crate) use keys::{KeyOperation, KeyRequest, Nonce, decode_keys, encode_keys};
 pub(crate) use reader::{Malformed, Reader};
 pub(crate) use record::{Profile, Record};
+pub(crate) use requests::{UserRequest, decode_answer, encode_answer};
 
 /// The longest datagram, with encryption; below the usual limit of 1,500 bytes for a packet, with room for tunnels.
 pub(crate) const DATAGRAM_MAX: usize = 1400;

@@ -23,20 +23,30 @@ pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Serv
 }
 
 impl Listener {
+    /// A port without TLS for these dialects.
+    pub fn new(socket: TcpListener, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
+        Listener { socket, dialects, tls: None }
+    }
+
+    /// The same port with this TLS.
+    pub fn secured(self, tls: Option<&net::tls::Tls>) -> Listener {
+        Listener { tls: tls.cloned(), ..self }
+    }
+
     /// The HTTP port. To add a dialect, implement [`Dialect`] in a new file and add
     /// it here before Consul's, which gets all requests that no other dialect claims.
     pub fn http(socket: TcpListener) -> Listener {
-        Listener { socket, dialects: vec![consul()] }
+        Listener::new(socket, vec![consul()])
     }
 
     /// A port with nixy's API for the template of this sink.
     pub fn nixy(socket: TcpListener, sink: String) -> Listener {
-        Listener { socket, dialects: vec![Arc::new(ForTemplate::nixy(sink))] }
+        Listener::new(socket, vec![Arc::new(ForTemplate::nixy(sink))])
     }
 
     /// A port with bamboo's API for the template of this sink.
     pub fn bamboo(socket: TcpListener, sink: String) -> Listener {
-        Listener { socket, dialects: vec![Arc::new(ForTemplate::bamboo(sink))] }
+        Listener::new(socket, vec![Arc::new(ForTemplate::bamboo(sink))])
     }
 
     /// Adds dialects before those that the port has.

@@ -19,6 +19,7 @@ use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
 use jiff::Timestamp;
 use net::http::{Request, Response, Service};
+use net::tls::Tls;
 use seams::BoxFuture;
 use std::future::ready;
 use std::io::ErrorKind;
@@ -43,6 +44,8 @@ pub struct Listener {
     pub socket: TcpListener,
     /// A request goes to the first dialect that claims it, or to the last one if none does.
     pub dialects: Vec<Arc<dyn Dialect>>,
+    /// Its TLS, if it has any.
+    pub tls: Option<Tls>,
 }
 
 /// Serves these listeners, and the dialect `local` to this process itself.
@@ -54,14 +57,14 @@ pub fn serve(
     let ending = CancellationToken::new();
     let (limits, traffic) = (context.limits.clone(), context.meters.traffic());
     let (mut sockets, mut mounted) = (Vec::new(), Vec::new());
-    for Listener { socket, dialects } in listeners {
+    for Listener { socket, dialects, tls } in listeners {
         if dialects.is_empty() {
             let error = "a port for HTTP without a dialect";
             return Err(std::io::Error::new(ErrorKind::InvalidInput, error));
         }
         let first = mounted.len();
         mounted.extend(dialects.into_iter().map(Mounted::new));
-        sockets.push((socket, first..mounted.len()));
+        sockets.push((socket, first..mounted.len(), tls));
     }
     let own = mounted.len();
     mounted.push(Mounted::new(local));
@@ -78,9 +81,14 @@ pub fn serve(
         ending: ending.clone(),
     });
     let ids = Arc::new(Ids::new());
-    let face = Face { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects: own..own + 1 };
-    let listeners = sockets.into_iter().map(|(socket, dialects)| {
-        let face = Face { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects };
+    let face = Face {
+        shared: Arc::clone(&shared),
+        ids: Arc::clone(&ids),
+        dialects: own..own + 1,
+        tls: None,
+    };
+    let listeners = sockets.into_iter().map(|(socket, dialects, tls)| {
+        let face = Face { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects, tls };
         (socket, Arc::new(face) as Arc<dyn Service>)
     });
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
@@ -124,9 +132,14 @@ struct Face {
     ids: Arc<Ids>,
     /// The port's dialects, as a range of `Shared::dialects`.
     dialects: Range<usize>,
+    tls: Option<Tls>,
 }
 
 impl Service for Face {
+    fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
     /// A request that can be answered from the current view is answered immediately, without a future for its
     /// handler.
     fn call(&self, request: Request) -> net::http::ResponseFuture {

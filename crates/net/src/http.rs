@@ -12,6 +12,7 @@ mod pieces;
 mod pool;
 mod rejection;
 mod response_budget;
+mod socket;
 mod stream;
 mod traffic;
 mod writer;
@@ -31,13 +32,14 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use pieces::SendLimits;
 use rejection::Rejections;
 use response_budget::ResponseBudget;
+use socket::{Socket, WATCH_DELAY, Watch};
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
-use stream::{Stream, WATCH_DELAY, Watch};
+use stream::Stream;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -167,6 +169,11 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 pub trait Service: Send + Sync + 'static {
     /// Handles one request. The future is dropped if the client disconnects.
     fn call(&self, request: Request) -> ResponseFuture;
+
+    /// The TLS of its port, if that has any.
+    fn tls(&self) -> Option<&crate::tls::Tls> {
+        None
+    }
 }
 
 /// A running server. Dropping it does not stop it.
@@ -183,6 +190,8 @@ struct Shared {
     connections: Connections,
     traffic: Traffic,
     rejections: Rejections,
+    /// Logs clients that speak TLS to a port without it.
+    plain: crate::tls::Tls,
     bodies: Arc<BodyBudget>,
     answers: Arc<ResponseBudget>,
     ending: CancellationToken,
@@ -210,6 +219,7 @@ pub fn serve(
         bodies: BodyBudget::new(&limits, traffic.clone()),
         traffic,
         rejections: Rejections::new(limits.refusing),
+        plain: Default::default(),
         answers: ResponseBudget::new(limits.answers, limits.answers / 4),
         limits,
         ending: ending.clone(),
@@ -279,7 +289,10 @@ fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared
                 ConnectionLimit::Client => Limit::ConnectionsOfClient,
                 ConnectionLimit::All => Limit::Connections,
             });
-            if let Some(responding) = shared.rejections.reject(stream, limit) {
+            // A response with TLS would need a handshake, which costs too much under such a load.
+            if service.tls().is_none_or(|tls| tls.accepts().1)
+                && let Some(responding) = shared.rejections.reject(stream, limit)
+            {
                 shared.tasks.spawn(responding);
             }
         }
@@ -297,10 +310,18 @@ async fn connection(
     let _held = (permit, shared.traffic.count_open());
     // Small responses must not wait for the acknowledgement of the previous one.
     let _ = stream.set_nodelay(true);
-    let (mut stream, watch) = Stream::new(stream, &shared.limits, shared.traffic.clone());
+    let (socket, watch) = Socket::new(stream, &shared.limits, shared.traffic.clone());
+    let Some(first) = shared.wait_for_request(socket.peek()).await.flatten() else { return };
+    let tls = service.tls().unwrap_or(&shared.plain);
+    // Boxed, because a handshake needs much more memory than an idle connection.
+    let mut stream = match Box::pin(Stream::begin(socket, first, tls)).await {
+        Ok(stream) => stream,
+        Err(refusal) => return tls.refuse(peer, &refusal),
+    };
+    let mut is_readable = true;
     let dispatcher = Dispatcher::new(&shared, service, peer, watch);
     // An idle connection has no HTTP engine, which saves its buffers.
-    while shared.wait_readable(&stream).await {
+    while is_readable {
         let Some((mut idle, parked)) = Box::pin(engine(stream, &dispatcher, &shared)).await else {
             break;
         };
@@ -313,6 +334,7 @@ async fn connection(
             break;
         }
         stream = idle.stream.after(idle.unread);
+        is_readable = shared.wait_for_request(stream.wait_readable()).await.unwrap_or(false);
     }
 }
 
@@ -373,16 +395,19 @@ async fn engine(
 }
 
 impl Shared {
-    /// Waits for the first byte of a request. Returns false at the end of the connection, at shutdown, or after
+    /// Waits for the first byte of a request. Returns `None` after an error, at shutdown, or after
     /// `header_timeout`.
-    async fn wait_readable(&self, stream: &Stream) -> bool {
+    async fn wait_for_request<T>(
+        &self,
+        byte: impl Future<Output = std::io::Result<T>>,
+    ) -> Option<T> {
         tokio::select! {
             biased;
-            readable = stream.wait_readable() => readable.unwrap_or(false),
-            () = self.ending.cancelled() => false,
+            byte = byte => byte.ok(),
+            () = self.ending.cancelled() => None,
             () = tokio::time::sleep(self.limits.header_timeout) => {
                 self.traffic.refuse(Limit::HeadTime);
-                false
+                None
             }
         }
     }

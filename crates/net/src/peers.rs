@@ -2,9 +2,10 @@
 //!
 //! [`Peers`] connects to other servers and sends requests, [`serve`] answers them. Many requests share a
 //! connection. Long messages are sent in pieces, between which short ones pass, so that a heartbeat never waits
-//! behind a large log entry (`frames`). If keys are set, both ends first prove that they know one (`greeting`).
+//! behind a large log entry (`frames`). If keys are set, both ends first prove that they know one (`greeting`),
+//! within TLS if they have that.
 //!
-//! Absent: encryption, and the meaning of requests. A message may be lost, and a caller that repeats a request
+//! Absent: the meaning of requests. A message may be lost, and a caller that repeats a request
 //! may have it handled twice.
 
 mod client;
@@ -15,6 +16,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
+use crate::tls::{Role, Tls};
 use bytes::Bytes;
 use std::fmt;
 use std::pin::Pin;
@@ -44,11 +46,25 @@ pub trait Answer: Send + Sync {
     ///
     /// The future is dropped if the caller no longer waits.
     fn answer(&self, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>>;
+
+    /// The same for a node whose certificate is not that of a server.
+    fn answer_other(
+        &self,
+        _role: Role,
+        _kind: u8,
+        _request: Bytes,
+    ) -> BoxFuture<'static, Option<Bytes>> {
+        Box::pin(async { None })
+    }
 }
 
-/// The keys of which both ends of a connection must know one. Without keys, nothing is proven.
+/// The keys of which both ends of a connection must know one, and their TLS. Without keys, nothing is proven; an empty
+/// key among others stands for none.
 #[derive(Clone)]
-pub struct Secrets(Arc<dyn Fn() -> Vec<Secret> + Send + Sync>);
+pub struct Secrets {
+    keys: Arc<dyn Fn() -> Vec<Secret> + Send + Sync>,
+    tls: Tls,
+}
 
 /// One key.
 type Secret = Vec<u8>;
@@ -63,11 +79,27 @@ impl Secrets {
     /// Keys that may change. Own connections are made again with a new first key, and those of others end soon after
     /// their key is gone.
     pub fn changing(now: impl Fn() -> Vec<Vec<u8>> + Send + Sync + 'static) -> Secrets {
-        Secrets(Arc::new(now))
+        Secrets { keys: Arc::new(now), tls: Tls::default() }
+    }
+
+    /// The same with TLS, whose changes have the same effect.
+    pub fn with_tls(self, tls: Tls) -> Secrets {
+        Secrets { tls, ..self }
+    }
+
+    /// The key for own connections.
+    fn primary(&self) -> Option<Secret> {
+        self.now().into_iter().next().filter(|key| !key.is_empty())
+    }
+
+    /// Whether another node may have proven this key, or none.
+    fn accepts(&self, proven: Option<&Secret>) -> bool {
+        let keys = self.now();
+        proven.map_or(keys.is_empty() || keys.iter().any(Vec::is_empty), |key| keys.contains(key))
     }
 
     fn now(&self) -> Vec<Secret> {
-        (self.0)()
+        (self.keys)()
     }
 }
 

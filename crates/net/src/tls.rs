@@ -1,6 +1,18 @@
-//! TLS for clients: which certificates they accept, and errors with Go's texts.
+//! TLS. This file is for clients of other programs: which certificates they accept, and errors with Go's texts.
+//!
+//! Our own ports have a [`Tls`] (`port`), which gets `settings` with `certificates`; `refusal` explains failures.
 
+mod certificates;
 mod listed;
+mod port;
+mod refusal;
+mod settings;
+
+pub use certificates::{Certificates, Identity};
+pub(crate) use port::drain;
+pub use port::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, Presented, Role, Tls};
+pub use refusal::Refusal;
+pub use settings::{BetweenNodes, Prepared, Settings, has_suite};
 
 use crate::dial::call_text;
 use listed::Listed;

@@ -25,6 +25,7 @@ mod projection;
 mod reader;
 mod reconciler;
 mod registrar;
+mod securing;
 mod sessions;
 mod sink;
 mod source;
@@ -59,6 +60,7 @@ pub use reader::{
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, RegisterError, Registrar};
+pub use securing::{Progress, Securing};
 pub use sessions::Sessions;
 pub use sink::{Applied, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{

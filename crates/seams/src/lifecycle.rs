@@ -22,4 +22,9 @@ pub trait Lifecycle: Send + Sync {
         of: crate::TokenUse,
         secret: model::acl::Secret,
     ) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Protects the running cluster; `None` if this node cannot reach others.
+    fn securing(&self) -> Option<std::sync::Arc<dyn crate::Securing>> {
+        None
+    }
 }

@@ -23,6 +23,8 @@ pub struct PoolStats {
     pub health_score: u32,
     /// How often the coordinate became invalid and began again.
     pub coordinate_resets: u64,
+    /// Whether the node has a key now; it may have got one since its start.
+    pub has_key: bool,
 }
 
 /// What an operator does with the keys of all members. A key has 16, 24 or 32 bytes.

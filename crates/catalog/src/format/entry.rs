@@ -167,10 +167,6 @@ impl From<wire::HistoryLimits> for HistoryLimits {
 
 impl From<&Command> for wire::Command {
     fn from(command: &Command) -> Self {
-        let on_node = |node: &NodeName, id: &str| wire::OnNode {
-            node: node.as_str().to_owned(),
-            id: id.to_owned(),
-        };
         let kind = match command {
             Command::PutNode(node) => CommandKind::PutNode(node.into()),
             Command::EnsureNode(name) => CommandKind::EnsureNode(name.as_str().to_owned()),
@@ -239,6 +235,10 @@ impl From<&Command> for wire::Command {
         };
         wire::Command { kind: Some(kind) }
     }
+}
+
+fn on_node(node: &NodeName, id: &str) -> wire::OnNode {
+    wire::OnNode { node: node.as_str().to_owned(), id: id.to_owned() }
 }
 
 fn change(entry: &ConfigEntry, unchanged: Option<Index>) -> wire::queries::ConfigEntryChange {

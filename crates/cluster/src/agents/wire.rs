@@ -10,6 +10,20 @@ use seams::{
 };
 use std::time::{Duration, UNIX_EPOCH};
 
+/// Whether a request is the one that an agent without a certificate may send.
+pub(crate) fn requests_own_certificate(request: &Bytes) -> bool {
+    use crate::authority::wire::{Operation::Sign, Request as ToAuthority};
+    let operation = Request::decode(request.clone()).ok().and_then(|it| it.operation);
+    matches!(operation, Some(Operation::Authority(ToAuthority { operation: Some(Sign(it)) })) if it.service.is_empty())
+}
+
+/// The response to a request that was not executed.
+pub(crate) fn unavailable(cause: &str) -> Bytes {
+    Response { failure: Some(Failure::new(Cause::Unavailable, cause)), ..Response::default() }
+        .encode_to_vec()
+        .into()
+}
+
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {

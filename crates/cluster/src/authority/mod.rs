@@ -50,8 +50,8 @@ const RETRY: Duration = Duration::from_secs(2);
 /// What a server needs for the authority.
 #[derive(Debug, Clone, Default)]
 pub struct AuthoritySetup {
-    /// Whether this server creates the authority at its first use, and signs.
-    pub is_enabled: bool,
+    /// Whether this server creates the authority at its first use, and signs. It may be set while the server runs.
+    pub is_enabled: Arc<std::sync::atomic::AtomicBool>,
     /// This datacenter.
     pub datacenter: String,
     /// The DNS domain, for the names of nodes.
@@ -116,13 +116,16 @@ impl Local {
         self.leaves.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes a key, and has a server sign it.
-    async fn issue(&self, signing: Signing) -> Result<Issued, CertificateError> {
+    /// Makes a key, and has a server sign it. A node gets the roots with it, since without a certificate it may not be
+    /// allowed to read them.
+    async fn issue(&self, signing: Signing) -> Result<(Issued, String), CertificateError> {
         let issued = async {
-            self.server.authority().await?;
+            if !signing.service.is_empty() {
+                self.server.authority().await?;
+            }
             let key = Key::generate(Algorithm::P256).map_err(unavailable)?;
             let signing = Signing { public_key: key.public().der(), ..signing };
-            let Signed { chain, uri, root, index } =
+            let Signed { chain, uri, root, index, roots } =
                 self.server.execute(Operation::Sign(signing)).await?;
             let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
             let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
@@ -131,7 +134,7 @@ impl Local {
             let share =
                 0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;
             let kept = not_after.duration_since(begin).unwrap_or_default().mul_f64(share);
-            Ok(Issued {
+            let issued = Issued {
                 chain,
                 key: Secret(key.pem().into()),
                 serial: pki::colon_hex(&certificate.serial),
@@ -142,7 +145,8 @@ impl Local {
                 root,
                 authority_index: Index(index),
                 index: self.reader.view().index(),
-            })
+            };
+            Ok((issued, roots))
         };
         let issued = issued.await;
         match &issued {
@@ -186,7 +190,7 @@ impl Local {
             return Ok((valid, true));
         }
         match self.issue(Signing { service: service.to_owned(), ..Signing::default() }).await {
-            Ok(mut new) => {
+            Ok((mut new, _)) => {
                 new.index = new.index.max(Index(old.map_or(0, |old| old.index.0) + 1));
                 let new = Arc::new(new);
                 if let Some(cached) = self.leaves().get_mut(service) {
@@ -255,12 +259,8 @@ impl Certificates for Local {
             let addresses = addresses.iter().map(ToString::to_string).collect();
             let signing =
                 Signing { node: self.node.clone(), dns_names, addresses, ..Signing::default() };
-            let issued = self.issue(signing).await?;
-            let authority = self.server.authority().await?;
-            let roots = authority.roots.iter().map(|root| root.certificate.as_str()).collect();
-            // If the root was replaced meanwhile, the caller is notified at once.
-            let roots_index = authority.modified.min(issued.authority_index);
-            Ok(NodeCertificate { issued, roots, roots_index })
+            let (issued, roots) = self.issue(signing).await?;
+            Ok(NodeCertificate { roots_index: issued.authority_index, issued, roots })
         })
     }
 }

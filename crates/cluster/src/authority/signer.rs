@@ -98,7 +98,9 @@ impl Signer {
 
     async fn created(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
         match self.stored() {
-            _ if !self.setup.is_enabled => Err(CertificateError::Disabled),
+            _ if !self.setup.is_enabled.load(std::sync::atomic::Ordering::Relaxed) => {
+                Err(CertificateError::Disabled)
+            }
             Some(row) => Ok(row),
             None => self.change(None).await,
         }
@@ -136,6 +138,11 @@ impl Signer {
             };
             let (next, key) = tokio::task::spawn_blocking(compute).await.map_err(unavailable)??;
             if let Some(key) = key {
+                if old_root.is_none() {
+                    // Each failed attempt has left a key, and `maintain` waits for the first root.
+                    let keys = Arc::clone(&self.exchange.keys);
+                    _ = tokio::task::spawn_blocking(move || keys.prune(&[])).await;
+                }
                 self.exchange.spread(key).await.map_err(unavailable)?;
             }
             let new_root =
@@ -218,7 +225,9 @@ impl Signer {
         let chain =
             issuer.sign(&terms, &subject).map_err(refused)?.pem() + root.cross_signed.as_str();
         let uri = terms.uri.unwrap_or_default();
-        Ok(Signed { chain, uri, root: root.id.to_string(), index: authority.modified.0 })
+        let roots = authority.roots.iter().filter(|_| signing.service.is_empty());
+        let roots = roots.map(|root| root.certificate.as_str()).collect();
+        Ok(Signed { chain, uri, root: root.id.to_string(), index: authority.modified.0, roots })
     }
 
     /// For ever: gets the key of the active root, warns of its end, and as the leader removes former roots.

@@ -75,6 +75,9 @@ pub(crate) struct Signed {
     /// The last change of the authority.
     #[prost(uint64, tag = "4")]
     pub index: u64,
+    /// All roots as PEM, with the certificate of a node.
+    #[prost(string, tag = "5")]
+    pub roots: String,
 }
 
 impl From<AuthorityChange> for Change {

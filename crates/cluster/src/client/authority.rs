@@ -1,6 +1,6 @@
 //! The certificate authority as a client agent reaches it: the roots are among its rows, and a server signs.
 
-use super::Shared;
+use super::{Shared, follower, servers};
 use crate::agents::wire::Operation as AgentOperation;
 use crate::authority::Server;
 use crate::authority::wire::{Operation, Request, Signed};
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 /// The server that this agent follows.
 pub(super) struct Remote {
     pub shared: Arc<Shared>,
+    pub members: tokio::sync::watch::Receiver<Arc<Vec<gossip::Member>>>,
     /// Whether the agent holds the authority from now on. It does so only after the first use, because older servers
     /// do not know it.
     pub is_pinned: AtomicBool,
@@ -52,14 +53,25 @@ impl Remote {
     async fn call(&self, operation: Operation) -> Result<Signed, CertificateError> {
         // A repeated change could rotate twice.
         let is_repeatable = !matches!(operation, Operation::Configure(_));
+        let is_for_node = matches!(&operation, Operation::Sign(it) if it.service.is_empty());
         let request = AgentOperation::Authority(Request { operation: Some(operation) });
         let response = match is_repeatable {
+            // Without a certificate, this agent may not be able to follow any server yet.
+            true if is_for_node => {
+                let server = servers::choose(&self.members.borrow(), None, &[], follower::random());
+                let server = server.ok_or_else(|| {
+                    CertificateError::Unavailable("no server is known yet".to_owned())
+                })?;
+                self.shared.link.send(&server, request, PATIENCE).await?
+            }
             true => self.shared.link.call_repeatedly(|_| request.clone()).await?,
             false => self.shared.link.call(request, Instant::now() + PATIENCE).await?,
         };
         let signed = Signed::decode(response.bytes);
         let signed = signed.map_err(|error| CertificateError::Unavailable(error.to_string()))?;
-        self.shared.reach(Index(signed.index)).await;
+        if !is_for_node {
+            self.shared.reach(Index(signed.index)).await;
+        }
         Ok(signed)
     }
 }

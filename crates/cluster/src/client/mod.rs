@@ -94,7 +94,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let lock = data.as_deref().map(claim).transpose()?;
     let kept = Kept::open(data.clone())?;
     let remembered = kept.members_to_rejoin(options.rejoins);
-    let peers = Peers::new(secrets(&network.keys));
+    let peers = Peers::new(secrets(&network.keys, &network.tls));
     info!(node = network.name, address = %network.advertise, "member joined");
     let gossip = gossip::start(network, options.sockets)?;
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
@@ -134,8 +134,11 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let (tasks, _lock) = (Arc::new(tasks), lock.map(Arc::new));
     let restorer = Restorer::new(Arc::clone(&access.writer));
     let backups = Arc::new(backups::ClientBackups { shared: Arc::clone(&shared), restorer });
-    let remote =
-        Arc::new(authority::Remote { shared: Arc::clone(&shared), is_pinned: false.into() });
+    let remote = Arc::new(authority::Remote {
+        shared: Arc::clone(&shared),
+        members: members.gossip.members(),
+        is_pinned: false.into(),
+    });
     let certificates = Local::new(Arc::clone(&access.reader), remote, shared.node.name.to_string());
     Ok(Client {
         certificates,

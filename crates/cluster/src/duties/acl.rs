@@ -24,6 +24,8 @@ pub struct AclSetup {
     pub datacenter: Text,
     /// The secret of a management token that each new leader creates if it does not exist.
     pub initial_management: Option<Secret>,
+    /// Settings that replace the configured ones while the server runs.
+    pub later: tokio::sync::watch::Sender<Option<model::acl::Settings>>,
 }
 
 impl Runner {
@@ -39,6 +41,7 @@ impl Runner {
     /// Repeats that after each change and at each expiry, for ever.
     pub(super) async fn follow_acl(&self, mut is_new_leader: bool) {
         let changes = self.access.reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
+        let mut later = self.roster.acl.later.subscribe();
         loop {
             if !self.correct_acl(is_new_leader).await {
                 tokio::time::sleep(RETRY).await;
@@ -53,6 +56,7 @@ impl Runner {
             };
             tokio::select! {
                 () = changes.changed() => {}
+                _ = later.changed() => {}
                 () = tokio::time::sleep(wait.unwrap_or_default().min(LONGEST_WAIT)), if wait.is_some() => {}
             }
         }
@@ -65,7 +69,7 @@ fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Ve
     let expired = known.expiries().take_while(|(end, _)| *end <= now).take(EXPIRED_AT_ONCE);
     let mut changes: Vec<Change> =
         expired.map(|(_, id)| Change::Remove(Kind::Token.key(id))).collect();
-    let Acl::On(settings) = view.configured_acl() else {
+    let Acl::On(settings) = setup.later.borrow().map_or(view.configured_acl(), Acl::On) else {
         if known.enabled().is_some() {
             info!("the leader has ACLs disabled; they end on all nodes that do not enable them");
             changes.push(Change::Remove(Kind::Enabled.key("")));

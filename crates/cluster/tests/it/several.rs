@@ -94,6 +94,7 @@ async fn start(
         ..Node::default()
     };
     let network = Network {
+        tls: net::tls::Tls::default(),
         listener,
         connections: net::connections::Connections::new(0, 0),
         gossip: Some(sockets),

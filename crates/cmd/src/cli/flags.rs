@@ -85,6 +85,11 @@ impl ClientFlags {
         connect(flags.settings(&env))
     }
 
+    /// The same with another token.
+    pub fn client_with_token(&self, secret: &str) -> Result<Client, Failure> {
+        ClientFlags { token: Some(secret.to_owned()), token_file: None, ..self.clone() }.client()
+    }
+
     /// The client's settings; `env` looks up an environment variable.
     fn settings(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
         let or = |flag: &Option<String>, name: &str| {

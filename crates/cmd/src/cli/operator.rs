@@ -5,6 +5,7 @@ mod autopilot;
 mod health;
 mod raft;
 mod recover;
+mod secure;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -26,6 +27,8 @@ enum Command {
     Health(health::Health),
     /// Inspect and change the servers of the replicated log
     Raft(raft::Raft),
+    /// Give a running cluster TLS, a gossip key and ACLs
+    Secure(secure::Secure),
 }
 
 impl Operator {
@@ -36,6 +39,7 @@ impl Operator {
             Command::Autopilot(command) => command.run(),
             Command::Health(command) => command.run(),
             Command::Raft(command) => command.run(),
+            Command::Secure(command) => command.run(),
         }
     }
 }

@@ -1,15 +1,14 @@
 //! The blocks `acl` and `audit`, and the older keys `acl_…`.
 //!
-//! Blocks may be repeated, also in several files, and the last value of a key counts.
-//!
 //! Source: Consul, "ACL parameters" and "Audit logging".
 
+use super::last_values::{Reader, duration, scalar, truth};
 use super::protection::Guard;
 use crate::logs::Rotation;
 use catalog::Acl;
 use httpapi::DownPolicy;
 use lang::settings::members;
-use lang::tree::{Tree, Value};
+use lang::tree::Tree;
 use model::acl::{Secret, Settings};
 use seams::TokenUse;
 use std::path::PathBuf;
@@ -52,66 +51,9 @@ pub struct AccessControl {
     pub audit: Vec<(PathBuf, Rotation)>,
 }
 
-struct Reader<'g> {
-    keys: &'g [Guard],
-    complaints: Vec<String>,
-}
-
-impl<'g> Reader<'g> {
-    fn find(&self, key: &str) -> Option<&'g Guard> {
-        let last = |key: &str| self.keys.iter().rev().find(|one| one.key == key);
-        last(key)
-            .or_else(|| OLDER.iter().filter(|(_, now)| *now == key).find_map(|(old, _)| last(old)))
-    }
-
-    /// The value of a key, which must be of the expected form. The complaint has no value, which may be a secret.
-    fn read<T>(
-        &mut self,
-        key: &str,
-        expected: &str,
-        read: impl Fn(&str) -> Option<T>,
-    ) -> Option<T> {
-        let Guard { key, place, tree } = self.find(key)?;
-        let value = scalar(tree).filter(|text| !text.is_empty()).map(|text| read(&text));
-        if matches!(value, Some(None)) || scalar(tree).is_none() {
-            self.complaints.push(format!("{place}: {key} must be {expected}"));
-        }
-        value.flatten()
-    }
-
-    fn truth(&mut self, key: &str) -> Option<bool> {
-        self.read(key, "true or false", truth)
-    }
-
-    fn secret(&mut self, name: &str) -> Option<Secret> {
-        self.read(&format!("acl.tokens.{name}"), "a string", |text| Some(Secret(text.into())))
-    }
-}
-
-fn scalar(tree: &Tree) -> Option<String> {
-    match &tree.value {
-        Value::Text(text) | Value::Number(text) => Some(text.clone()),
-        Value::Bool(is) => Some(is.to_string()),
-        Value::Null | Value::List(_) | Value::Object(_) => None,
-    }
-}
-
-fn truth(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "true" | "t" | "1" => Some(true),
-        "false" | "f" | "0" => Some(false),
-        _ => None,
-    }
-}
-
-fn duration(text: &str) -> Option<Duration> {
-    let nanos = lang::duration::parse(text).ok()?;
-    u64::try_from(nanos).ok().map(Duration::from_nanos)
-}
-
 /// Resolves the keys. Returns the errors, and adds the warnings.
 pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (AccessControl, Vec<String>) {
-    let mut reader = Reader { keys, complaints: Vec::new() };
+    let mut reader = Reader::new(keys, &OLDER);
     let by_older_key = reader.read("acl_datacenter", "a string", |_| Some(true));
     let enabled = reader.truth("acl.enabled").or(by_older_key);
     let mut complaints = std::mem::take(&mut reader.complaints);
@@ -135,8 +77,8 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (AccessCont
         down_policy: down_policy.unwrap_or_default(),
         token_ttl: token_ttl.unwrap_or(DEFAULT_TOKEN_TTL),
         keeps_tokens: reader.truth("acl.enable_token_persistence").unwrap_or(false),
-        initial_management: reader.secret("initial_management"),
-        tokens: TokenUse::ALL.map(|one| reader.secret(one.names()[0]).unwrap_or_default()),
+        initial_management: secret(&mut reader, "initial_management"),
+        tokens: TokenUse::ALL.map(|one| secret(&mut reader, one.names()[0]).unwrap_or_default()),
         audit: reader.find("audit").map(|block| audit(block, warnings)).unwrap_or_default(),
     };
     let is_set =
@@ -155,6 +97,10 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (AccessCont
         )),
     }
     (resolved, complaints)
+}
+
+fn secret(reader: &mut Reader<'_>, name: &str) -> Option<Secret> {
+    reader.text(&format!("acl.tokens.{name}")).map(|text| Secret(text.into()))
 }
 
 /// The files of `audit { enabled = true sink "NAME" { path = … } }`.

@@ -77,6 +77,13 @@ pub(super) fn client_addresses(raw: &Raw) -> anyhow::Result<(Vec<IpAddr>, Vec<Ip
     Ok((of("addresses.http", &raw.addresses.http)?, of("addresses.dns", &raw.addresses.dns)?))
 }
 
+/// The addresses for HTTPS. Earlier versions accepted any value, so it is not read while the port is off.
+pub(super) fn https_addresses(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
+    let own =
+        raw.addresses.https.as_deref().filter(|_| raw.ports.https.is_some_and(|port| port >= 0));
+    ip_list("addresses.https", own.or(raw.client_addr.as_deref()).unwrap_or("127.0.0.1"))
+}
+
 /// Reads IP addresses that are separated by spaces.
 pub(super) fn ip_list(key: &str, text: &str) -> anyhow::Result<Vec<IpAddr>> {
     let text = &*expand(key, text)?;

@@ -19,11 +19,6 @@ use std::path::{Path, PathBuf};
 const SCRIPTS_ARE_ON: &str = "enable_script_checks lets every client of the HTTP port run programs \
                               here as the agent's user; enable_local_script_checks does not";
 
-/// Consul listens on this port too and, without a certificate, ends each handshake. The test server of Consul's Go
-/// programs always configures the port.
-const NO_HTTPS: &str = "ports.https is accepted but has no effect in this version, which serves no \
-                        TLS: nothing listens there";
-
 /// The language of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
@@ -139,6 +134,8 @@ impl Inputs {
         let mut all = self.gather();
         let (access, wrong) = super::acl::resolve(&all.guards, &mut all.warnings);
         all.complaints.extend(wrong.into_iter().chain(refusals(&all.guards)));
+        let (tls, wrong) = super::tls::resolve(&all.guards, &mut all.warnings);
+        all.complaints.extend(wrong);
         let (own, wrong) = blocks::resolve(&all.own);
         all.complaints.extend(wrong);
         all.warnings.extend(own.watches.warnings.iter().cloned());
@@ -172,7 +169,8 @@ impl Inputs {
         if !all.complaints.is_empty() {
             bail!("{}", complaints::together(all.complaints));
         }
-        let mut config = super::Config { access, ..resolved? };
+        let mut config = super::Config { access, tls, ..resolved? };
+        let fixed = self.protect(&mut config, &mut all.warnings)?;
         config.connect.read(&all.guards, &mut all.warnings);
         let mesos = own.mesos_dns.as_ref().map(|block| &block.zone.domain);
         let domains = [Some(&config.dns.domain), config.dns.alt_domain.as_ref(), mesos];
@@ -182,14 +180,11 @@ impl Inputs {
         if config.checks.scripts == agent::Scripts::On {
             all.warnings.push(SCRIPTS_ARE_ON.to_owned());
         }
-        if all.raw.ports.https.is_some_and(|port| port > 0) {
-            all.warnings.push(NO_HTTPS.to_owned());
-        }
         all.warnings.extend(config.warnings.iter().cloned());
         let mut typed = serde_json::to_value(&all.raw)?;
         if let Some(typed) = typed.as_object_mut() {
             typed.extend(blocks::json(&all.own));
-            typed.insert("acl".to_owned(), config.access.fixed().into());
+            typed.extend(fixed);
         }
         let definitions = all.definitions;
         let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, definitions };
@@ -201,6 +196,32 @@ impl Inputs {
         let warnings = all.warnings.into_iter().map(complaints::shortened);
         loaded.warnings = warnings.filter(|warning| found.insert(warning.clone())).collect();
         Ok(loaded)
+    }
+
+    /// Adds what `operator secure` has done to this node, and checks the whole. Returns the settings that need a restart.
+    fn protect(
+        &self,
+        config: &mut super::Config,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<[(String, serde_json::Value); 3]> {
+        let tls = &config.tls;
+        let fixed = [
+            ("acl", config.access.fixed()),
+            ("auto_encrypt", format!("{:?}", tls.auto)),
+            ("tls.dialects", format!("{:?}", tls.dialects)),
+        ];
+        match config.data.as_deref().map(crate::secure::Steps::load) {
+            Some(Ok(steps)) => config.secured = steps,
+            // Others than the agent's user may validate.
+            Some(Err(error)) if !self.only_checked => bail!(error),
+            _ => {}
+        }
+        config.access.acl = config.secured.acl(config.access.acl);
+        let complaints = super::tls::complete(config, warnings);
+        if !complaints.is_empty() {
+            bail!("{}", complaints::together(complaints));
+        }
+        Ok(fixed.map(|(key, text)| (key.to_owned(), text.into())))
     }
 
     /// The definitions in the files, whatever other keys the files have.

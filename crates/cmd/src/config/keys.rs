@@ -110,13 +110,10 @@ pub(super) const LATER: &[&str] = &[
     "segments",
     "serf_wan",
     "server_rejoin_age_max",
-    "server_name",
     "snapshot_agent",
     "start_join_wan",
     "syslog_facility",
     "telemetry",
-    "tls_cipher_suites",
-    "tls_min_version",
     "tls_prefer_server_cipher_suites",
     "translate_wan_addrs",
     "ui",
@@ -131,7 +128,7 @@ pub(super) const LATER: &[&str] = &[
     "xds",
 ];
 
-/// The keys of access control, which `acl` reads, and the block that `connect` reads.
+/// The keys that `acl`, `connect` and `tls` read.
 pub(super) const ACCESS: &[&str] = &[
     "acl",
     "acl_agent_master_token",
@@ -145,26 +142,26 @@ pub(super) const ACCESS: &[&str] = &[
     "acl_token",
     "acl_ttl",
     "audit",
-    "connect",
-];
-
-/// Keys that can enable protection. If `protection` finds that they do, the agent does not start.
-pub(super) const PROTECTION: &[&str] = &[
-    "auto_config",
     "auto_encrypt",
     "ca_file",
     "ca_path",
     "cert_file",
+    "connect",
     "key_file",
-    "serf_lan_allowed_cidrs",
-    "serf_wan_allowed_cidrs",
+    "server_name",
     "tls",
+    "tls_cipher_suites",
+    "tls_min_version",
     "verify_incoming",
     "verify_incoming_https",
     "verify_incoming_rpc",
     "verify_outgoing",
     "verify_server_hostname",
 ];
+
+/// Keys that can enable protection. If `protection` finds that they do, the agent does not start.
+pub(super) const PROTECTION: &[&str] =
+    &["auto_config", "serf_lan_allowed_cidrs", "serf_wan_allowed_cidrs"];
 
 /// Keys that define services and checks.
 pub(super) const DEFINITIONS: &[&str] = &["check", "checks", "service", "services"];
@@ -324,8 +321,9 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
             "statsite_prefix",
         ],
     ),
-    ("tls", &["defaults", "grpc", "https", "internal_rpc"]),
+    ("tls", &["defaults", "dialects", "dns", "grpc", "https", "internal_rpc"]),
     ("tls.defaults", TLS),
+    ("tls.dns", TLS),
     ("tls.grpc", TLS),
     ("tls.https", TLS),
     ("tls.internal_rpc", TLS),
@@ -350,7 +348,7 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
 
 /// Blocks and their keys that will be applied later. A key that is also applied gets a warning if it is enabled.
 pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
-    ("addresses", &["dns", "http"], &["grpc", "grpc_tls", "https"]),
+    ("addresses", &["dns", "http", "https"], &["grpc", "grpc_tls"]),
     ("autopilot", AUTOPILOT, &[]),
     (
         "dns_config",
@@ -378,7 +376,7 @@ pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
     (
         "ports",
         // `grpc` and `grpc_tls` decide whether `agent/self` reports proxies; nothing listens on these ports.
-        &["dns", "grpc", "grpc_tls", "http", "https", "serf_lan", "serf_wan", "server"],
+        &["dns", "dns_tls", "grpc", "grpc_tls", "http", "https", "serf_lan", "serf_wan", "server"],
         &[
             "expose_max_port",
             "expose_min_port",

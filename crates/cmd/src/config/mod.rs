@@ -15,6 +15,7 @@ mod definitions;
 mod inputs;
 mod keys;
 mod kind;
+mod last_values;
 mod listed;
 mod loaded;
 mod log;
@@ -30,6 +31,7 @@ mod resolve;
 mod snapshot;
 mod sockaddr;
 mod sort;
+pub mod tls;
 pub mod watches;
 
 pub use acl::AccessControl;

@@ -12,6 +12,10 @@ use std::net::{IpAddr, SocketAddr};
 pub struct Ports {
     /// HTTP.
     pub http: Option<u16>,
+    /// HTTPS.
+    pub https: Option<u16>,
+    /// DNS over TLS.
+    pub dns_tls: Option<u16>,
     /// DNS over UDP and TCP.
     pub dns: Option<u16>,
     /// Connections from other servers.
@@ -25,11 +29,6 @@ pub struct Ports {
 }
 
 pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
-    ensure!(
-        raw.ports.https.unwrap_or(-1) <= 0 || raw.ports.http != Some(-1),
-        "ports.https alone requires TLS, which this version does not serve; it refuses to start rather \
-         than run without it"
-    );
     if let Some(multiplier) = raw.performance.raft_multiplier {
         ensure!((1..=10).contains(&multiplier), "performance.raft_multiplier must be 1 to 10");
     }
@@ -42,6 +41,8 @@ pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
     };
     Ok(Ports {
         http: port("http", typed.http, 8500)?,
+        https: typed.https.and_then(|port| port.try_into().ok()),
+        dns_tls: port("dns_tls", typed.dns_tls.or(Some(-1)), 0)?,
         dns: port("dns", typed.dns, 8600)?,
         server: needed("server", typed.server, 8300)?,
         serf_lan: needed("serf_lan", typed.serf_lan, gossip)?,

@@ -41,17 +41,9 @@ fn enables(key: &str, tree: &Tree) -> bool {
             false
         }
         "auto_config.enabled" | "auto_config.authorization.enabled" => !is_off_or_empty(tree),
-        "auto_encrypt.tls" | "auto_encrypt.allow_tls" => !is_off_or_empty(tree),
-        _ if ["auto_config.", "auto_encrypt."].iter().any(|of| key.starts_with(of)) => false,
-        _ if key.starts_with("tls.") && shapes_only(key) => false,
+        _ if key.starts_with("auto_config.") => false,
         _ => !is_off_or_empty(tree),
     }
-}
-
-/// Whether a key of a block of `tls` only configures TLS and does not enable it.
-fn shapes_only(key: &str) -> bool {
-    let last = key.rsplit('.').next();
-    last.is_some_and(|last| ["server_name", "tls_cipher_suites", "tls_min_version"].contains(&last))
 }
 
 /// Whether the block is disabled, whatever its other keys are: `auto_config { enabled = false … }`.

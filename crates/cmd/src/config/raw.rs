@@ -77,6 +77,7 @@ pub struct Raw {
 pub struct RawAddresses {
     pub dns: Option<String>,
     pub http: Option<String>,
+    pub https: Option<String>,
 }
 
 /// The block `dns_config`.
@@ -130,6 +131,7 @@ pub struct RawPorts {
     pub grpc_tls: Option<i64>,
     pub http: Option<i64>,
     pub https: Option<i64>,
+    pub dns_tls: Option<i64>,
     pub serf_lan: Option<i64>,
     pub serf_wan: Option<i64>,
     pub server: Option<i64>,
@@ -181,6 +183,7 @@ impl Raw {
     pub fn merge(&mut self, over: Raw) {
         take(&mut self.addresses.dns, over.addresses.dns);
         take(&mut self.addresses.http, over.addresses.http);
+        take(&mut self.addresses.https, over.addresses.https);
         take(&mut self.advertise_addr, over.advertise_addr);
         take(&mut self.advertise_addr_ipv4, over.advertise_addr_ipv4);
         take(&mut self.advertise_addr_ipv6, over.advertise_addr_ipv6);
@@ -297,6 +300,7 @@ impl RawPorts {
         take(&mut self.grpc_tls, over.grpc_tls);
         take(&mut self.http, over.http);
         take(&mut self.https, over.https);
+        take(&mut self.dns_tls, over.dns_tls);
         take(&mut self.serf_lan, over.serf_lan);
         take(&mut self.serf_wan, over.serf_wan);
         take(&mut self.server, over.server);

@@ -23,6 +23,10 @@ pub struct Config {
     pub access: super::AccessControl,
     /// The certificate authority.
     pub connect: super::connect::Connect,
+    /// TLS.
+    pub tls: super::tls::TlsConfig,
+    /// The steps of `operator secure` that this node has taken.
+    pub secured: crate::secure::Steps,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
     /// The file for the process id.
@@ -45,6 +49,8 @@ pub struct Config {
     pub advertise: IpAddr,
     /// The addresses for HTTP.
     pub http: Vec<IpAddr>,
+    /// The addresses for HTTPS, or what is wrong with them.
+    pub https: Result<Vec<IpAddr>, String>,
     /// The addresses for DNS.
     pub dns_addresses: Vec<IpAddr>,
     /// The data directory; `None` keeps all data in memory.
@@ -209,6 +215,9 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
     Ok(Config {
         access: super::AccessControl::default(),
         connect: super::connect::Connect::by_default(dev),
+        tls: super::tls::TlsConfig::default(),
+        secured: crate::secure::Steps::default(),
+        https: super::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
         warnings: warnings(&raw, &name, dev),
         members,
         server,

@@ -195,12 +195,9 @@ fn a_key_of_a_missing_feature_is_accepted_with_a_warning() {
 
 #[test]
 fn missing_protection_is_rejected() {
-    for text in [
-        r#"{"tls": {"defaults": {"verify_incoming": true}}}"#,
-        r#"{"verify_outgoing": true}"#,
-        r#"{"serf_lan_allowed_cidrs": ["10.0.0.0/8"]}"#,
-        r#"{"ports": {"http": -1, "https": 8501}}"#,
-    ] {
+    for text in
+        [r#"{"auto_config": {"enabled": true}}"#, r#"{"serf_lan_allowed_cidrs": ["10.0.0.0/8"]}"#]
+    {
         refuse(text, "refuses to start");
     }
 }
@@ -208,19 +205,10 @@ fn missing_protection_is_rejected() {
 #[test]
 fn a_protection_is_checked_after_all_files_were_read() {
     for (text, asking) in [
-        ("tls { defaults { tls_min_version = \"TLSv1_2\" tls_cipher_suites = \"x\" } }", &[][..]),
-        ("tls { internal_rpc { server_name = \"x\" } }", &[]),
-        (
-            "tls { https { ca_file = \"x\" } grpc { use_auto_cert = true } }",
-            &["tls.https.ca_file", "tls.grpc.use_auto_cert"],
-        ),
-        ("tls { https { verify_incoming = true } } tls { https { verify_incoming = false } }", &[]),
         (
             "serf_lan_allowed_cidrs = [\"10.0.0.0/8\"] serf_lan_allowed_cidrs = []",
-            &["serf_lan_allowed_cidrs"],
+            &["serf_lan_allowed_cidrs"][..],
         ),
-        ("auto_encrypt { tls = true }", &["auto_encrypt.tls"]),
-        ("auto_encrypt { tls = false dns_san = [\"x\"] }", &[]),
         ("auto_config { enabled = true intro_token = \"x\" }", &["auto_config.enabled"]),
         ("auto_config { enabled = false authorization { enabled = true } }", &[]),
         ("auto_config { intro_token = \"x\" server_addresses = [\"a\"] }", &[]),

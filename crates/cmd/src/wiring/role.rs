@@ -1,5 +1,6 @@
 //! Starts the part that differs between a server and a client agent. All others get the same interfaces from both.
 
+use super::protection::Secrets;
 use crate::cli::CONSUL_VERSION;
 use crate::config::{Config, Own};
 use crate::snapshots::Scheduled;
@@ -36,8 +37,8 @@ pub struct Ports {
     pub server: Option<TcpListener>,
     /// The port for gossip; `None` on a server that runs alone.
     pub gossip: Option<gossip::Sockets>,
-    /// The keys for both.
-    pub keys: gossip::Keys,
+    /// The keys and the TLS for both.
+    pub secrets: Secrets,
     /// Limits the connections of agents.
     pub connections: Connections,
 }
@@ -63,7 +64,8 @@ pub async fn start(
     ports: Ports,
     projection: Arc<dyn Projection>,
 ) -> anyhow::Result<Role> {
-    let Ports { server, gossip, keys, connections } = ports;
+    let Ports { server, gossip, secrets: Secrets { keys, tls, switches }, connections } = ports;
+    let tls = tls.ports.nodes.clone();
     let (data, members, projections) = (config.data.clone(), &config.members, vec![projection]);
     let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
     let Some(listener) = server else {
@@ -79,6 +81,7 @@ pub async fn start(
                 advertise: gossip_address,
                 tags: identity.tags(),
                 keys,
+                tls,
                 is_open: true,
                 timing: members.timing.clone(),
             },
@@ -99,6 +102,7 @@ pub async fn start(
         gossip_address,
         datacenter: config.datacenter.clone(),
         keys,
+        tls,
         tags,
         timing: members.timing.clone(),
         expect: members.expect,
@@ -108,19 +112,16 @@ pub async fn start(
     };
     let port = identity.server_address.port();
     let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };
-    let limits = log_limits(config, own);
-    let network = Some(network);
-    let (acl, initial_management) = (config.access.acl, config.access.initial_management.clone());
-    let acl_setup =
-        cluster::AclSetup { datacenter: config.datacenter.as_str().into(), initial_management };
-    let authority = authority(config);
+    let (limits, network) = (log_limits(config, own), Some(network));
+    let (acl, format) = (config.access.acl, own.format);
+    let (acl_setup, authority) = setups(config, switches);
     let options = cluster::Options {
         authority,
         data,
         server,
         acl,
         acl_setup,
-        format: own.format,
+        format,
         limits,
         projections,
         network,
@@ -128,14 +129,24 @@ pub async fn start(
     Ok(Role::Server(cluster::start(options).await?))
 }
 
-fn authority(config: &Config) -> cluster::AuthoritySetup {
-    cluster::AuthoritySetup {
-        is_enabled: config.connect.is_enabled,
+/// What a server needs for ACLs, and as the certificate authority.
+fn setups(
+    config: &Config,
+    switches: crate::secure::Switches,
+) -> (cluster::AclSetup, cluster::AuthoritySetup) {
+    let acl = cluster::AclSetup {
+        datacenter: config.datacenter.as_str().into(),
+        initial_management: config.access.initial_management.clone(),
+        later: switches.acl,
+    };
+    let authority = cluster::AuthoritySetup {
+        is_enabled: switches.authority,
         datacenter: config.datacenter.clone(),
         domain: config.dns.domain.clone(),
         cluster_id: config.connect.cluster_id.clone(),
         first: config.connect.first.clone(),
-    }
+    };
+    (acl, authority)
 }
 
 /// Calls the method of the same name of a server or a client agent.

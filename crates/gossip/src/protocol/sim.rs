@@ -100,6 +100,7 @@ fn options(index: usize) -> Options {
         advertise: address(index),
         tags: Tags::from([("role".into(), "consul".into())]),
         keys: crate::Keys::default(),
+        tls: net::tls::Tls::default(),
         is_open: true,
         timing: Timing::default(),
     }

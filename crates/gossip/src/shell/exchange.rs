@@ -4,8 +4,8 @@ use super::Shell;
 use super::counters::Counters;
 use crate::node::JoinError;
 use crate::protocol::{Answer, Protocol, Rejection, rejection};
-use crate::stream::{Challenge, ReadError, STATE_MAX, Side, read, write};
-use crate::wire::KeyRequest;
+use crate::stream::{ReadError, STATE_MAX, Side, read, write};
+use crate::wire::{KeyRequest, UserRequest};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -74,14 +74,12 @@ impl Shell {
     }
 
     async fn initiate(self: &Arc<Self>, with: SocketAddr) -> Result<(), JoinError> {
-        let mut stream = TcpStream::connect(with).await?;
-        let mut challenge = Challenge::default();
-        stream.read_exact(&mut challenge).await?;
+        let (mut stream, challenge) = self.connect(with).await.map_err(of_connection)?;
         let state = self.with(Protocol::state);
         write(&mut stream, &self.keys.ring(), &challenge, Side::Initiator, &state).await?;
         let response = read(&mut stream, &self.keys.ring(), &challenge, Side::Acceptor).await;
         let response = response.map_err(|error| match error {
-            ReadError::Io(error) => JoinError::Io(error),
+            ReadError::Io(error) => of_connection(error),
             ReadError::Unreadable(reason) => JoinError::Refused(format!("{KEYS_DIFFER}: {reason}")),
             error => JoinError::Refused(format!("invalid response: {error}")),
         })?;
@@ -97,8 +95,8 @@ impl Shell {
         })
     }
 
-    async fn accepted(self: &Arc<Self>, mut stream: TcpStream, from: SocketAddr) {
-        let result = timeout(EXCHANGE_TIME, self.respond(&mut stream, from)).await;
+    async fn accepted(self: &Arc<Self>, stream: TcpStream, from: SocketAddr) {
+        let result = timeout(EXCHANGE_TIME, self.respond(stream, from)).await;
         match result {
             Ok(Ok(())) => Counters::add(&self.counters.exchanges),
             Ok(Err(ReadError::Unreadable(reason))) => self.unreadable(from, reason),
@@ -120,17 +118,19 @@ impl Shell {
 
     async fn respond(
         self: &Arc<Self>,
-        stream: &mut TcpStream,
+        stream: TcpStream,
         from: SocketAddr,
     ) -> Result<(), ReadError> {
-        let mut challenge = Challenge::default();
-        getrandom::fill(&mut challenge).map_err(io::Error::other)?;
-        stream.write_all(&challenge).await?;
+        let (mut stream, challenge, refusal) = self.accept(stream, from).await?;
+        let stream = &mut stream;
         let state = read(stream, &self.keys.ring(), &challenge, Side::Initiator).await;
         // A result does not matter: it is checked below.
         let _ = timeout(OPENING_TIME, self.is_open.subscribe().wait_for(|is_open| *is_open)).await;
         let mut ring = self.keys.ring();
         let response = match &state {
+            Ok(_) if let Some(refusal) = &refusal => {
+                rejection(&format!("the node has verify_incoming, and refuses this one: {refusal}"))
+            }
             Ok(_) if !self.is_open() => {
                 self.closed(from);
                 rejection("the node accepts others only after `rutter operator allow-join` on it")
@@ -140,6 +140,7 @@ impl Shell {
                 (response, ring) = self.answer_keys(request).await?;
                 response
             }
+            Ok(request) if UserRequest::is_one(request) => self.answer_user(request).await?,
             Ok(state) => self.answer(state).await?,
             // It cannot read this either, but from that it knows which key is missing.
             Err(ReadError::Unreadable(_)) => rejection(""),
@@ -148,7 +149,7 @@ impl Shell {
         write(stream, &ring, &challenge, Side::Acceptor, &response).await?;
         stream.shutdown().await?;
         // With unread bytes, the system would discard the response.
-        tokio::io::copy(&mut stream.take(STATE_MAX), &mut tokio::io::sink()).await?;
+        let _closed = tokio::io::copy(&mut stream.take(STATE_MAX), &mut tokio::io::sink()).await;
         state.map(drop)
     }
 
@@ -173,6 +174,14 @@ impl Shell {
                 }
             }
         }
+    }
+}
+
+/// A fault of TLS does not pass by itself.
+fn of_connection(error: io::Error) -> JoinError {
+    match error.downcast::<net::tls::Refusal>().unwrap_or_else(Into::into) {
+        net::tls::Refusal::Io(error) => JoinError::Io(error),
+        refusal => JoinError::Refused(refusal.to_string()),
     }
 }
 

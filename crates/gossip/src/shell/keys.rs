@@ -9,14 +9,12 @@ use crate::keyring::{KeyChange, KeyReport, Keyring};
 use crate::member::{Member, Status};
 use crate::options::Key;
 use crate::seal::Ring;
-use crate::stream::{Challenge, ReadError, Side, read, write};
+use crate::stream::{ReadError, Side, read, write};
 use crate::wire::{KeyOperation, KeyRequest, Nonce, decode_keys, encode_keys};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -45,7 +43,7 @@ impl Shell {
         })
     }
 
-    fn alive(&self) -> Vec<Member> {
+    pub(super) fn alive(&self) -> Vec<Member> {
         let members = self.members.borrow();
         members.iter().filter(|member| member.status == Status::Alive).cloned().collect()
     }
@@ -80,18 +78,38 @@ impl Shell {
         members: Vec<Member>,
         operation: &KeyOperation,
     ) -> Vec<(Member, Answered)> {
+        let request = |node: Arc<Shell>, member: Member| {
+            let operation = operation.clone();
+            async move {
+                match member.id == node.id {
+                    true => node.execute(operation).await,
+                    false => node.request(member.address, operation).await,
+                }
+            }
+        };
+        self.for_each(members, request).await
+    }
+
+    /// Runs a request for each member, a few at a time.
+    pub(super) async fn for_each<
+        T: Send + 'static,
+        F: Future<Output = Result<T, String>> + Send + 'static,
+    >(
+        self: &Arc<Self>,
+        members: Vec<Member>,
+        request: impl Fn(Arc<Shell>, Member) -> F,
+    ) -> Vec<(Member, Result<T, String>)> {
         let (permits, end) = (Arc::new(Semaphore::new(AT_ONCE)), Instant::now() + ROUND_TIME);
         let start = |member: &Member| {
-            let (node, permits) = (Arc::clone(self), Arc::clone(&permits));
-            let (is_own, to, operation) = (member.id == self.id, member.address, operation.clone());
-            tokio::spawn(timeout_at(end, async move {
-                let _permit = permits.acquire().await;
-                if is_own {
-                    node.execute(operation).await
-                } else {
-                    node.request(to, operation).await
-                }
-            }))
+            let (permits, request) =
+                (Arc::clone(&permits), request(Arc::clone(self), member.clone()));
+            self.runtime.spawn(async move {
+                let limited = async {
+                    let _permit = permits.acquire().await;
+                    request.await
+                };
+                timeout_at(end, limited).await
+            })
         };
         let requests: Vec<_> = members.iter().map(start).collect();
         let mut answers = Vec::new();
@@ -129,12 +147,11 @@ impl Shell {
         to: SocketAddr,
         operation: KeyOperation,
     ) -> Result<Option<Answered>, ReadError> {
-        let (mut challenge, mut nonce) = (Challenge::default(), Nonce::default());
+        let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let ring = Ring::new(std::slice::from_ref(&key));
         let request = KeyRequest { nonce, datacenter: self.datacenter.clone(), key, operation };
-        let mut stream = TcpStream::connect(to).await?;
-        stream.read_exact(&mut challenge).await?;
+        let (mut stream, challenge) = self.connect(to).await?;
         write(&mut stream, &ring, &challenge, Side::Initiator, &request.encode()).await?;
         let response = read(&mut stream, &ring, &challenge, Side::Acceptor).await?;
         Ok(decode_keys(&nonce, &response).ok())

@@ -24,6 +24,7 @@ fn options(name: &str, address: SocketAddr) -> Options {
         advertise: address,
         tags: Tags::from([("name".into(), name.into())]),
         keys: gossip::Keys::default(),
+        tls: net::tls::Tls::default(),
         is_open: true,
         timing: Timing::default(),
     }

@@ -48,7 +48,9 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
     };
     let key = decode(key.as_str());
     let key = key.map_err(|at| in_both(&format!("illegal base64 data at input byte {at}")))?;
-    if !call.context.identity.encrypted {
+    if !call.context.identity.encrypted
+        && !call.context.pool.as_ref().is_some_and(|pool| pool.stats().has_key)
+    {
         return Err(not_encrypted(&call, lists));
     }
     let Some(pool) = &call.context.pool else {

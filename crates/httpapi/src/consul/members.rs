@@ -293,7 +293,7 @@ fn serf_stats(members: &[Member], is_encrypted: bool, pool: PoolStats) -> Map<St
         ("event_queue", pool.unsent_events.to_string()),
         ("event_time", pool.event_time.to_string()),
         ("health_score", pool.health_score.to_string()),
-        ("encrypted", is_encrypted.to_string()),
+        ("encrypted", (is_encrypted || pool.has_key).to_string()),
         ("failed", count(MemberStatus::Failed).to_string()),
         ("left", count(MemberStatus::Left).to_string()),
         ("members", members.len().to_string()),

@@ -9,6 +9,7 @@ pub mod drain;
 pub mod ecs_events;
 mod health;
 mod rows;
+mod secure;
 pub mod sinks;
 pub mod sources;
 pub mod vips;
@@ -68,6 +69,21 @@ pub static ROUTES: &[Route] = &[
         "/v1/rutter/rows",
         Class::Bulk,
         &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))],
+    ),
+    Route::new(
+        "/v1/rutter/secure",
+        Class::Bulk,
+        &[(Get, Handler::Act(|call| Box::pin(secure::progress(call))))],
+    ),
+    Route::new(
+        "/v1/rutter/secure/files/",
+        Class::Write,
+        &[(Post, Handler::Act(|call| Box::pin(secure::files(call))))],
+    ),
+    Route::new(
+        "/v1/rutter/secure/step/",
+        Class::Write,
+        &[(Put, Handler::Act(|call| Box::pin(secure::take(call))))],
     ),
     Route::new(
         "/v1/rutter/sinks",

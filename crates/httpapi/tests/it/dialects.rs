@@ -12,7 +12,7 @@ use std::sync::Arc;
 fn start(change: impl FnOnce(&mut Context)) -> Face {
     let mut both = Listener::http(socket());
     both.dialects.insert(0, Arc::new(Hosts));
-    let alone = Listener { socket: socket(), dialects: vec![Arc::new(Hosts)] };
+    let alone = Listener::new(socket(), vec![Arc::new(Hosts)]);
     start_on(vec![both, alone], Acl::Off, change)
 }
 

@@ -92,7 +92,7 @@ struct Served {
 fn start(records: Vec<ZoneRecord>, config: Config) -> Served {
     let zone = Arc::new(Zone { records, ..Zone::default() });
     let api = Arc::new(MesosDns::new(config));
-    let port = Listener { socket: socket(), dialects: vec![Arc::<MesosDns>::clone(&api)] };
+    let port = Listener::new(socket(), vec![Arc::<MesosDns>::clone(&api)]);
     let names = Arc::<Zone>::clone(&zone);
     let face = start_on(vec![port], Acl::Off, |context| context.names = Some(names));
     Served { face, api, zone }

@@ -18,7 +18,7 @@ struct Api(Face);
 
 fn start(settings: Settings) -> Api {
     let dialects = vec![Arc::new(Route53::new(Some(settings.shared()))) as _];
-    Api(start_on(vec![Listener { socket: socket(), dialects }], Acl::Off, |_| {}))
+    Api(start_on(vec![Listener::new(socket(), dialects)], Acl::Off, |_| {}))
 }
 
 /// The contents of all elements of a name.

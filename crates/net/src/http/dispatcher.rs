@@ -5,7 +5,8 @@
 //! `writer` then writes the response, and a new engine handles the next request.
 
 use super::body::BodySpace;
-use super::stream::{Stream, Watch};
+use super::socket::Watch;
+use super::stream::Stream;
 use super::writer::ResponseFormat;
 use super::{Limit, Request, Response, ResponseFuture, Service, Shared};
 use super::{counted, head_size, head_too_large};

@@ -1,68 +1,13 @@
-//! A connection that detects slow and disconnected clients.
-//!
-//! The HTTP engine reads from the connection only when it expects more. While a request waits and bytes of the
-//! next one were read already, it would not notice that the client disconnected. So the socket is shared with a
-//! [`Watch`], which checks it directly.
+//! What the HTTP engine reads and writes: a socket, with TLS if its port has that.
 
-use super::{Limit, Limits, Traffic};
-use bytes::{Buf, BufMut, Bytes};
-use std::io::{Error, ErrorKind, IoSlice, Result};
-use std::net::Shutdown;
-use std::pin::{Pin, pin};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Waker, ready};
-use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, Sleep, sleep, sleep_until};
-
-/// A connection that fails if the client reads too slowly.
-pub(super) struct Stream {
-    shared: Arc<SharedSocket>,
-    /// Bytes that are returned before those from the socket.
-    before: Bytes,
-    grace: Duration,
-    rate: usize,
-    behind: Option<SlowClient>,
-    traffic: Traffic,
-}
-
-struct SharedSocket {
-    socket: TcpStream,
-    /// Whether written bytes are waiting for the client to read.
-    is_behind: AtomicBool,
-}
-
-impl SharedSocket {
-    /// Waits until there is a byte to read, without reading it. Returns false at the end of the stream.
-    ///
-    /// The runtime may report a socket as readable although it is not, until a read fails. Peeking queries the
-    /// kernel, which also corrects the runtime's state.
-    async fn wait_readable(&self) -> Result<bool> {
-        Ok(self.socket.peek(&mut [0]).await? > 0)
-    }
-
-    /// Whether the client has closed its sending side, even if there are unread bytes. Waits for a byte or the
-    /// end.
-    async fn is_ended(&self) -> Result<bool> {
-        Ok(self.socket.ready(Interest::READABLE).await?.is_read_closed())
-    }
-}
-
-/// A client that reads more slowly than the response is written.
-struct SlowClient {
-    since: Instant,
-    taken: u64,
-    timer: Pin<Box<Sleep>>,
-}
-
-/// Detects whether the client of a connection has disconnected.
-#[derive(Clone)]
-pub(super) struct Watch(Arc<SharedSocket>);
-
-/// How long a request may take before its client is watched.
-pub(super) const WATCH_DELAY: Duration = Duration::from_secs(1);
+use super::socket::Socket;
+use crate::tls::{HANDSHAKE, HANDSHAKE_LIMIT, Refusal, Tls};
+use bytes::{Buf, Bytes};
+use std::io::{IoSlice, Result};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::server::TlsStream;
 
 /// The beginning of the engine's response to a URL that is too long, which has no body. No service uses this
 /// status.
@@ -72,16 +17,58 @@ const ENGINES_414: &[u8] = b"HTTP/1.1 414 ";
 const URL_TOO_LONG: &[u8] = b"HTTP/1.1 414 URI Too Long\r\nContent-Type: text/plain; charset=utf-8\r\n\
     Content-Length: 48\r\nConnection: close\r\n\r\nthe URL is longer than the limit of 65534 bytes\n";
 
-/// The engine doubles its buffer when a read fills it, and never shrinks it. Smaller reads keep it at its
-/// initial size.
-const LARGEST_READ: usize = (16 << 10) - 1;
+/// The responses to the wrong protocol. The first line of the first is Go's.
+const NEEDS_TLS: &[u8] =
+    b"HTTP/1.0 400 Bad Request\r\nContent-Length: 76\r\n\r\nClient sent an HTTP request to an HTTPS server.\n\
+    Use https:// for this port.\n";
+const HAS_NO_TLS: &[u8] =
+    b"HTTP/1.0 400 Bad Request\r\n\r\nThis port has no TLS. Use http://, or ports.https.\n";
+
+/// A connection.
+pub(super) struct Stream {
+    layer: Layer,
+    /// Bytes that are returned before those from the socket.
+    before: Bytes,
+}
+
+enum Layer {
+    Plain(Socket),
+    Tls(Box<TlsStream<Socket>>),
+}
+
+/// Calls a method of the socket, or of TLS on it.
+macro_rules! layer {
+    ($stream:expr, $method:ident($($argument:expr),*)) => {
+        match &mut $stream.layer {
+            Layer::Plain(socket) => Pin::new(socket).$method($($argument),*),
+            Layer::Tls(tls) => Pin::new(&mut **tls).$method($($argument),*),
+        }
+    };
+}
 
 impl Stream {
-    pub fn new(socket: TcpStream, limits: &Limits, traffic: Traffic) -> (Stream, Watch) {
-        let shared = Arc::new(SharedSocket { socket, is_behind: AtomicBool::new(false) });
-        let watch = Watch(Arc::clone(&shared));
-        let (grace, rate) = (limits.write_timeout, limits.write_rate.max(1));
-        (Stream { shared, before: Bytes::new(), grace, rate, behind: None, traffic }, watch)
+    /// Begins a connection whose first byte has arrived.
+    pub async fn begin(
+        socket: Socket,
+        first: u8,
+        tls: &Tls,
+    ) -> std::result::Result<Stream, Refusal> {
+        let layer = match (first == HANDSHAKE, tls.accepts()) {
+            (false, (_, true)) => Layer::Plain(socket),
+            (true, (true, _)) => {
+                let accepted = tokio::time::timeout(HANDSHAKE_LIMIT, tls.accept(socket)).await;
+                Layer::Tls(Box::new(accepted.map_err(std::io::Error::from)??))
+            }
+            (true, (false, _)) => {
+                socket.send_last(HAS_NO_TLS).await;
+                return Err(Refusal::NoTlsHere);
+            }
+            (false, (_, false)) => {
+                socket.send_last(NEEDS_TLS).await;
+                return Err(Refusal::Plain);
+            }
+        };
+        Ok(Stream { layer, before: Bytes::new() })
     }
 
     /// The same connection, which returns these bytes first, then those that no engine has read yet.
@@ -91,58 +78,19 @@ impl Stream {
     }
 
     /// Waits until there is something to read; returns false at the end of the stream.
-    pub async fn wait_readable(&self) -> Result<bool> {
-        match self.before.has_remaining() {
-            true => Ok(true),
-            false => self.shared.wait_readable().await,
-        }
-    }
-
-    /// Writes as much as the socket accepts. Fails if the client reads too slowly.
-    fn poll_send(
-        &mut self,
-        context: &mut Context<'_>,
-        send: impl Fn(&TcpStream) -> Result<usize>,
-    ) -> Poll<Result<usize>> {
-        loop {
-            if self.shared.socket.poll_write_ready(context)?.is_pending() {
-                return self.poll_slow_client(context);
-            }
-            match send(&self.shared.socket) {
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                sent => {
-                    if let (Some(behind), Ok(bytes)) = (&mut self.behind, &sent) {
-                        behind.taken += *bytes as u64;
-                    }
-                    return Poll::Ready(sent);
-                }
-            }
+    pub async fn wait_readable(&mut self) -> Result<bool> {
+        match &mut self.layer {
+            _ if self.before.has_remaining() => Ok(true),
+            Layer::Plain(socket) => Ok(socket.peek().await?.is_some()),
+            Layer::Tls(tls) => Ok(!tls.fill_buf().await?.is_empty()),
         }
     }
 
     /// Sends the reason for rejecting a URL instead of the engine's response, which has `length` bytes. The
     /// connection ends with it, and it is so small that the socket accepts it at once.
     fn poll_send_414(&mut self, context: &mut Context<'_>, length: usize) -> Poll<Result<usize>> {
-        ready!(self.poll_send(context, |socket| socket.try_write(URL_TOO_LONG)))?;
+        ready!(layer!(self, poll_write(context, URL_TOO_LONG)))?;
         Poll::Ready(Ok(length))
-    }
-
-    fn poll_slow_client(&mut self, context: &mut Context<'_>) -> Poll<Result<usize>> {
-        let (grace, rate) = (self.grace, self.rate);
-        let shared = &self.shared;
-        let behind = self.behind.get_or_insert_with(|| {
-            shared.is_behind.store(true, Ordering::Relaxed);
-            let since = Instant::now();
-            SlowClient { since, taken: 0, timer: Box::pin(sleep_until(since + grace)) }
-        });
-        let earned = Duration::from_millis(behind.taken.saturating_mul(1000) / rate as u64);
-        let deadline = behind.since + grace + earned;
-        if behind.timer.deadline() != deadline {
-            behind.timer.as_mut().reset(deadline);
-        }
-        ready!(behind.timer.as_mut().poll(context));
-        self.traffic.refuse(Limit::WriteTime);
-        Poll::Ready(Err(Error::new(ErrorKind::TimedOut, "the client does not read the response")))
     }
 }
 
@@ -157,166 +105,43 @@ impl AsyncRead for Stream {
             buffer.put_slice(&self.before.split_to(length));
             return Poll::Ready(Ok(()));
         }
-        loop {
-            ready!(self.shared.socket.poll_read_ready(context))?;
-            match self.shared.socket.try_read_buf(&mut (&mut *buffer).limit(LARGEST_READ)) {
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                read => return Poll::Ready(read.map(|_| ())),
-            }
-        }
+        layer!(self, poll_read(context, buffer))
     }
 }
 
 impl AsyncWrite for Stream {
     fn poll_write(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
         if bytes.starts_with(ENGINES_414) {
-            return self.get_mut().poll_send_414(context, bytes.len());
+            return self.poll_send_414(context, bytes.len());
         }
-        self.get_mut().poll_send(context, |socket| socket.try_write(bytes))
+        layer!(self, poll_write(context, bytes))
     }
 
     fn poll_write_vectored(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
         if parts.first().is_some_and(|part| part.starts_with(ENGINES_414)) {
             let length = parts.iter().map(|part| part.len()).sum();
-            return self.get_mut().poll_send_414(context, length);
+            return self.poll_send_414(context, length);
         }
-        self.get_mut().poll_send(context, |socket| socket.try_write_vectored(parts))
+        layer!(self, poll_write_vectored(context, parts))
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    /// The engine flushes when all is written, so the client has caught up.
-    fn poll_flush(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<()>> {
-        if self.behind.take().is_some() {
-            self.shared.is_behind.store(false, Ordering::Relaxed);
-        }
-        Poll::Ready(Ok(()))
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        layer!(self, poll_flush(context))
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<()>> {
-        Poll::Ready(socket2::SockRef::from(&self.shared.socket).shutdown(Shutdown::Write))
-    }
-}
-
-impl Watch {
-    /// Whether written bytes are waiting for the client to read.
-    pub fn is_behind(&self) -> bool {
-        self.0.is_behind.load(Ordering::Relaxed)
-    }
-
-    /// Whether the client is known to have disconnected; does not wait.
-    pub fn has_gone(&self) -> bool {
-        let state = tokio::task::unconstrained(self.0.socket.ready(Interest::READABLE));
-        let known = pin!(state).poll(&mut Context::from_waker(Waker::noop()));
-        matches!(known, Poll::Ready(Ok(state)) if state.is_read_closed())
-    }
-
-    /// Ends after the time that a request may take before its client is watched.
-    pub fn delay(&self) -> Sleep {
-        sleep(WATCH_DELAY)
-    }
-
-    /// Waits until the client disconnects, and returns the reason.
-    pub async fn gone(&self) -> Error {
-        loop {
-            match self.is_connected().await {
-                Ok(true) => {}
-                Ok(false) => {
-                    return Error::new(ErrorKind::UnexpectedEof, "the client has disconnected");
-                }
-                Err(error) => return error,
-            }
-            // The client has sent more, which stays unread.
-            sleep(WATCH_DELAY).await;
-        }
-    }
-
-    /// Waits until the client sends something or disconnects. Returns whether it is still connected.
-    async fn is_connected(&self) -> Result<bool> {
-        Ok(self.0.wait_readable().await? && !self.0.is_ended().await?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::future::poll_fn;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpListener;
-    use tokio::time::timeout;
-
-    const HOUR: Duration = Duration::from_secs(3600);
-
-    async fn pair() -> (TcpStream, Stream, Watch) {
-        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (socket, _) = listener.accept().await.unwrap();
-        let (stream, watch) = Stream::new(socket, &Limits::default(), Traffic::default());
-        (client, stream, watch)
-    }
-
-    /// How often a future is polled in an hour in which it stays pending.
-    async fn looks<F: Future>(waiting: F) -> usize {
-        let (mut looks, mut waiting) = (0, Box::pin(waiting));
-        let looked = poll_fn(|context| {
-            looks += 1;
-            waiting.as_mut().poll(context)
-        });
-        assert!(timeout(HOUR, looked).await.is_err(), "it came");
-        looks
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_silent_connection_is_not_polled() {
-        let (mut client, mut stream, watch) = pair().await;
-        assert!(looks(stream.wait_readable()).await <= 3, "a new one");
-        assert!(looks(watch.gone()).await <= 3, "a new one");
-        client.write_all(b"x").await.unwrap();
-        assert!(stream.wait_readable().await.unwrap());
-        assert_eq!(stream.read(&mut [0; 8]).await.unwrap(), 1);
-        assert!(looks(watch.gone()).await <= 3, "one that spoke before");
-        assert!(looks(stream.wait_readable()).await <= 3, "one that spoke before");
-        assert!(!watch.has_gone());
-        drop(client);
-        assert!(!stream.wait_readable().await.unwrap());
-        watch.gone().await;
-        assert!(watch.has_gone());
-    }
-
-    #[tokio::test]
-    async fn one_read_does_not_make_the_engine_double_its_buffer_twice() {
-        let (mut client, mut stream, _) = pair().await;
-        let much = vec![b'x'; 8 * LARGEST_READ];
-        let reading = async {
-            let (mut all, mut buffer) = (0, much.clone());
-            while all < much.len() {
-                let read = stream.read(&mut buffer).await.unwrap();
-                assert!((1..=LARGEST_READ).contains(&read), "{read}");
-                all += read;
-            }
-        };
-        let (written, ()) = tokio::join!(client.write_all(&much), reading);
-        written.unwrap();
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_disconnect_is_detected_behind_unread_bytes() {
-        let (mut client, stream, watch) = pair().await;
-        client.write_all(b"x").await.unwrap();
-        assert!(stream.wait_readable().await.unwrap());
-        assert!(timeout(HOUR, watch.gone()).await.is_err(), "it sent more and is connected");
-        client.shutdown().await.unwrap();
-        assert_eq!(watch.gone().await.kind(), ErrorKind::UnexpectedEof);
-        assert!(stream.wait_readable().await.unwrap(), "the unread bytes are kept");
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
+        layer!(self, poll_shutdown(context))
     }
 }

@@ -21,11 +21,14 @@ use tracing::{debug, error, info, warn};
 /// reached by the next attempt.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
-/// The time for the greeting and the proof.
+/// The time for the handshake of TLS, and again for the greeting and the proof.
 const GREETING_LIMIT: Duration = Duration::from_secs(1);
 
 /// The least time between two attempts to connect. Much shorter than an election, which must not wait for it.
 const CONNECT_PERIOD: Duration = Duration::from_millis(50);
+
+/// How long a connection with outdated keys or TLS waits for the responses to its last requests.
+const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 
 /// How long a connection without requests stays open.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
@@ -166,17 +169,39 @@ enum Attempt {
 /// The requests that wait for a response.
 type Requests = HashMap<u64, ResponseSender>;
 
+/// With which key a connection was made, whether with TLS, and whether with a certificate.
+type Proven = (Option<Secret>, (bool, bool));
+
+/// Why a connection that has not failed gets no further requests.
+enum Ended {
+    Idle,
+    /// The next is made otherwise; a command may wait for it.
+    Outdated(Option<Command>),
+}
+
 impl Task {
     async fn run(mut self) {
         let mut next_attempt = Instant::now();
-        while let Ok(Some(first)) = timeout(IDLE_LIMIT, self.commands.recv()).await {
+        let mut waiting = None;
+        loop {
+            if waiting.is_none() {
+                waiting = timeout(IDLE_LIMIT, self.commands.recv()).await.ok().flatten();
+            }
+            let Some(first) = waiting.take() else { break };
             sleep_until(next_attempt).await;
             next_attempt = Instant::now() + CONNECT_PERIOD;
             match self.connect().await {
-                Ok((mut link, secret)) => {
+                Ok((mut link, proven)) => {
                     let mut requests = Requests::new();
-                    let ended = self.exchange(&mut link, secret, first, &mut requests).await;
-                    let Err(error) = ended else { break };
+                    let error = match self.exchange(&mut link, proven, first, &mut requests).await {
+                        Ok(Ended::Idle) => break,
+                        Ok(Ended::Outdated(next)) => {
+                            tokio::spawn(timeout(DRAIN_LIMIT, drain(link, requests)));
+                            waiting = next;
+                            continue;
+                        }
+                        Err(error) => error,
+                    };
                     debug!(peer = %self.address, %error, "connection to a server ended");
                     let unsent = link.outgoing.unsent();
                     for (request, response) in requests {
@@ -214,7 +239,7 @@ impl Task {
     }
 
     /// Connects, and logs if it ended differently than the last attempt.
-    async fn connect(&mut self) -> Result<(Link, Option<Secret>), Rejection> {
+    async fn connect(&mut self) -> Result<(Link, Proven), Rejection> {
         let connected = connect(self.address, &self.shared.secrets).await;
         let attempt = match &connected {
             Ok(_) => Attempt::Connected,
@@ -238,20 +263,20 @@ impl Task {
     async fn exchange(
         &mut self,
         link: &mut Link,
-        secret: Option<Secret>,
+        proven: Proven,
         first: Command,
         requests: &mut Requests,
-    ) -> io::Result<()> {
+    ) -> io::Result<Ended> {
         begin(link, first, requests);
-        let (mut idle_periods, mut is_outdated) = (0, false);
+        let (mut idle_periods, secrets) = (0, &self.shared.secrets);
+        let is_outdated = || (secrets.primary(), secrets.tls.outgoing()) != proven;
         loop {
-            // Between two requests, before the server ends it because the key was removed.
-            if is_outdated && requests.is_empty() {
-                return Err(io::Error::other("another key is in use now"));
-            }
             tokio::select! {
                 command = self.commands.recv() => {
-                    let Some(command) = command else { return Ok(()) };
+                    let Some(command) = command else { return Ok(Ended::Idle) };
+                    if is_outdated() {
+                        return Ok(Ended::Outdated(Some(command)));
+                    }
                     begin(link, command, requests);
                     while let Ok(command) = self.commands.try_recv() {
                         begin(link, command, requests);
@@ -260,18 +285,29 @@ impl Task {
                 }
                 event = link.next(BUDGET) => match event? {
                     Event::Frame(frame) => receive(frame, requests)?,
+                    Event::Period if is_outdated() => return Ok(Ended::Outdated(None)),
                     Event::Period => {
                         link.outgoing.push(Frame::Ping);
-                        is_outdated = self.shared.secrets.now().first() != secret.as_ref();
                         idle_periods = if requests.is_empty() { idle_periods + 1 } else { 0 };
                         if PING_PERIOD * idle_periods >= IDLE_LIMIT {
-                            return Ok(());
+                            return Ok(Ended::Idle);
                         }
                     }
                 },
             }
         }
     }
+}
+
+/// Receives the responses that are still to come.
+async fn drain(mut link: Link, mut requests: Requests) -> io::Result<()> {
+    while requests.values().any(|waiting| !waiting.is_closed()) {
+        match link.next(BUDGET).await? {
+            Event::Frame(frame) => receive(frame, &mut requests)?,
+            Event::Period => link.outgoing.push(Frame::Ping),
+        }
+    }
+    Ok(())
 }
 
 fn begin(link: &mut Link, command: Command, requests: &mut Requests) {
@@ -304,15 +340,15 @@ fn receive(frame: Frame, requests: &mut Requests) -> io::Result<()> {
     Ok(())
 }
 
-async fn connect(
-    address: SocketAddr,
-    secrets: &Secrets,
-) -> Result<(Link, Option<Secret>), Rejection> {
+async fn connect(address: SocketAddr, secrets: &Secrets) -> Result<(Link, Proven), Rejection> {
     let too_late = |what| move |_| io::Error::new(io::ErrorKind::TimedOut, what);
     let connecting = timeout(CONNECT_LIMIT, TcpStream::connect(address));
-    let mut stream = connecting.await.map_err(too_late("the server does not answer"))??;
+    let stream = connecting.await.map_err(too_late("the server does not answer"))??;
     prepare(&stream)?;
+    let tls = secrets.tls.outgoing();
+    let handshake = timeout(GREETING_LIMIT, secrets.tls.connect(stream, true));
+    let mut stream = handshake.await.map_err(too_late("the server accepts no connections"))??;
     let greeting = timeout(GREETING_LIMIT, greeting::as_client(&mut stream, secrets));
     let secret = greeting.await.map_err(too_late("the server accepts no connections"))??;
-    Ok((Link::new(stream), secret))
+    Ok((Link::new(stream), (secret, tls)))
 }

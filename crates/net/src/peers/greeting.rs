@@ -8,9 +8,10 @@
 //!
 //! A proof is an HMAC over the role and both greetings, so it is valid for this connection and direction only.
 //! The server proves second, so that nobody gets a proof without having given one. Both ends send the latest
-//! version that they speak and use the lower one.
+//! version that they speak and use the lower one. A server that needs more TLS sends version 0 and the cause.
 
 use super::{Secret, Secrets};
+use crate::tls::Refusal;
 use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign, verify};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -28,16 +29,55 @@ const PROOF_BYTES: usize = 32;
 pub(super) enum Rejection {
     #[error("it does not speak the protocol of rutter's servers")]
     Protocol,
-    #[error("it speaks version {0} of the protocol, which this program does not")]
-    Version(u8),
     #[error("it has no gossip key, and this server has one (encrypt)")]
     LacksKey,
     #[error("it requires a gossip key, and this server has none (encrypt)")]
     RequiresKey,
     #[error("it has another gossip key (encrypt)")]
     OtherKey,
+    #[error(
+        "it has verify_incoming, and this node connects without TLS; set ca_file and verify_outgoing here"
+    )]
+    RequiresTls,
+    #[error(
+        "it has verify_incoming, and this node has no certificate; set cert_file and key_file, or use auto_encrypt"
+    )]
+    RequiresCertificate,
     #[error("{0}")]
-    Io(#[from] io::Error),
+    Tls(Refusal),
+    #[error("{0}")]
+    Io(io::Error),
+}
+
+impl From<Refusal> for Rejection {
+    fn from(refusal: Refusal) -> Rejection {
+        match refusal {
+            Refusal::Io(error) => Rejection::Io(error),
+            other => Rejection::Tls(other),
+        }
+    }
+}
+
+/// With TLS 1.3, a client learns at its first read that its certificate is rejected.
+impl From<io::Error> for Rejection {
+    fn from(error: io::Error) -> Rejection {
+        Refusal::from(error).into()
+    }
+}
+
+async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).await?;
+    stream.flush().await
+}
+
+/// Answers the greeting of a client that lacks TLS or a certificate.
+pub(super) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: &mut S,
+    refusal: &Refusal,
+) -> Result<(), Rejection> {
+    read_greeting(stream).await?;
+    let cause = u8::from(matches!(refusal, Refusal::NoCertificate));
+    Ok(send(stream, &[MAGIC.as_slice(), &[0, cause]].concat()).await?)
 }
 
 type Greeting = [u8; GREETING_BYTES];
@@ -47,14 +87,14 @@ pub(super) async fn as_client<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     secrets: &Secrets,
 ) -> Result<Option<Secret>, Rejection> {
-    let secrets = &secrets.now();
+    let secrets = &Vec::from_iter(secrets.primary());
     let own = own_greeting(secrets)?;
-    stream.write_all(&own).await?;
+    send(stream, &own).await?;
     let theirs = read_greeting(stream).await?;
     check_keys(&theirs, secrets)?;
     let Some(secret) = secrets.first() else { return Ok(None) };
     let key = Key::new(HMAC_SHA256, secret);
-    stream.write_all(sign(&key, &statement("client", &own, &theirs)).as_ref()).await?;
+    send(stream, sign(&key, &statement("client", &own, &theirs)).as_ref()).await?;
     if stream.read_u8().await? != 1 {
         return Err(Rejection::OtherKey);
     }
@@ -69,10 +109,12 @@ pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     secrets: &Secrets,
 ) -> Result<Option<Secret>, Rejection> {
-    let secrets = &secrets.now();
     let theirs = read_greeting(stream).await?;
+    let is_without = theirs[7] == 0 && secrets.accepts(None);
+    let secrets: &Vec<_> =
+        &secrets.now().into_iter().filter(|key| !is_without && !key.is_empty()).collect();
     let own = own_greeting(secrets)?;
-    stream.write_all(&own).await?;
+    send(stream, &own).await?;
     check_keys(&theirs, secrets)?;
     if secrets.is_empty() {
         return Ok(None);
@@ -84,12 +126,12 @@ pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
     let Some((secret, key)) =
         keys.into_iter().find(|(_, key)| verify(key, &statement_of_client, &proof).is_ok())
     else {
-        stream.write_u8(0).await?;
+        send(stream, &[0]).await?;
         return Err(Rejection::OtherKey);
     };
     let mut accepted = vec![1];
     accepted.extend_from_slice(sign(&key, &statement("server", &theirs, &own)).as_ref());
-    stream.write_all(&accepted).await?;
+    send(stream, &accepted).await?;
     Ok(Some(secret.clone()))
 }
 
@@ -109,9 +151,12 @@ async fn read_greeting(stream: &mut (impl AsyncRead + Unpin)) -> Result<Greeting
     if !greeting.starts_with(MAGIC) {
         return Err(Rejection::Protocol);
     }
-    // All later versions speak this one too, until one of them is rejected here.
-    if greeting[6] < VERSION {
-        return Err(Rejection::Version(greeting[6]));
+    if greeting[6] == 0 {
+        return Err(if greeting[7] == 0 {
+            Rejection::RequiresTls
+        } else {
+            Rejection::RequiresCertificate
+        });
     }
     stream.read_exact(&mut greeting[START_BYTES..]).await?;
     Ok(greeting)

@@ -1,11 +1,11 @@
 //! An established connection: reads and writes at the same time, and detects that the other end is silent.
 
 use super::frames::{Frame, Incoming, Outgoing};
+use crate::tls::Connection;
 use std::io;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 /// How often the client requests a sign of life, and after how many periods without any bytes an end closes the
@@ -20,8 +20,10 @@ const READ_BYTES: usize = 64 << 10;
 
 /// An established connection.
 pub(super) struct Link {
-    reader: OwnedReadHalf,
-    writer: OwnedWriteHalf,
+    reader: ReadHalf<Connection>,
+    writer: WriteHalf<Connection>,
+    /// Whether TLS may still hold bytes that were written.
+    needs_flush: bool,
     incoming: Incoming,
     pub(super) outgoing: Outgoing,
     periods: Interval,
@@ -42,14 +44,15 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
 }
 
 impl Link {
-    pub(super) fn new(stream: TcpStream) -> Link {
-        let (reader, writer) = stream.into_split();
+    pub(super) fn new(stream: Connection) -> Link {
+        let (reader, writer) = tokio::io::split(stream);
         let mut periods = interval_at(Instant::now() + PING_PERIOD, PING_PERIOD);
         // If this process was stopped for a minute, that counts as one period: the bytes of the other end wait.
         periods.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Link {
             reader,
             writer,
+            needs_flush: false,
             incoming: Incoming::default(),
             outgoing: Outgoing::default(),
             periods,
@@ -67,6 +70,16 @@ impl Link {
             }
             self.incoming.bytes.reserve(READ_BYTES);
             let unsent = self.outgoing.next_bytes();
+            let has_unsent = !unsent.is_empty();
+            let send = async {
+                match has_unsent {
+                    true if self.writer.write_buf(unsent).await? == 0 => {
+                        Err(io::ErrorKind::WriteZero.into())
+                    }
+                    true => Ok(()),
+                    false => self.writer.flush().await,
+                }
+            };
             tokio::select! {
                 read = self.reader.read_buf(&mut self.incoming.bytes) => {
                     if read? == 0 {
@@ -74,10 +87,9 @@ impl Link {
                     }
                     self.silent_periods = 0;
                 }
-                written = self.writer.write_buf(unsent), if !unsent.is_empty() => {
-                    if written? == 0 {
-                        return Err(io::ErrorKind::WriteZero.into());
-                    }
+                sent = send, if has_unsent || self.needs_flush => {
+                    sent?;
+                    self.needs_flush = has_unsent;
                 }
                 _ = self.periods.tick() => {
                     self.silent_periods += 1;

@@ -5,6 +5,7 @@ use super::greeting::{self, Rejection};
 use super::link::{Event, Link, prepare};
 use super::{Answer, BUDGET, BoxFuture, Secrets, cost};
 use crate::connections::{Connections, Permit};
+use crate::tls::Role;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
@@ -126,18 +127,24 @@ async fn accept(
 }
 
 impl Shared {
-    async fn connection(
-        self: Arc<Self>,
-        mut stream: TcpStream,
-        client: SocketAddr,
-        permit: Permit,
-    ) {
+    async fn connection(self: Arc<Self>, stream: TcpStream, client: SocketAddr, permit: Permit) {
+        let tls = &self.secrets.tls;
         let greeting = async {
             prepare(&stream)?;
-            greeting::as_server(&mut stream, &self.secrets).await
+            let (mut stream, presented) = tls.accept_node(stream).await?;
+            match tls.role(presented) {
+                Ok(role) => {
+                    let secret = greeting::as_server(&mut stream, &self.secrets).await?;
+                    Ok((stream, secret, presented, role))
+                }
+                Err(refusal) => {
+                    greeting::refuse(&mut stream, &refusal).await.and(Err(refusal.into()))
+                }
+            }
         };
-        let secret = match timeout(GREETING_LIMIT, greeting).await {
-            Ok(Ok(secret)) => secret,
+        let (stream, secret, presented, role) = match timeout(GREETING_LIMIT, greeting).await {
+            Ok(Ok(greeted)) => greeted,
+            Ok(Err(Rejection::Tls(refusal))) => return tls.refuse(client, &refusal),
             Ok(Err(Rejection::Io(error))) => return debug!(%client, %error, "no greeting"),
             Ok(Err(rejection)) => return self.log_rejection(client, &rejection),
             Err(_) => return debug!(%client, "no greeting in time"),
@@ -149,8 +156,11 @@ impl Shared {
             let advice = "raise the limit of open files (ulimit -n, LimitNOFILE), or add a server";
             return warn!(%client, advice, "too many connections of servers and agents");
         };
-        let is_removed = || secret.as_ref().is_some_and(|key| !self.secrets.now().contains(key));
-        let Err(error) = answer_all(Link::new(stream), &self.answer, is_removed).await;
+        let is_removed = || {
+            !self.secrets.accepts(secret.as_ref())
+                || !tls.role(presented).is_ok_and(|now| now >= role)
+        };
+        let Err(error) = answer_all(Link::new(stream), (&self.answer, role), is_removed).await;
         debug!(%client, %error, "connection of a server ended");
     }
 
@@ -183,7 +193,7 @@ struct Handlers {
 impl Handlers {
     fn begin(
         &mut self,
-        answer: &Arc<dyn Answer>,
+        (answer, role): (&Arc<dyn Answer>, Role),
         request: u64,
         kind: u8,
         body: Bytes,
@@ -197,7 +207,14 @@ impl Handlers {
             return invalid("a repeated number of a request");
         }
         let answer = Arc::clone(answer);
-        let task = self.tasks.spawn(async move { (request, answer.answer(kind, body).await) });
+        let task = self.tasks.spawn(async move {
+            let response = if role == Role::Server {
+                answer.answer(kind, body)
+            } else {
+                answer.answer_other(role, kind, body)
+            };
+            (request, response.await)
+        });
         self.running.insert(request, (task, cost));
         self.cost += cost;
         Ok(())
@@ -230,13 +247,13 @@ impl Handlers {
     }
 }
 
-/// For how many periods a connection stays open after its key was removed, so that requests in progress can end.
+/// For how many periods a connection stays open after its key or its lack of TLS is no longer accepted, so that requests in progress can end.
 const REMOVED_PERIODS: u32 = 4;
 
-/// Answers requests until the connection fails, or its key is removed.
+/// Answers requests until the connection fails, or is no longer accepted.
 async fn answer_all(
     mut link: Link,
-    answer: &Arc<dyn Answer>,
+    answer: (&Arc<dyn Answer>, Role),
     is_removed: impl Fn() -> bool,
 ) -> Result<std::convert::Infallible, io::Error> {
     let (mut handlers, mut removed_periods) = (Handlers::default(), 0);
@@ -254,7 +271,7 @@ async fn answer_all(
                 Event::Period => {
                     removed_periods = if is_removed() { removed_periods + 1 } else { 0 };
                     if removed_periods >= REMOVED_PERIODS {
-                        return Err(io::Error::other("its key was removed"));
+                        return Err(io::Error::other("its key or its TLS is no longer accepted"));
                     }
                 }
             },

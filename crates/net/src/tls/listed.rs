@@ -16,6 +16,7 @@ use std::sync::Arc;
 pub(super) struct Listed {
     authorities: Arc<RootCertStore>,
     issued: Arc<WebPkiServerVerifier>,
+    accepts_any_name: bool,
 }
 
 impl Listed {
@@ -27,7 +28,12 @@ impl Listed {
         let authorities = Arc::new(authorities);
         let issued =
             WebPkiServerVerifier::builder_with_provider(Arc::clone(&authorities), provider);
-        Ok(Listed { authorities, issued: issued.build()? })
+        Ok(Listed { authorities, issued: issued.build()?, accepts_any_name: false })
+    }
+
+    /// The same without the check of the name, for a caller that makes its own.
+    pub fn for_any_name(self) -> Listed {
+        Listed { accepts_any_name: true, ..self }
     }
 
     /// Whether a certificate is that of an authority: it has the same subject and key.
@@ -59,9 +65,15 @@ impl ServerCertVerifier for Listed {
                 if !self.is_authority(end_entity) {
                     return Err(CertificateError::UnknownIssuer.into());
                 }
-                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+                if !self.accepts_any_name {
+                    verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+                }
                 Ok(ServerCertVerified::assertion())
             }
+            // The name is checked last, after the chain.
+            Err(Error::InvalidCertificate(
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+            )) if self.accepts_any_name => Ok(ServerCertVerified::assertion()),
             result => result,
         }
     }

@@ -228,8 +228,8 @@ fn a_file_that_enables_missing_protection_is_rejected() -> Result<()> {
     let cases: [(Value, &str); 6] = [
         (json!({ "verify_incoming": true }), "verify_incoming"),
         (json!({ "verify_outgoing": true }), "verify_outgoing"),
-        (json!({ "tls": { "defaults": { "verify_incoming": true } } }), "tls"),
-        (json!({ "cert_file": "a.pem", "key_file": "b.pem" }), "cert_file"),
+        (json!({ "tls": { "defaults": { "verify_incoming": true } } }), "needs cert_file"),
+        (json!({ "cert_file": "a.pem", "key_file": "b.pem" }), "cannot read a.pem"),
         (json!({ "auto_encrypt": { "allow_tls": true } }), "auto_encrypt"),
         (json!({ "acl": { "default_policy": "deny" } }), "acl"),
     ];

@@ -96,6 +96,7 @@ mod stopped_process;
 mod stories;
 mod storm;
 mod templates;
+mod tls;
 mod vips;
 mod why;
 mod wildcard;

@@ -1,0 +1,232 @@
+//! TLS of the running process: gives each port its settings, and new ones when a file, the configuration or the
+//! certificate from the cluster's authority changes. After an error all ports keep what they have.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | which port gets what | `compose` |
+//! | the configured files | `files` |
+//! | the certificate from the cluster's authority, and its renewal | `issued`, `renewal` |
+//! | warnings before a certificate ends, and metrics | `ends` |
+//!
+//! Decision 0030.
+
+mod compose;
+mod ends;
+mod files;
+pub mod issued;
+mod renewal;
+#[cfg(test)]
+mod tests;
+
+use crate::config::Config;
+use crate::config::tls::TlsConfig;
+use crate::secure::Steps;
+use compose::Inputs;
+use issued::Own;
+use net::tls::{Prepared, Settings, Tls};
+use prometheus_client::registry::Registry;
+pub use renewal::Renewal;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tracing::{info, warn};
+
+/// How often the files are read again.
+const WATCH: Duration = Duration::from_secs(2);
+
+/// How often a certificate that ends soon is logged.
+const REPORT_PERIOD: Duration = Duration::from_secs(3600);
+
+/// The TLS of each kind of port.
+#[derive(Debug, Clone, Default)]
+pub struct Ports {
+    /// `ports.http`, which also accepts TLS after `operator secure`.
+    pub http: Tls,
+    /// `ports.https`, and the ports in `tls.dialects`.
+    pub https: Tls,
+    /// `ports.dns_tls`.
+    pub dns: Tls,
+    /// The servers' port and the streams of gossip.
+    pub nodes: Tls,
+}
+
+/// The TLS of this process. Its methods that change something read files, and block.
+#[derive(Debug)]
+pub struct Protection {
+    /// What the servers of the ports use.
+    pub ports: Ports,
+    data: Option<PathBuf>,
+    applied: Mutex<Applied>,
+}
+
+#[derive(Debug, Default)]
+struct Applied {
+    inputs: Inputs,
+    settings: [Settings; 4],
+    ends: ends::Ends,
+}
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+/// Reads the files, and makes the settings from them.
+fn compose(inputs: &mut Inputs) -> Result<[Settings; 4], String> {
+    let TlsConfig { https, dns, nodes, .. } = &inputs.config;
+    inputs.files = [files::read(https)?, files::read(dns)?, files::read(nodes)?];
+    Ok(compose::settings(inputs, now()))
+}
+
+fn prepare(settings: &[Settings]) -> Result<Vec<Prepared>, String> {
+    settings.iter().cloned().map(Settings::prepare).collect()
+}
+
+impl Protection {
+    /// Reads the certificates, and logs what is wrong with them but does not prevent their use.
+    pub fn start(config: &Config) -> Result<Arc<Protection>, String> {
+        let protection = Protection {
+            ports: Ports::default(),
+            data: config.data.clone(),
+            applied: Mutex::default(),
+        };
+        let is_issued = Renewal::is_wanted(config) || config.tls.auto.allows;
+        let own = config
+            .data
+            .as_deref()
+            .filter(|_| is_issued)
+            .map(Own::load)
+            .transpose()?
+            .unwrap_or_default();
+        let server_name =
+            format!("server.{}.{}", config.datacenter, config.dns.domain.trim_matches('.'));
+        let inputs = Inputs {
+            config: config.tls.clone(),
+            own,
+            steps: config.secured.clone(),
+            server_name,
+            ..Inputs::default()
+        };
+        protection.change(|old| *old = inputs)?;
+        let applied = protection.applied();
+        let TlsConfig { https, dns, nodes, verifies_server_name, .. } = &config.tls;
+        let open: std::collections::BTreeSet<_> =
+            [https, dns, nodes].into_iter().filter_map(files::open_key).collect();
+        for file in open {
+            warn!(file = %file.display(), hint = "chmod o-r", "every user of this machine can read the private key");
+        }
+        let name = &applied.inputs.server_name;
+        let identity = applied.settings[3]
+            .identity
+            .as_ref()
+            .filter(|_| config.server && *verifies_server_name);
+        if let Some(identity) = identity.filter(|it| !it.chain.has_name(name)) {
+            let file = &identity.chain.origin;
+            return Err(format!(
+                "{file} is not valid for {name}, so with verify_server_hostname no node would accept this server; \
+                 create one with `rutter tls cert create -server -dc={}`",
+                config.datacenter
+            ));
+        }
+        drop(applied);
+        Ok(Arc::new(protection))
+    }
+
+    fn applied(&self) -> MutexGuard<'_, Applied> {
+        self.applied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Applies changed inputs to all ports or to none. Returns whether any has other settings now.
+    fn change(&self, change: impl FnOnce(&mut Inputs)) -> Result<bool, String> {
+        let mut applied = self.applied();
+        let mut inputs = applied.inputs.clone();
+        change(&mut inputs);
+        let settings = compose(&mut inputs)?;
+        let is_new = settings != applied.settings;
+        if is_new {
+            let Ports { http, https, dns, nodes } = &self.ports;
+            [http, https, dns, nodes]
+                .into_iter()
+                .zip(prepare(&settings)?)
+                .for_each(|(port, it)| port.set(it));
+            let ends = ends::of(&settings, &inputs.own);
+            if ends != applied.ends {
+                ends::report(&ends, now());
+            }
+            (applied.settings, applied.ends) = (settings, ends);
+        }
+        applied.inputs = inputs;
+        Ok(is_new)
+    }
+
+    /// The configuration in use.
+    pub fn config(&self) -> TlsConfig {
+        self.applied().inputs.config.clone()
+    }
+
+    /// Whether [`Protection::reconfigure`] would succeed.
+    pub fn check(&self, config: &TlsConfig) -> Result<(), String> {
+        let mut inputs = self.applied().inputs.clone();
+        reconfigure(&mut inputs.config, config);
+        prepare(&compose(&mut inputs)?).map(drop)
+    }
+
+    /// Applies a reloaded configuration.
+    pub fn reconfigure(&self, config: &TlsConfig) -> Result<(), String> {
+        self.change(|inputs| reconfigure(&mut inputs.config, config)).map(drop)
+    }
+
+    /// Applies the steps of `operator secure`.
+    pub fn follow_steps(&self, steps: Steps) -> Result<(), String> {
+        self.change(|inputs| inputs.steps = steps).map(drop)
+    }
+
+    /// Uses and stores what the cluster's authority has issued. It is used also if the disk is full.
+    fn set_own(&self, own: Own) -> Result<(), String> {
+        self.change(|inputs| inputs.own = own.clone())?;
+        self.data.as_deref().map_or(Ok(()), |data| own.store(data))
+    }
+
+    /// The ends of the files, and that of the issued certificate.
+    fn ends(&self) -> (ends::Ends, u64) {
+        let applied = self.applied();
+        let own = applied.inputs.own.identity().and_then(|it| it.chain.ends().first().copied());
+        (applied.ends.clone(), own.unwrap_or(0))
+    }
+
+    /// Adds the metrics to a registry.
+    pub fn register(self: &Arc<Self>, registry: &mut Registry) {
+        registry.register_collector(Box::new(ends::Meters(Arc::clone(self))));
+    }
+
+    /// For ever: uses files that were replaced, and logs certificates that end soon.
+    ///
+    /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
+    pub async fn follow_files(self: Arc<Self>) {
+        let (mut reported, mut failed) = (Instant::now(), (String::new(), 0));
+        loop {
+            tokio::time::sleep(WATCH).await;
+            if self.applied().ends.is_empty() {
+                continue;
+            }
+            let this = Arc::clone(&self);
+            match tokio::task::spawn_blocking(move || this.change(|_| {})).await {
+                Ok(Ok(true)) => info!("certificates reloaded"),
+                Ok(Err(error)) if error == failed.0 => failed.1 += 1,
+                Ok(Err(error)) => failed = (error, 1),
+                Ok(Ok(false)) | Err(_) => failed = Default::default(),
+            }
+            if failed.1 == 2 {
+                warn!(error = failed.0, "certificates not reloaded; the old ones stay in use");
+            }
+            if reported.elapsed() >= REPORT_PERIOD {
+                reported = Instant::now();
+                ends::report(&self.applied().ends, now());
+            }
+        }
+    }
+}
+
+/// `auto_encrypt` and the dialects need a restart.
+fn reconfigure(old: &mut TlsConfig, new: &TlsConfig) {
+    *old = TlsConfig { auto: old.auto.clone(), dialects: old.dialects.clone(), ..new.clone() };
+}

@@ -1,0 +1,114 @@
+//! Gets this node's certificate from the cluster's authority, and the next one when that is due or the roots change.
+
+use super::{Own, Protection};
+use crate::config::Config;
+use crate::secure::Step;
+use seams::{Certificates, NodeCertificate};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::{info, warn};
+
+/// The first and the longest pause after a failure.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+
+/// From this pause on, failures are logged. The first ones are usual while a node joins.
+const LOGGED_PAUSE: Duration = Duration::from_secs(2);
+
+/// What a node needs to request its certificate.
+#[derive(Clone)]
+pub struct Renewal {
+    protection: Arc<Protection>,
+    /// The authority.
+    pub authority: Arc<dyn Certificates>,
+    dns_names: Vec<String>,
+    addresses: Vec<IpAddr>,
+}
+
+impl Renewal {
+    /// Whether a node with this configuration uses such a certificate.
+    pub fn is_wanted(config: &Config) -> bool {
+        config.tls.auto.requests || config.secured.has(Step::Certificates)
+    }
+
+    /// The certificate is also for the node's advertised address, so that clients of HTTPS can verify it.
+    pub fn new(
+        config: &Config,
+        protection: Arc<Protection>,
+        authority: Arc<dyn Certificates>,
+    ) -> Renewal {
+        let auto = &config.tls.auto;
+        let addresses = auto.addresses.iter().copied().chain([config.advertise]).collect();
+        Renewal { protection, authority, dns_names: auto.dns_names.clone(), addresses }
+    }
+
+    /// Requests a certificate, and uses it.
+    pub async fn renew(&self) -> Result<NodeCertificate, String> {
+        let new = self.authority.node(self.dns_names.clone(), self.addresses.clone()).await;
+        let new = new.map_err(|error| error.to_string())?;
+        self.set(Own::from(&new)).await?;
+        info!(serial = new.issued.serial, "this node has a new certificate");
+        Ok(new)
+    }
+
+    async fn set(&self, own: Own) -> Result<(), String> {
+        let protection = Arc::clone(&self.protection);
+        tokio::task::spawn_blocking(move || protection.set_own(own))
+            .await
+            .map_err(|error| error.to_string())?
+    }
+
+    /// Renews for ever; first at once, unless there is a current one.
+    pub async fn run(self, mut current: Option<NodeCertificate>) {
+        loop {
+            if let Some(NodeCertificate { issued, roots_index, .. }) = &current {
+                // An agent follows the authority from its first use.
+                repeat(|| async {
+                    self.authority.authority().await.map_err(|error| error.to_string())
+                })
+                .await;
+                tokio::select! {
+                    () = self.authority.due(issued) => {}
+                    () = self.authority.roots_changed(*roots_index) => {}
+                }
+            }
+            let renew = || async {
+                // The old certificate may have ended meanwhile.
+                let protection = Arc::clone(&self.protection);
+                let _logged_elsewhere =
+                    tokio::task::spawn_blocking(move || protection.change(|_| {})).await;
+                self.renew().await
+            };
+            current = Some(repeat(renew).await);
+        }
+    }
+
+    /// For ever: trusts the current roots. For a server that signs for agents, and has its own certificate in a file.
+    pub async fn follow_roots(self) {
+        loop {
+            let index = repeat(|| async {
+                let authority =
+                    self.authority.authority().await.map_err(|error| error.to_string())?;
+                let roots = authority.roots.iter().map(|root| root.certificate.as_str()).collect();
+                self.set(Own { roots, ..Own::default() }).await.map(|()| authority.modified)
+            });
+            self.authority.roots_changed(index.await).await;
+        }
+    }
+}
+
+/// Tries until it succeeds.
+async fn repeat<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> T {
+    let mut pause = PAUSES.0;
+    loop {
+        match attempt().await {
+            Ok(done) => return done,
+            Err(error) if pause >= LOGGED_PAUSE => {
+                warn!(error, "no certificate from the cluster's authority; trying again")
+            }
+            Err(_) => {}
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSES.1.min(pause * 2);
+    }
+}

@@ -1,0 +1,50 @@
+//! Starts what protects a node: its gossip keys, its TLS with the renewal of certificates, and its part in `operator
+//! secure`.
+
+use super::role::Role;
+use crate::config::Config;
+use crate::keyring;
+use crate::secure::{Coordinator, Member, Step, Switches};
+use crate::tls::{Protection, Renewal};
+use seams::Securing;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// What exists before the node reaches any other.
+#[derive(Clone)]
+pub struct Secrets {
+    /// The gossip keys.
+    pub keys: gossip::Keys,
+    /// The TLS of all ports.
+    pub tls: Arc<Protection>,
+    /// What steps change in a running server.
+    pub switches: Switches,
+}
+
+impl Secrets {
+    /// Reads the keys and certificates.
+    pub fn load(config: &Config) -> anyhow::Result<Secrets> {
+        let tls = Protection::start(config).map_err(anyhow::Error::msg)?;
+        let signs = config.connect.is_enabled
+            || config.tls.auto.allows
+            || config.secured.has(Step::Authority);
+        let switches =
+            Switches { authority: Arc::new(AtomicBool::new(signs)), ..Switches::default() };
+        Ok(Secrets { keys: keyring::load(config)?, tls, switches })
+    }
+
+    /// Keeps them current from now on. Returns what takes the steps, unless the node has no gossip.
+    pub fn maintain(&self, config: &Config, cluster: &Role) -> Option<Arc<dyn Securing>> {
+        let Secrets { keys, tls: protection, switches } = self.clone();
+        tokio::spawn(Arc::clone(&protection).follow_files());
+        let renewal = Renewal::new(config, Arc::clone(&protection), cluster.certificates());
+        if Renewal::is_wanted(config) {
+            tokio::spawn(renewal.clone().run(None));
+        } else if config.tls.auto.allows {
+            tokio::spawn(renewal.clone().follow_roots());
+        }
+        let steps = config.secured.clone().into();
+        let member = Member { config: config.clone(), steps, protection, renewal, keys, switches };
+        Some(Coordinator::start(member, cluster.gossip()?))
+    }
+}

@@ -1,0 +1,54 @@
+//! The beginning of a connection over TCP: the acceptor's challenge, then TLS if the initiator begins it.
+
+use super::Shell;
+use crate::stream::Challenge;
+use net::tls::{Connection, Refusal};
+use std::io;
+use std::net::SocketAddr;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+async fn open(to: SocketAddr) -> io::Result<(TcpStream, Challenge)> {
+    let (mut stream, mut challenge) = (TcpStream::connect(to).await?, Challenge::default());
+    stream.set_nodelay(true)?;
+    stream.read_exact(&mut challenge).await?;
+    Ok((stream, challenge))
+}
+
+impl Shell {
+    /// Connects to another node. An agent needs no certificate; it is then reached without TLS, if a key protects what
+    /// is sent.
+    pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<(Connection, Challenge)> {
+        let (stream, challenge) = open(to).await?;
+        match self.tls.connect(stream, false).await {
+            Ok(stream) => Ok((stream, challenge)),
+            Err(Refusal::NoTlsThere) if self.keys.ring().is_strict() => open(to)
+                .await
+                .map(|(stream, challenge)| (Box::new(stream) as Connection, challenge)),
+            Err(Refusal::Io(error)) => Err(error),
+            Err(refusal) => Err(io::Error::other(refusal)),
+        }
+    }
+
+    /// Accepts another node. One that lacks TLS or a certificate is returned with the refusal, which it should learn.
+    pub(super) async fn accept(
+        &self,
+        mut stream: TcpStream,
+        from: SocketAddr,
+    ) -> io::Result<(Connection, Challenge, Option<Refusal>)> {
+        let mut challenge = Challenge::default();
+        getrandom::fill(&mut challenge).map_err(io::Error::other)?;
+        stream.set_nodelay(true)?;
+        stream.write_all(&challenge).await?;
+        let (stream, presented) = self.tls.accept_node(stream).await.map_err(|refusal| {
+            // The other node then connects again.
+            if !matches!(refusal, Refusal::NoTlsHere) || !self.keys.ring().is_strict() {
+                self.tls.refuse(from, &refusal);
+            }
+            io::Error::other(refusal)
+        })?;
+        let refusal = self.tls.role(presented).err();
+        refusal.iter().for_each(|refusal| self.tls.refuse(from, refusal));
+        Ok((stream, challenge, refusal))
+    }
+}

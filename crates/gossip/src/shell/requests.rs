@@ -1,0 +1,73 @@
+//! Requests of the node's user to all members, over TCP. This crate does not interpret them.
+
+use super::Shell;
+use crate::member::Member;
+use crate::stream::{ReadError, Side, read, write};
+use crate::wire::{Nonce, UserRequest, decode_answer, encode_answer};
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a member may take.
+const MEMBER_TIME: Duration = Duration::from_secs(10);
+
+/// A member's response, or why there is none.
+pub type Answered = Result<Vec<u8>, String>;
+
+/// Answers the requests of other nodes. It runs on the thread of gossip, so it must not block.
+pub type Answerer =
+    Box<dyn Fn(Vec<u8>) -> Pin<Box<dyn Future<Output = Answered> + Send>> + Send + Sync>;
+
+impl Shell {
+    pub(crate) async fn send_to_all(self: &Arc<Self>, body: Vec<u8>) -> Vec<(Member, Answered)> {
+        let send = move |node: Arc<Shell>, member: Member| {
+            let body = body.clone();
+            async move {
+                if member.id == node.id {
+                    return node.execute_for_user(body).await;
+                }
+                match timeout(MEMBER_TIME, node.send_request(member.address, body)).await {
+                    Ok(Ok(answered)) => answered,
+                    Ok(Err(ReadError::Io(error)))
+                        if error.kind() == io::ErrorKind::UnexpectedEof =>
+                    {
+                        Err("it closed the connection; if its version is older, upgrade it"
+                            .to_owned())
+                    }
+                    Ok(Err(error)) => Err(format!("no response from {}: {error}", member.address)),
+                    Err(_) => Err("no response in time".to_owned()),
+                }
+            }
+        };
+        self.for_each(self.alive(), send).await
+    }
+
+    async fn send_request(&self, to: SocketAddr, body: Vec<u8>) -> Result<Answered, ReadError> {
+        let mut nonce = Nonce::default();
+        getrandom::fill(&mut nonce).map_err(io::Error::other)?;
+        let request = UserRequest { nonce, datacenter: self.datacenter.clone(), body };
+        let (mut stream, challenge) = self.connect(to).await?;
+        write(&mut stream, &self.keys.ring(), &challenge, Side::Initiator, &request.encode())
+            .await?;
+        let response = read(&mut stream, &self.keys.ring(), &challenge, Side::Acceptor).await?;
+        Ok(decode_answer(&nonce, &response)
+            .unwrap_or_else(|_| Err("it does not accept this node".to_owned())))
+    }
+
+    /// The response to the request of another node.
+    pub(super) async fn answer_user(&self, bytes: &[u8]) -> io::Result<Vec<u8>> {
+        let request = UserRequest::decode(bytes).map_err(io::Error::other)?;
+        let answered = match request.datacenter == self.datacenter {
+            true => self.execute_for_user(request.body).await,
+            false => Err(format!("it is in the datacenter {:?}", self.datacenter)),
+        };
+        Ok(encode_answer(&request.nonce, &answered))
+    }
+
+    async fn execute_for_user(&self, body: Vec<u8>) -> Answered {
+        self.answerer.get().ok_or("it is still starting")?(body).await
+    }
+}

@@ -1,0 +1,95 @@
+//! Certificates and keys in PEM, and when a certificate ends.
+
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use std::fmt;
+use std::time::Duration;
+
+/// Certificates in PEM, with the name of their file or origin for messages.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Certificates {
+    /// Where they are from.
+    pub origin: String,
+    /// The text.
+    pub pem: String,
+}
+
+/// A certificate with its chain, and its key.
+#[derive(Clone, PartialEq, Eq, Default)]
+pub struct Identity {
+    /// The certificate, then those of intermediate authorities.
+    pub chain: Certificates,
+    /// The private key in PEM.
+    pub key: String,
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Identity({})", self.chain.origin)
+    }
+}
+
+impl Certificates {
+    /// All certificates; an error if there is none.
+    pub(super) fn read(&self) -> Result<Vec<CertificateDer<'static>>, String> {
+        let origin = &self.origin;
+        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.pem.as_bytes()).collect();
+        match all.map_err(|error| format!("{origin} is not valid PEM: {error}"))? {
+            none if none.is_empty() => Err(format!("{origin} has no certificate in PEM")),
+            all => Ok(all),
+        }
+    }
+
+    /// When each certificate ends, in seconds since 1970.
+    pub fn ends(&self) -> Vec<u64> {
+        self.read().unwrap_or_default().iter().filter_map(end_of).collect()
+    }
+
+    /// Whether the first certificate is valid for a name.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.read().is_ok_and(|all| has_name(&all[0], name))
+    }
+}
+
+impl Identity {
+    /// The key. The error never quotes it.
+    pub(super) fn read_key(&self) -> Result<PrivateKeyDer<'static>, String> {
+        PrivateKeyDer::from_pem_slice(self.key.as_bytes()).map_err(|_| {
+            let what = if self.key.contains("ENCRYPTED") { "has a password" } else { "is not PEM" };
+            format!(
+                "the key of {} {what}; it must be PKCS #8, PKCS #1 or SEC1 without one",
+                self.chain.origin
+            )
+        })
+    }
+}
+
+/// The library has no accessor for the end, but reports it when a certificate is verified for a later time.
+fn end_of(certificate: &CertificateDer<'_>) -> Option<u64> {
+    let never = UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX / 2));
+    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
+    match parsed.verify_for_usage(&[], &[], &[], never, webpki::KeyUsage::server_auth(), None, None)
+    {
+        Err(webpki::Error::CertExpired { not_after, .. }) => Some(not_after.as_secs()),
+        _ => None,
+    }
+}
+
+pub(super) fn has_name(certificate: &CertificateDer<'_>, name: &str) -> bool {
+    let parsed =
+        webpki::EndEntityCert::try_from(certificate).ok().zip(ServerName::try_from(name).ok());
+    parsed.is_some_and(|(parsed, name)| parsed.verify_is_valid_for_subject_name(&name).is_ok())
+}
+
+/// The DNS names of a certificate.
+pub(super) fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let parsed = webpki::EndEntityCert::try_from(certificate);
+    parsed.map(|parsed| parsed.valid_dns_names().map(str::to_owned).collect()).unwrap_or_default()
+}
+
+/// Whether it is the certificate of a service, which every program with the right to register one can get.
+pub(super) fn is_of_service(certificate: &CertificateDer<'_>) -> bool {
+    let is_service = |uri: &str| uri.starts_with("spiffe://") && uri.contains("/svc/");
+    webpki::EndEntityCert::try_from(certificate)
+        .is_ok_and(|parsed| parsed.valid_uri_names().any(is_service))
+}

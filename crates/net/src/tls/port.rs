@@ -1,0 +1,201 @@
+//! TLS on a port, with settings that can be replaced while it serves. Established connections keep their keys.
+
+use super::certificates::{has_name, is_of_service, names};
+use super::refusal::Refusal;
+use super::settings::{BetweenNodes, Prepared};
+use rustls::pki_types::ServerName;
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector, server};
+use tracing::warn;
+
+/// The first byte of a handshake.
+pub const HANDSHAKE: u8 = 0x16;
+
+/// The time for a handshake on the ports for clients.
+pub const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+
+/// How often the same cause of a refusal is logged.
+const LOG_PERIOD: Duration = Duration::from_secs(60);
+
+/// A connection with or without TLS.
+pub type Connection = Box<dyn Duplex>;
+
+/// What can be read and written.
+pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+
+/// The TLS of one port; none by default. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct Tls(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    prepared: RwLock<Option<Arc<Prepared>>>,
+    refusals: AtomicU64,
+    logged: Mutex<HashMap<&'static str, Instant>>,
+}
+
+/// What the other end of a connection between nodes has presented.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Presented {
+    /// No TLS.
+    Plain,
+    /// No certificate, or none was requested.
+    Nothing,
+    /// The certificate of a node.
+    Node,
+    /// A certificate with the name of the servers.
+    Server,
+}
+
+/// What another node may request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// Only a certificate.
+    Applicant,
+    /// What client agents do.
+    Agent,
+    /// Everything.
+    Server,
+}
+
+impl Tls {
+    /// Uses these settings for new connections.
+    pub fn set(&self, prepared: Prepared) {
+        *self.0.prepared.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(prepared));
+    }
+
+    fn prepared(&self) -> Option<Arc<Prepared>> {
+        self.0.prepared.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Whether a port for HTTP accepts TLS, and whether it accepts plain text.
+    pub fn accepts(&self) -> (bool, bool) {
+        self.prepared().map_or((false, true), |it| (it.server.is_some(), it.settings.accepts_plain))
+    }
+
+    /// How many connections were refused.
+    pub fn refusals(&self) -> u64 {
+        self.0.refusals.load(Ordering::Relaxed)
+    }
+
+    /// Counts a connection that was refused, and logs its cause unless that was just logged.
+    pub fn refuse(&self, client: SocketAddr, refusal: &Refusal) {
+        if matches!(refusal, Refusal::Io(_)) {
+            return;
+        }
+        self.0.refusals.fetch_add(1, Ordering::Relaxed);
+        let mut logged = self.0.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.get(refusal.fix()).is_none_or(|at| at.elapsed() >= LOG_PERIOD) {
+            logged.insert(refusal.fix(), Instant::now());
+            warn!(%client, reason = %refusal, "connection refused");
+        }
+    }
+
+    /// Makes the handshake as the server.
+    pub async fn accept<S: Duplex>(&self, stream: S) -> Result<server::TlsStream<S>, Refusal> {
+        let config = self.prepared().and_then(|prepared| prepared.server.clone());
+        Ok(TlsAcceptor::from(config.ok_or(Refusal::NoTlsHere)?).accept(stream).await?)
+    }
+
+    /// Accepts another node with or without TLS, whichever it begins with.
+    pub async fn accept_node(&self, stream: TcpStream) -> Result<(Connection, Presented), Refusal> {
+        let mut first = [0];
+        if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
+            return Ok((Box::new(stream), Presented::Plain));
+        }
+        let prepared = self.prepared().filter(|prepared| prepared.server.is_some());
+        let Some(prepared) = prepared else {
+            // Anything that is not TLS shows the other end the cause.
+            let _sent = stream.try_write(b"rutter has no certificate\n");
+            drain(&stream).await;
+            return Err(Refusal::NoTlsHere);
+        };
+        let stream = self.accept(stream).await?;
+        let name =
+            prepared.settings.between_nodes.as_ref().map_or("", |between| &between.server_name);
+        let presented = match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
+            None => Presented::Nothing,
+            Some(certificate) if is_of_service(certificate) => return Err(Refusal::OfService),
+            Some(certificate) if has_name(certificate, name) => Presented::Server,
+            Some(_) => Presented::Node,
+        };
+        Ok((Box::new(stream), presented))
+    }
+
+    /// What a node may request under the present settings, which may have changed since it connected.
+    pub fn role(&self, presented: Presented) -> Result<Role, Refusal> {
+        let prepared = self.prepared().filter(|prepared| prepared.settings.verifies_incoming);
+        let Some(between) = prepared.as_ref().and_then(|it| it.settings.between_nodes.as_ref())
+        else {
+            return Ok(Role::Server);
+        };
+        match presented {
+            Presented::Plain => Err(Refusal::Plain),
+            Presented::Nothing if between.issues_certificates => Ok(Role::Applicant),
+            Presented::Nothing => Err(Refusal::NoCertificate),
+            Presented::Node if between.verifies_server_name => Ok(Role::Agent),
+            Presented::Node | Presented::Server => Ok(Role::Server),
+        }
+    }
+
+    /// Whether own connections use TLS, and whether they present a certificate. One that was made otherwise should be
+    /// made again.
+    pub fn outgoing(&self) -> (bool, bool) {
+        let prepared = self.prepared().filter(|prepared| prepared.client.is_some());
+        (prepared.is_some(), prepared.is_some_and(|prepared| prepared.server.is_some()))
+    }
+
+    /// Makes the handshake with another node, if own connections use TLS.
+    pub async fn connect(&self, stream: TcpStream, to_server: bool) -> Result<Connection, Refusal> {
+        let prepared = self.prepared();
+        let dialling = prepared
+            .as_ref()
+            .and_then(|it| it.client.clone().zip(it.settings.between_nodes.as_ref()));
+        let Some((config, BetweenNodes { server_name, verifies_server_name, .. })) = dialling
+        else {
+            return Ok(Box::new(stream));
+        };
+        let name = ServerName::try_from(server_name.clone());
+        let name = name.or_else(|_| stream.peer_addr().map(|address| address.ip().into()))?;
+        let stream = TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
+            match Refusal::from(error) {
+                Refusal::Plain => Refusal::NoTlsThere,
+                other => other,
+            }
+        })?;
+        match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
+            Some(certificate) if is_of_service(certificate) => Err(Refusal::OfService),
+            Some(certificate)
+                if to_server && *verifies_server_name && !has_name(certificate, server_name) =>
+            {
+                Err(Refusal::WrongName {
+                    found: names(certificate).join(", "),
+                    expected: server_name.clone(),
+                })
+            }
+            _ => Ok(Box::new(stream)),
+        }
+    }
+}
+
+/// Reads until the other end closes, for a moment. Closing with unread bytes would discard what was just sent.
+pub(crate) async fn drain(stream: &TcpStream) {
+    let reading = async {
+        while stream.readable().await.is_ok() {
+            match stream.try_read(&mut [0; 1024]) {
+                Ok(1..) => {}
+                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
+                Ok(0) | Err(_) => break,
+            }
+        }
+    };
+    let _still_open = tokio::time::timeout(Duration::from_millis(500), reading).await;
+}

@@ -1,0 +1,27 @@
+//! Gives a running cluster TLS, a gossip key and ACLs, in steps that all members take (decision 0030).
+
+use crate::BoxFuture;
+
+/// How far the cluster is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress {
+    /// Each member's name, and the steps that it has taken or does not need.
+    pub members: Vec<(String, Vec<String>)>,
+    /// The step that is next; `None` if the cluster is protected.
+    pub next: Option<String>,
+}
+
+/// Sends steps to all members. An error names the members and what an operator must do.
+pub trait Securing: Send + Sync {
+    /// Queries all members.
+    fn progress(&self) -> BoxFuture<'_, Result<Progress, String>>;
+
+    /// Has all members take the next step. After an error some may have taken it, which cuts off none.
+    fn take<'s>(&'s self, step: &'s str) -> BoxFuture<'s, Result<(), String>>;
+
+    /// The files that a new node needs in its data directory, each with its path there. They have secrets.
+    fn files_for_new_node(
+        &self,
+        is_server: bool,
+    ) -> BoxFuture<'_, Result<Vec<(String, String)>, String>>;
+}

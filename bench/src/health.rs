@@ -65,7 +65,8 @@ fn address(number: u64) -> String {
     format!("10.0.{}.{}", number / 250, number % 250 + 1)
 }
 
-fn registration(size: u64, number: u64) -> String {
+/// The body that registers one of the instances of a service of this size.
+pub fn registration(size: u64, number: u64) -> String {
     format!(
         r#"{{"Node":"node-{size}-{number:03}","Address":"{}","Service":{{"ID":"of-{size}-{number}","Service":"of-{size}","Port":8080,"Tags":["v1"]}},"Check":{{"CheckID":"c-{size}-{number}","Name":"answers","Status":"passing","ServiceID":"of-{size}-{number}"}}}}"#,
         address(number)

@@ -37,6 +37,7 @@ mod shared;
 mod sources;
 mod storm;
 mod templates;
+mod tls;
 mod turns;
 mod vip;
 mod waiters;
@@ -69,6 +70,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "kv", run: kv::run, seconds: 45, needs: &[ETCD] },
     Bench { name: "health", run: health::run, seconds: 60, needs: &[NGINX] },
     Bench { name: "acl", run: acl::run, seconds: 110, needs: &[] },
+    Bench { name: "tls", run: tls::run, seconds: 60, needs: &[NGINX] },
     Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 120, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },

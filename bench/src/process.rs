@@ -102,6 +102,11 @@ impl Server {
 
     /// nginx with these files, given by path and content, and its default number of workers.
     pub fn nginx(files: &[(String, Vec<u8>)]) -> Result<Self> {
+        Self::nginx_also(files, "")
+    }
+
+    /// The same with more directives for its server.
+    pub fn nginx_also(files: &[(String, Vec<u8>)], directives: &str) -> Result<Self> {
         let directory = private_directory()?;
         let http_port = free_port()?;
         for (path, content) in files {
@@ -110,7 +115,7 @@ impl Server {
             std::fs::write(&file, content).context("write an answer")?;
         }
         let text = include_str!("../peers/nginx.conf").replace("{port}", &http_port.to_string());
-        Self::nginx_with(directory, http_port, &text)
+        Self::nginx_with(directory, http_port, &text.replace("{directives}", directives))
     }
 
     /// nginx on so many free ports, which it returns with them. Each response is the port of its request.

@@ -503,7 +503,7 @@ fn hcl_and_json_give_the_same_settings() {
 
 #[test]
 fn all_errors_are_reported_with_their_lines() {
-    let text = "server = true\ndatacentre = 1\nports {\n  http = \"x\"\n  htpp = 1\n}\ncert_file = \"x\"\n";
+    let text = "server = true\ndatacentre = 1\nports {\n  http = \"x\"\n  htpp = 1\n}\nserf_lan_allowed_cidrs = [\"10.0.0.0/8\"]\n";
     let error = resolved(text).expect_err("it is wrong").to_string();
     let lines: Vec<&str> = error.lines().collect();
     assert_eq!(lines.len(), 4, "{error}");
@@ -513,7 +513,7 @@ fn all_errors_are_reported_with_their_lines() {
         lines[2].starts_with("file:5: invalid config key ports.htpp; did you mean http?"),
         "{error}"
     );
-    assert!(lines[3].starts_with("file:7: cert_file enables protection"), "{error}");
+    assert!(lines[3].starts_with("file:7: serf_lan_allowed_cidrs enables protection"), "{error}");
 }
 
 /// What `sdk/testutil`, which many programs in Go start their Consul with, writes; it gives `ports.https` without

@@ -228,10 +228,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn other_protocols_and_old_versions_are_rejected() {
+    async fn other_protocols_and_refusals_are_explained() {
         for (bytes, expected) in [
             (&b"GET / HTTP/1.1\r\n\r\n"[..], "it does not speak the protocol of rutter's servers"),
-            (b"rutter\0\0", "it speaks version 0 of the protocol, which this program does not"),
+            (
+                b"rutter\0\0",
+                "it has verify_incoming, and this node connects without TLS; set ca_file and verify_outgoing here",
+            ),
         ] {
             let (mut near, mut far) = duplex(1024);
             near.write_all(bytes).await.unwrap();

@@ -104,8 +104,8 @@ impl<'s> Session<'s> {
         }
         repeat(|| client.put(&path, &none, token.to_string())).await.map_err(cause)?;
         self.advice.push(format!(
-            "Requests without a token can still read and write services, nodes and keys. When all programs have \
-             tokens, end that with:\n\n  rutter acl policy delete -name={POLICY}"
+            "Requests without a token can still read and write services, nodes and keys.\nWhen all programs have \
+             tokens, end that with `rutter acl policy delete -name={POLICY}`."
         ));
         Ok(())
     }

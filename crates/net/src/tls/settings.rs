@@ -63,6 +63,10 @@ fn is_named(suite: &SupportedCipherSuite, name: &str) -> bool {
 impl Settings {
     /// Reads the certificates and the key. The error says what is wrong with which.
     pub fn prepare(self) -> Result<Prepared, String> {
+        let dials = self.between_nodes.as_ref().is_some_and(|between| between.verifies_outgoing);
+        if self.identity.is_none() && self.authorities.is_empty() && !dials {
+            return Ok(Prepared { settings: self, server: None, client: None });
+        }
         let mut provider = aws_lc_rs::default_provider();
         let is_listed =
             |suite: &SupportedCipherSuite| self.suites.iter().any(|name| is_named(suite, name));
@@ -81,7 +85,6 @@ impl Settings {
         let own =
             self.identity.as_ref().map(|identity| certified(identity, &provider)).transpose()?;
         let server = own.clone().map(|own| self.server(own, &roots, &provider)).transpose()?;
-        let dials = self.between_nodes.as_ref().is_some_and(|between| between.verifies_outgoing);
         let client = dials.then(|| self.client(own, roots, provider)).transpose()?;
         Ok(Prepared { settings: self, server, client })
     }

@@ -121,6 +121,7 @@ fn context(catalog: &Arc<FakeCatalog>) -> Context {
             server_address: SocketAddr::from(([127, 0, 0, 1], 8300)),
             serf_lan_port: 8301,
             join_port: 8301,
+            wan_join_port: 8302,
             serf_wan_port: 8302,
             http_port: 8500,
             dns_port: 8600,

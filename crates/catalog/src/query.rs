@@ -6,7 +6,7 @@
 //! | [`Resolved::judge`] | each instance of the service is served or withheld |
 //! | [`Resolved::execute`] | the served ones are shuffled, sorted by distance, and limited |
 //!
-//! There are no other datacenters and no peers, so a failover finds no instances.
+//! A failover executes the same query on the view of another datacenter. There are no peers.
 //!
 //! Source: Consul, "Prepared Query HTTP API"; story 30.
 
@@ -16,6 +16,7 @@ pub use template::check_template;
 
 use crate::why::{Cause, Causes, Judge, Terms, has_tag};
 use crate::{Health, Held, Interest, Offer, ServiceKey, Token, View};
+use model::Failover;
 use model::{Folded, NodeName, PreparedQuery, Row, ServiceQuery, Tenant, Text, TextMap};
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -119,6 +120,30 @@ impl<'v> Resolved<'v> {
     pub fn ttl(&self) -> Option<Duration> {
         let nanos = lang::duration::parse(&self.row.dns_ttl).ok()?;
         u64::try_from(nanos).ok().map(Duration::from_nanos)
+    }
+
+    /// The datacenters of its failover in their order, as positions in `others`, which has the nearest first.
+    pub fn failover(&self, others: &[&str]) -> Vec<usize> {
+        let Failover { nearest, datacenters, targets } = &self.service.failover;
+        let listed =
+            datacenters.iter().flatten().chain(targets.iter().flatten().map(|to| &to.datacenter));
+        let listed = listed
+            .filter_map(|name| others.iter().position(|other| name.eq_ignore_ascii_case(other)));
+        let mut order: Vec<usize> =
+            (0..others.len()).take(usize::try_from(*nearest).unwrap_or(usize::MAX)).collect();
+        for other in listed {
+            if !order.contains(&other) {
+                order.push(other);
+            }
+        }
+        order
+    }
+
+    /// The same query for the view of another datacenter, whose coordinates say nothing about the caller.
+    pub fn elsewhere<'o>(&'o self, view: &'o View) -> Resolved<'o> {
+        let service =
+            Cow::Owned(ServiceQuery { near: Text::EMPTY, ..self.service.clone().into_owned() });
+        Resolved { view, tenant: self.tenant, row: self.row, service }
     }
 
     /// Executes the query.

@@ -83,8 +83,17 @@ impl Kept {
 
     /// The members of the last run; empty if they are not known.
     pub fn members(&self) -> Vec<SocketAddr> {
+        self.addresses("members")
+    }
+
+    /// The servers of other datacenters in the last run.
+    pub fn wan_members(&self) -> Vec<SocketAddr> {
+        self.addresses("wan-members")
+    }
+
+    fn addresses(&self, file: &str) -> Vec<SocketAddr> {
         let Some(data) = &self.data else { return Vec::new() };
-        let text = fs::read_to_string(data.join("members")).unwrap_or_default();
+        let text = fs::read_to_string(data.join(file)).unwrap_or_default();
         text.lines().filter_map(|line| line.parse().ok()).take(MEMBERS_MAX).collect()
     }
 
@@ -112,8 +121,17 @@ impl Kept {
 
     /// Remembers the other members. A failure is only logged: they are found by other ways, too.
     pub fn set_members(&self, members: &[SocketAddr]) {
+        self.set_addresses("members", members);
+    }
+
+    /// The same for the servers of other datacenters.
+    pub fn set_wan_members(&self, members: &[SocketAddr]) {
+        self.set_addresses("wan-members", members);
+    }
+
+    fn set_addresses(&self, file: &str, members: &[SocketAddr]) {
         let lines = members.iter().take(MEMBERS_MAX).map(|address| format!("{address}\n"));
-        if let Err(error) = self.write("members", lines.collect::<String>().as_bytes()) {
+        if let Err(error) = self.write(file, lines.collect::<String>().as_bytes()) {
             warn!(%error, "the members were not remembered");
         }
     }

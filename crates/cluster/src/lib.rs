@@ -15,6 +15,7 @@
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |
 //! | servers of different versions | `formats` |
 //! | the certificate authority | `authority/` |
+//! | other datacenters | `sites/` |
 //! | metrics | `meters`, `member_counts`, `margins` |
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
@@ -54,6 +55,7 @@ mod port;
 mod reader;
 #[cfg(test)]
 mod sim;
+mod sites;
 mod start;
 mod tags;
 mod writer;
@@ -65,7 +67,9 @@ pub use coordinates::publish_coordinate;
 pub use duties::acl::AclSetup;
 pub use duties::members::ServerRow;
 pub use meters::Meters;
+pub use options::WanOptions;
 pub use options::{ClientOptions, Expect, Join, Network, Options};
 pub use peers_file::PeersFileError;
 pub use pool::pool;
+pub use sites::{SiteOptions, SiteProjection};
 pub use start::{Cluster, StartError, start};

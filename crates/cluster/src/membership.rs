@@ -54,6 +54,8 @@ pub(crate) struct Members {
     pub consensus: Consensus,
     /// `None` if this server is always alone.
     pub gossip: Option<Gossip>,
+    /// Its gossip with the servers of all datacenters.
+    pub wan: Option<Gossip>,
     pub messenger: Option<Arc<dyn Messenger>>,
     /// This node.
     pub own: gossip::Member,
@@ -313,7 +315,10 @@ impl Membership for Members {
         Box::pin(async move {
             let Some(gossip) = &self.gossip else { return };
             let status = self.consensus.status();
-            gossip.leave().await;
+            tokio::join!(
+                gossip.leave(),
+                futures_util::future::OptionFuture::from(self.wan.as_ref().map(Gossip::leave))
+            );
             let is_alone = status.voters.iter().all(|voter| voter.id == status.node_id);
             if is_alone || status.cluster_id.is_none() {
                 return;
@@ -366,6 +371,7 @@ impl Membership for Members {
             let refused = |error: std::io::Error| MembershipError::Refused(error.to_string());
             self.kept.allow_joining().map_err(refused)?;
             gossip.open();
+            self.wan.iter().for_each(Gossip::open);
             self.port.open().map_err(refused)?;
             info!("other servers may join this one");
             Ok(())

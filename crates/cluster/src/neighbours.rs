@@ -4,6 +4,7 @@ use crate::addresses::Addresses;
 use crate::agents::{Agents, Feeds};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
+use crate::client::site::Way;
 use crate::duties::members::ServerRow;
 use crate::following::follow;
 use crate::forward::Connected;
@@ -14,6 +15,8 @@ use crate::membership::{Members, Operator, REMOVED};
 use crate::network::{Answers, Messenger};
 use crate::options::{Expect, Network};
 use crate::port::Port;
+use crate::sites::pool::{self, ServerWan};
+use crate::sites::{SiteOptions, Sites};
 use crate::start::{StartError, secrets};
 use crate::tags::ServerTags;
 use consensus::Consensus;
@@ -39,10 +42,46 @@ pub(crate) struct Neighbours<'s> {
     pub backups: Arc<ServerBackups>,
 }
 
-/// The members, the tasks to abort at the end, and why the configured nodes could not be joined.
-type Started = (Arc<Members>, Vec<JoinHandle<()>>, watch::Receiver<Option<String>>);
+/// The members with the other datacenters, the tasks to abort at the end, and why the configured nodes could not be joined.
+type Started = (Arc<ServerWan>, Vec<JoinHandle<()>>, watch::Receiver<Option<String>>);
 
 const CLOSED: &str = "no node is joined before `rutter operator allow-join`, because the data is from an older version";
+
+/// Starts gossip in the datacenter and between datacenters, as far as there are ports for them. Both are closed, because
+/// other servers connect as soon as they know this one.
+fn start_gossip(
+    own: &Member,
+    network: &mut Network,
+) -> Result<(Option<Gossip>, Option<Gossip>), StartError> {
+    let options = gossip::Options {
+        name: own.name.clone(),
+        id: own.id,
+        datacenter: network.datacenter.clone(),
+        advertise: own.address,
+        tags: own.tags.clone(),
+        keys: network.keys.clone(),
+        tls: network.tls.clone(),
+        is_open: false,
+        is_wan: false,
+        timing: network.timing.clone(),
+    };
+    let Some(sockets) = network.gossip.take() else { return Ok((None, None)) };
+    let name = format!("{}.{}", own.name, network.datacenter);
+    let wan = network.wan.take().filter(|_| name.len() <= gossip::NAME_MAX).map(|wan| {
+        let (datacenter, tags) = (pool::NAME.to_owned(), pool::in_wan(&own.tags));
+        let of_wan = gossip::Options {
+            name,
+            datacenter,
+            advertise: wan.address,
+            tags,
+            is_wan: true,
+            timing: wan.timing,
+            ..options.clone()
+        };
+        gossip::start(of_wan, wan.sockets)
+    });
+    Ok((Some(gossip::start(options, sockets)?), wan.transpose()?))
+}
 
 impl Neighbours<'_> {
     /// Starts all of them; without a network, there is only this node.
@@ -54,8 +93,11 @@ impl Neighbours<'_> {
     ) -> Result<Started, StartError> {
         let (failed, failure) = watch::channel(None);
         let own = self.own_member(network.as_ref());
-        let Some(network) = network else {
-            return Ok((Arc::new(self.members(own, None)), Vec::new(), failure));
+        let (node, access) = (self.server.node.clone(), &connected.access);
+        let Some(mut network) = network else {
+            let members = Arc::new(self.members(own, None, None));
+            let sites = Sites::new(SiteOptions::default(), node, Way::Direct(Default::default()));
+            return Ok((ServerWan::new(sites, members, access), Vec::new(), failure));
         };
         let is_open = may_join(&self.kept, &network)?;
         if self.kept.is_removed() {
@@ -63,22 +105,14 @@ impl Neighbours<'_> {
         }
         let secrets = secrets(&network.keys, &network.tls);
         let (addresses, backups) = (Arc::clone(&self.addresses), Arc::clone(&self.backups));
-        let options = gossip::Options {
-            name: own.name.clone(),
-            id: own.id,
-            datacenter: network.datacenter,
-            advertise: own.address,
-            tags: own.tags.clone(),
-            keys: network.keys,
-            tls: network.tls,
-            // Other servers connect as soon as they know this one.
-            is_open: false,
-            timing: network.timing,
-        };
-        let gossip = network.gossip.map(|sockets| gossip::start(options, sockets)).transpose()?;
+        let of_wan = network.wan.as_ref().map(|wan| (wan.sites.clone(), wan.join.clone()));
+        let (of_sites, wan_join) = of_wan.unzip();
+        let (gossip, wan) = start_gossip(&own, &mut network)?;
         info!(node = own.name, address = %own.address, "member joined");
         let signer = Arc::clone(&self.signer);
-        let members = Arc::new(self.members(own, gossip.clone()));
+        let members = Arc::new(self.members(own, gossip.clone(), wan));
+        let sites = Sites::new(of_sites.unwrap_or_default(), node, Way::Direct(secrets.clone()));
+        let wan = ServerWan::new(sites, Arc::clone(&members), access);
         let answers = Answers {
             consensus: members.consensus.clone(),
             forward: Arc::new(Answering(Arc::clone(&connected.leading))),
@@ -90,17 +124,18 @@ impl Neighbours<'_> {
                 members: Arc::clone(&members),
                 feeds: Arc::clone(feeds),
                 backups,
+                wan: Arc::clone(&wan),
             }),
             servers: Arc::new(Operator(Arc::clone(&members))),
         };
         members.port.set(network.listener, secrets, network.connections, answers)?;
         if is_open {
             members.port.open()?;
-            gossip.iter().for_each(Gossip::open);
+            gossip.iter().chain(&members.wan).for_each(Gossip::open);
         } else if !network.join.addresses.is_empty() {
             warn!("{CLOSED}");
         }
-        let mut tasks = Vec::new();
+        let mut tasks = wan_join.map(|join| wan.start(join, failed.clone())).unwrap_or_default();
         if let Some(gossip) = gossip {
             let remembered = members.kept.members();
             tasks.push(tokio::spawn(follow(Arc::clone(&members), gossip.clone(), addresses)));
@@ -113,13 +148,14 @@ impl Neighbours<'_> {
                 }));
             }
         }
-        Ok((members, tasks, failure))
+        Ok((wan, tasks, failure))
     }
 
-    fn members(self, own: Member, gossip: Option<Gossip>) -> Members {
+    fn members(self, own: Member, gossip: Option<Gossip>, wan: Option<Gossip>) -> Members {
         Members {
             consensus: self.consensus.clone(),
             gossip,
+            wan,
             messenger: self.messenger,
             published: Mutex::new(ServerTags::of(&own).unwrap_or_default()),
             own,

@@ -55,6 +55,22 @@ pub struct ClientOptions {
     pub pinned: Interests,
     /// Other rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
+    /// How it follows other datacenters.
+    pub sites: crate::SiteOptions,
+}
+
+/// How a server finds those of other datacenters.
+pub struct WanOptions {
+    /// The port for their gossip.
+    pub sockets: gossip::Sockets,
+    /// The address of that port that they use.
+    pub address: SocketAddr,
+    /// Periods and time limits of that gossip.
+    pub timing: gossip::Timing,
+    /// The servers to join.
+    pub join: Join,
+    /// How it follows them.
+    pub sites: crate::SiteOptions,
 }
 
 /// How a server finds other servers and is reached by them.
@@ -75,6 +91,8 @@ pub struct Network {
     pub tls: net::tls::Tls,
     /// What this node publishes about itself, with the names and values of Consul.
     pub tags: gossip::Tags,
+    /// Its part in the pool of the servers of all datacenters; `None` without a port for that.
+    pub wan: Option<WanOptions>,
     /// Periods and time limits of gossip.
     pub timing: gossip::Timing,
     /// What a server with an empty data directory does.

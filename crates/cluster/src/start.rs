@@ -71,6 +71,7 @@ pub struct Cluster {
     members: Arc<Members>,
     feeds: Arc<Feeds>,
     certificates: Arc<Local>,
+    wan: Arc<crate::sites::pool::ServerWan>,
     signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
     /// Why the configured nodes were not joined.
@@ -156,7 +157,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         backups: Arc::clone(&backups),
     };
     let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
-    let (members, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
+    let (wan, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
+    let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
     tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
@@ -175,6 +177,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster {
+        wan,
         certificates,
         signer,
         consensus,
@@ -290,6 +293,11 @@ impl Cluster {
         self.consensus.status()
     }
 
+    /// The other datacenters.
+    pub fn wan(&self) -> Arc<dyn seams::Wan> {
+        Arc::clone(&self.wan) as _
+    }
+
     /// The certificate authority.
     pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
         Arc::<Local>::clone(&self.certificates)
@@ -349,8 +357,12 @@ impl Cluster {
         Box::pin(async move {
             self.duties.stop().await;
             self.tasks.iter().for_each(JoinHandle::abort);
+            self.wan.sites.stop();
             self.consensus.shutdown().await;
             self.members.shutdown().await;
+            if let Some(wan) = &self.members.wan {
+                wan.shutdown().await;
+            }
         })
     }
 }

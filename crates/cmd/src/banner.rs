@@ -26,6 +26,8 @@ pub struct Bound {
     pub server: Option<SocketAddr>,
     /// The port for gossip.
     pub gossip_port: u16,
+    /// The port for gossip between datacenters.
+    pub wan_port: u16,
     /// Whether messages between members are encrypted.
     pub encrypted: bool,
 }
@@ -68,6 +70,14 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     }
     if let Some(cloud_map) = bound.cloud_map.first() {
         write!(text, " cloud_map={cloud_map}").expect("a string");
+    }
+    if config.server && bound.wan_port != 0 {
+        write!(
+            text,
+            " wan={}",
+            SocketAddr::new(config.wan.bind.unwrap_or(config.bind), bound.wan_port)
+        )
+        .expect("a string");
     }
     for (name, addresses) in [("https", &bound.https), ("dns_tls", &bound.dns_tls)] {
         text.extend(addresses.first().map(|address| format!(" {name}={address}")));
@@ -125,12 +135,12 @@ fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, S
     rows
 }
 
-/// Invoked as `consul`, the table has Consul's ports, which scripts read; nothing listens on that of the WAN yet.
+/// Invoked as `consul`, the table has Consul's ports, which scripts read.
 fn cluster(config: &Config, bound: &Bound, as_consul: bool) -> String {
     let address = config.advertise;
     match as_consul {
         true => {
-            let (lan, wan) = (bound.gossip_port, config.ports.serf_wan);
+            let (lan, wan) = (bound.gossip_port, bound.wan_port);
             format!("{address} (LAN: {lan}, WAN: {wan})")
         }
         false => {

@@ -27,6 +27,8 @@ pub struct Sockets {
     pub server: Option<TcpListener>,
     /// For gossip; `None` if the port is in use and this server needs no others.
     pub gossip: Option<gossip::Sockets>,
+    /// For gossip between datacenters; `None` on a client agent, or if the port is off or in use.
+    pub wan: Option<gossip::Sockets>,
 }
 
 /// How often a free port is searched for: one that is free for TCP may be in use for UDP.
@@ -64,7 +66,25 @@ impl Sockets {
             config.server.then(|| net::listen(SocketAddr::new(config.bind, config.ports.server)));
         let server = server.transpose().context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
-        Ok(Sockets { http, https, dns_tls, mesos_dns, cloud_map, templates, dns, server, gossip })
+        let wan = if gossip.is_some() { for_wan(config)? } else { None };
+        Ok(Sockets {
+            http,
+            https,
+            dns_tls,
+            mesos_dns,
+            cloud_map,
+            templates,
+            dns,
+            server,
+            gossip,
+            wan,
+        })
+    }
+
+    /// The port for gossip between datacenters; 0 on a server without one.
+    pub fn wan_port(&self, config: &Config) -> u16 {
+        let bound = self.wan.as_ref().and_then(|sockets| sockets.tcp.local_addr().ok());
+        bound.map_or(if config.server { 0 } else { config.wan.join.port }, |address| address.port())
     }
 
     /// The port for gossip; without one, the port that was configured.
@@ -92,13 +112,8 @@ fn addresses(ips: &[IpAddr], port: Option<u16>) -> Vec<SocketAddr> {
 /// without it, because several agents on one machine need not differ in this port.
 fn for_gossip(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
     let members = &config.members;
-    let ip = match members.gossip_bind {
-        // A socket for both families would need mapped addresses for messages to other members.
-        ip if ip.is_unspecified() && config.advertise.is_ipv4() => Ipv4Addr::UNSPECIFIED.into(),
-        ip if ip.is_unspecified() => Ipv6Addr::UNSPECIFIED.into(),
-        ip => ip,
-    };
-    let address = SocketAddr::new(ip, config.ports.serf_lan);
+    let address =
+        SocketAddr::new(of_family(members.gossip_bind, config.advertise), config.ports.serf_lan);
     match bind_both(address) {
         Ok(sockets) => Ok(Some(sockets)),
         Err(error)
@@ -113,6 +128,33 @@ fn for_gossip(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
             let what = format!("gossip (-serf-lan-port, -serf-lan-bind): cannot bind {address}");
             Err(error).context(what)
         }
+    }
+}
+
+/// A socket for both families would need mapped addresses for messages to other members.
+fn of_family(bind: IpAddr, advertised: IpAddr) -> IpAddr {
+    match bind {
+        ip if ip.is_unspecified() && advertised.is_ipv4() => Ipv4Addr::UNSPECIFIED.into(),
+        ip if ip.is_unspecified() => Ipv6Addr::UNSPECIFIED.into(),
+        ip => ip,
+    }
+}
+
+/// Binds the port for gossip between datacenters. Unless a server is to join others, it also runs without it.
+fn for_wan(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
+    let Some(port) = config.ports.serf_wan.filter(|_| config.server) else { return Ok(None) };
+    let address = SocketAddr::new(
+        of_family(config.wan.bind.unwrap_or(config.bind), config.advertise_wan()),
+        port,
+    );
+    match bind_both(address) {
+        Err(error) if config.wan.join.addresses.is_empty() => {
+            warn!(%address, %error, "the port for other datacenters cannot be used, so none can join this server");
+            Ok(None)
+        }
+        bound => bound.map(Some).with_context(|| {
+            format!("gossip (-serf-wan-port, -serf-wan-bind): cannot bind {address}")
+        }),
     }
 }
 

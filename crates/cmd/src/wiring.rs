@@ -5,13 +5,14 @@
 //! a complete catalog. A client agent, or a server that has yet to join a cluster, serves HTTP at once, because it is configured and
 //! observed through it; its reads, sources and sinks wait for the catalog.
 
+mod datacenters;
 mod faces;
 mod protection;
 mod role;
+mod settings;
 
 use crate::access;
 use crate::banner::{self, Bound};
-use crate::cli::CONSUL_VERSION;
 use crate::config::cloud_map::{self, CloudMap};
 use crate::config::{Config, Inputs, Loaded, Own};
 use crate::metrics::Numbers;
@@ -19,14 +20,14 @@ use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, local_addresses};
 use crate::{identity, logs, nofile, pages, pid, sample, signals};
 use anyhow::{Context, anyhow};
-use cluster::{Client, Expect};
+use cluster::Client;
 use faces::HttpSockets;
 use httpapi::{Identity, Settings};
 use net::connections::Connections;
 use protection::Secrets;
-use role::{Ports, Role, largest_entry};
+use role::{Ports, Role};
 use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
-use std::collections::BTreeMap;
+use settings::{dns_settings, http_limits, http_settings, identity_of};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,9 +45,6 @@ pub struct Plan {
     /// The name by which the program was invoked.
     pub invoked_as: String,
 }
-
-/// Clients parse a date here. It is constant, so that builds are reproducible.
-const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 
 /// After this time, a client agent that has joined has run all that only its start needs.
 const SETTLED: Duration = Duration::from_secs(2);
@@ -199,8 +197,18 @@ async fn start(
     let shares = shares();
     let secrets = Secrets::load(config)?;
     let identity = identity_of(config, &sockets, !secrets.keys.is_empty())?;
-    let Sockets { http, https, dns_tls, mesos_dns, cloud_map, templates, mut dns, server, gossip } =
-        sockets;
+    let Sockets {
+        http,
+        https,
+        dns_tls,
+        mesos_dns,
+        cloud_map,
+        templates,
+        mut dns,
+        server,
+        gossip,
+        wan,
+    } = sockets;
     let bound = Bound {
         http: local_addresses(&http)?,
         https: local_addresses(&https)?,
@@ -210,16 +218,15 @@ async fn start(
         dns_tls: faces::add_dns_tls(&mut dns, dns_tls, &secrets.tls.ports)?,
         server: server.as_ref().map(TcpListener::local_addr).transpose()?,
         gossip_port: identity.serf_lan_port,
+        wan_port: identity.serf_wan_port,
         encrypted: identity.encrypted,
     };
     // The connections of agents need file descriptors from the share of HTTP.
     let http_limits = http_limits(config, &shares);
     let connections = Connections::in_pool(usize::MAX, shares.http, &http_limits.pool);
-    let ports = Ports { server, gossip, secrets: secrets.clone(), connections };
+    let ports = Ports { server, gossip, wan, secrets: secrets.clone(), connections };
     let table = dns::table(&config.dns);
-    let cluster =
-        role::start((config, &loaded.own), &identity, ports, Arc::<dns::Table>::clone(&table))
-            .await?;
+    let cluster = role::start((config, &loaded.own), &identity, ports, &table).await?;
     let access = cluster.access().clone();
     let surroundings = cluster.client().map(Client::surroundings);
     let settings = agent_settings(config, shares.probes, open_files);
@@ -290,8 +297,8 @@ fn serve(
     secrets.tls.register(&mut numbers.registry);
     let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
     let settings = dns_settings(config, &shares);
-    let readers = dns::Readers { own: Arc::clone(&access.reader), others: BTreeMap::new() };
-    let dns = dns::start(faces.dns, &settings, &table, readers, &numbers.dns)?;
+    let dns = dns::start(faces.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
+    tokio::spawn(datacenters::follow(cluster.wan(), dns.live()));
     let mesos_dns = loaded.own.mesos_dns.clone().map(|block| {
         let settings = block.report(config, &loaded.own.sources);
         (block, Arc::new(httpapi::mesos_dns::MesosDns::new(settings)))
@@ -320,7 +327,7 @@ fn serve(
             ..http_settings(config)
         },
         limits: http_limits,
-        datacenters: Datacenters::only(&config.datacenter, access),
+        datacenters: Datacenters::only(&config.datacenter, access).with(cluster.wan()),
         membership: Some(cluster.membership()),
         certificates: Some(cluster.certificates()),
         backups: Some(cluster.backups()),
@@ -481,76 +488,6 @@ pub fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
     };
     let all = listening.iter().map(of_machine);
     all.clone().find(|address| address.ip().is_loopback()).or_else(|| all.clone().next())
-}
-
-/// What this node reports about itself. The DNS port is added when it is served.
-fn identity_of(config: &Config, sockets: &Sockets, encrypted: bool) -> anyhow::Result<Identity> {
-    let http = local_addresses(&sockets.http)?;
-    let server = sockets.server.as_ref().map(TcpListener::local_addr).transpose()?;
-    let server_port = server.map_or(config.ports.server, |address| address.port());
-    Ok(Identity {
-        node_name: config.node.name.clone(),
-        node_id: config.node_id,
-        node_meta: config.node.meta.clone().unwrap_or_default(),
-        datacenter: config.datacenter.clone(),
-        primary_datacenter: config.primary_datacenter.clone(),
-        version: CONSUL_VERSION.to_owned(),
-        revision: String::new(),
-        build_date: BUILD_DATE.to_owned(),
-        address: config.advertise,
-        server_address: SocketAddr::new(config.advertise, server_port),
-        serf_lan_port: sockets.gossip_port(config),
-        join_port: config.members.join.port,
-        serf_wan_port: config.ports.serf_wan,
-        http_port: http.first().map_or(0, SocketAddr::port),
-        dns_port: 0,
-        server: config.server,
-        bootstrap: config.members.expect == Expect::Alone,
-        bootstrap_expect: config.members.expected(),
-        encrypted,
-        dev_mode: config.dev,
-        data_dir: config.data.as_ref().map_or(String::new(), |dir| dir.display().to_string()),
-    })
-}
-
-fn http_settings(config: &Config) -> Settings {
-    Settings {
-        session_ttl_min: config.session_ttl_min,
-        default_query_time: config.queries.default_time,
-        max_query_time: config.queries.max_time,
-        discovery_max_stale: config.queries.discovery_max_stale,
-        kv_max_value_size: config.kv_max_value_size,
-        txn_max_req_len: config.txn_max_req_len,
-        coordinates: config.coordinates,
-        xds: config.ports.xds,
-        printable_paths: config.http_face.printable_paths,
-        use_cache: config.http_face.use_cache,
-        response_headers: config.http_face.response_headers.clone(),
-        block_endpoints: config.http_face.block_endpoints.clone(),
-        allow_write_from: config.http_face.allow_write_from.clone(),
-        ..Settings::default()
-    }
-}
-
-fn dns_settings(config: &Config, shares: &nofile::Shares) -> dns::Config {
-    let mut settings = config.dns.clone();
-    settings.limits.tcp_connections = shares.dns_tcp;
-    settings.limits.sent_to_recursors = shares.recursions;
-    settings
-}
-
-fn http_limits(config: &Config, shares: &nofile::Shares) -> net::http::Limits {
-    let usual = net::http::Limits::default();
-    let entry = largest_entry(config);
-    net::http::Limits {
-        connections: shares.http,
-        refusing: shares.refusing,
-        connections_per_client: config.http_max_conns_per_client,
-        head: config.http_face.max_header_bytes.unwrap_or(usual.head),
-        // The JSON of an entry is slightly longer than the entry.
-        body: entry + entry / 4,
-        ..usual
-    }
 }
 
 async fn show_sample(config: &Config, running: &Running) -> anyhow::Result<()> {

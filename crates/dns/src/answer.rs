@@ -132,11 +132,26 @@ pub(crate) fn packet(
         Err(Detour::Service(..) | Detour::Node(_) | Detour::Address(_)) => {
             Outcome::Detour(DetourReason::NotHeld)
         }
-        Err(Detour::Datacenter(_)) => Outcome::Detour(DetourReason::Datacenter),
+        Err(Detour::Datacenter(other)) => elsewhere(context, other, question, out, scratch),
         Err(Detour::Query(_)) => Outcome::Detour(DetourReason::Query),
         Err(Detour::Foreign) => Outcome::Detour(DetourReason::Foreign),
         Err(Detour::Hosts) => Outcome::Detour(DetourReason::HostName),
     }
+}
+
+/// Answers from the table of another datacenter, if that has the rows.
+#[inline(never)]
+fn elsewhere(
+    context: Context<'_>,
+    other: usize,
+    question: &Question<'_>,
+    out: &mut [u8],
+    scratch: &mut Scratch,
+) -> Outcome {
+    let other = &context.options.others[other];
+    let (encoded, age_s) = (&other.table.load(), other.age_s());
+    let reply = question_into(Context { encoded, age_s, ..context }, question, out, scratch);
+    reply.map_or(Outcome::Detour(DetourReason::Datacenter), Outcome::Reply)
 }
 
 /// Writes the response to a question into `out`.
@@ -398,7 +413,7 @@ impl<'a> Answer<'a, '_, '_> {
         if *named == *encoded.datacenter {
             return Ok(true);
         }
-        match options.others.iter().position(|other| **other == *named) {
+        match options.others.iter().position(|other| other.name.as_bytes() == named) {
             Some(other) => Err(Detour::Datacenter(other)),
             None => Ok(false),
         }

@@ -30,6 +30,7 @@ mod encoded;
 mod table;
 
 mod answer;
+mod other;
 mod pick;
 mod recurse;
 
@@ -58,7 +59,7 @@ pub use naming::{
     Subject, Ttl,
 };
 pub use responder::{Responder, Round};
-pub use server::{Readers, Server, Sockets, StartError, bind, start};
+pub use server::{Server, Sockets, StartError, bind, start};
 pub use slow::plain;
 pub use table::{Table, table};
 pub use zone::{Apex, Audience, BadDomain, Labels, MOST_NAME_SERVERS};

@@ -5,6 +5,7 @@
 
 use crate::config::Config;
 use crate::options::Options;
+use crate::other::Other;
 use crate::recurse::Recursion;
 use crate::staleness::Staleness;
 use crate::table::Table;
@@ -47,8 +48,8 @@ impl Settings {
 pub struct Live {
     pub(crate) settings: Arc<Settings>,
     pub(crate) table: Arc<Table>,
-    /// Other datacenters, in the order of `Options::others`.
-    pub(crate) others: Vec<String>,
+    /// Held while the settings are replaced.
+    pub(crate) changing: Arc<Mutex<()>>,
     /// The addresses that the server listens on.
     pub(crate) own: Vec<SocketAddr>,
     /// What forwards queries; `None` without sockets.
@@ -63,21 +64,46 @@ impl Live {
 
     /// Settings for a table without sockets, to explain names with.
     pub fn over(config: &Config, table: &Arc<Table>) -> Result<Live, BadDomain> {
-        let options = Options::new(config, std::iter::empty(), &[])?;
+        let options = Options::new(config, Vec::new(), &[])?;
         let settings = Arc::new(Settings::new(options));
         Ok(Live {
             settings,
             table: Arc::clone(table),
-            others: Vec::new(),
+            changing: Arc::default(),
             own: Vec::new(),
             recursion: None,
         })
     }
 
+    /// Replaces the other datacenters, the nearest first. Names in unknown ones do not exist.
+    pub fn set_datacenters(
+        &self,
+        all: Vec<(String, Arc<dyn seams::Reader>)>,
+    ) -> Result<(), BadDomain> {
+        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let other = |(name, reader): (String, _)| Other {
+            table: self.table.of_datacenter(&name),
+            name,
+            reader,
+        };
+        let mut options = Options::new(
+            self.table.encoder().config(),
+            all.into_iter().map(other).collect(),
+            &self.own,
+        )?;
+        let before = Arc::clone(&self.settings.load());
+        options.routes.keep_known(&before.routes);
+        self.settings.replace(options);
+        self.recursion
+            .iter()
+            .for_each(|it| it.reroute(&before.routes, &self.settings.load().routes));
+        Ok(())
+    }
+
     /// Replaces the settings. Sockets, threads and limits stay as they are.
     pub fn reconfigure(&self, config: &Config) -> Result<(), BadDomain> {
-        let others = self.others.iter().map(String::as_str);
-        let mut options = Options::new(config, others, &self.own)?;
+        let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut options = Options::new(config, self.settings.load().others.clone(), &self.own)?;
         let before = Arc::clone(&self.settings.load());
         options.routes.keep_known(&before.routes);
         self.table.reconfigure(config);

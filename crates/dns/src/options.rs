@@ -14,8 +14,8 @@ pub(crate) struct Options {
     pub domain: Apex,
     /// This datacenter's name, lower-cased.
     pub datacenter: Box<[u8]>,
-    /// Other datacenters that can be queried, lower-cased.
-    pub others: Vec<Box<[u8]>>,
+    /// Other datacenters that can be queried, the nearest first.
+    pub others: Vec<crate::other::Other>,
     pub node_ttl: u32,
     pub a_record_limit: usize,
     pub udp_answer_limit: usize,
@@ -30,9 +30,9 @@ pub(crate) struct Options {
 
 impl Options {
     /// Prepares a configuration. `others` are the other datacenters, and `own` the addresses that we listen on.
-    pub(crate) fn new<'d>(
+    pub(crate) fn new(
         config: &Config,
-        others: impl Iterator<Item = &'d str>,
+        others: Vec<crate::other::Other>,
         own: &[SocketAddr],
     ) -> Result<Options, BadDomain> {
         let routes = Routes::new(&config.recursors, own)?;
@@ -40,7 +40,7 @@ impl Options {
         Ok(Options {
             domain: consul::apexes(config)?.swap_remove(0),
             datacenter: lower(&config.datacenter),
-            others: others.map(lower).collect(),
+            others,
             node_ttl: seconds(config.node_ttl),
             a_record_limit: config.a_record_limit,
             udp_answer_limit: config.udp_answer_limit.clamp(1, 8),

@@ -37,7 +37,7 @@ pub struct Round<'r> {
 impl Responder {
     /// A responder for this datacenter only.
     pub fn new(config: &Config, table: &Arc<Table>) -> Result<Responder, BadDomain> {
-        let options = Options::new(config, std::iter::empty(), &[])?;
+        let options = Options::new(config, Vec::new(), &[])?;
         Ok(Responder::with(Arc::new(Settings::new(options)), Arc::clone(table)))
     }
 

@@ -1,7 +1,6 @@
 //! Starts and stops the DNS server: addresses, threads, tasks.
 
 use crate::config::Config;
-use crate::encoded::Encoder;
 use crate::live::{Live, Settings};
 use crate::meters::{Meters, Path, Snapshot, Transport};
 use crate::options::Options;
@@ -17,7 +16,6 @@ use net::connections::Connections;
 use net::tls::Tls;
 use net::udp::{BindError, Bound, Socket};
 use seams::Reader;
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,15 +37,6 @@ pub enum StartError {
     /// A thread or a listener cannot be created.
     #[error("cannot start DNS")]
     System(#[from] io::Error),
-}
-
-/// The readers that provide rows which the table does not hold.
-#[derive(Clone)]
-pub struct Readers {
-    /// The reader for this datacenter.
-    pub own: Arc<dyn Reader>,
-    /// The readers for other datacenters, by name. All names in unknown datacenters are NXDOMAIN.
-    pub others: BTreeMap<String, Arc<dyn Reader>>,
 }
 
 /// A running DNS server. Dropping it stops it.
@@ -101,17 +90,17 @@ pub fn start(
     sockets: Sockets,
     config: &Config,
     table: &Arc<Table>,
-    readers: Readers,
+    reader: Arc<dyn Reader>,
     meters: &Meters,
 ) -> Result<Server, StartError> {
     let Sockets(bound, with_tls) = sockets;
     let own: Vec<SocketAddr> = bound.iter().map(|bound| bound.address).collect();
-    let options = Options::new(config, readers.others.keys().map(String::as_str), &own)?;
+    let options = Options::new(config, Vec::new(), &own)?;
     let recursion = Arc::new(Recursion::new(&config.limits, meters.recursion()));
     let live = Live {
         settings: Arc::new(Settings::new(options)),
         table: Arc::clone(table),
-        others: readers.others.keys().cloned().collect(),
+        changing: Arc::default(),
         own: own.clone(),
         recursion: Some(Arc::clone(&recursion)),
     };
@@ -125,9 +114,9 @@ pub fn start(
         meters: meters.clone(),
         live: live.clone(),
     };
-    let staleness = staleness::follow(Arc::clone(&live.settings), Arc::clone(&readers.own));
+    let staleness = staleness::follow(Arc::clone(&live.settings), Arc::clone(&reader));
     spawn_until(stopped.clone(), staleness);
-    let slow = Arc::new(slow(config, &live, readers, recursion));
+    let slow = Arc::new(slow(config, &live, reader, recursion));
     let limits = config.limits;
     let (jobs, taken) = mpsc::channel(limits.slow_questions);
     let tally = meters.tally(Transport::Udp, Path::Slow);
@@ -158,17 +147,9 @@ pub fn start(
     Ok(server)
 }
 
-fn slow(config: &Config, live: &Live, readers: Readers, recursion: Arc<Recursion>) -> Slow {
-    let others = readers.others.into_iter();
-    Slow {
-        settings: Arc::clone(&live.settings),
-        table: Arc::clone(&live.table),
-        own: readers.own,
-        others: others.map(|(name, reader)| (Encoder::new(config, &name), reader)).collect(),
-        hold: config.limits.hold,
-        pool: BufferPool::default(),
-        recursion,
-    }
+fn slow(config: &Config, live: &Live, own: Arc<dyn Reader>, recursion: Arc<Recursion>) -> Slow {
+    let (settings, table) = (Arc::clone(&live.settings), Arc::clone(&live.table));
+    Slow { settings, table, own, hold: config.limits.hold, pool: BufferPool::default(), recursion }
 }
 
 fn spawn_until(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()> + Send + 'static) {

@@ -5,10 +5,11 @@
 //! recursors have to resolve are resolved here, too.
 
 use crate::answer::{self, Channel, Context, Detour, DetourReason, Outcome, Reply, Why};
-use crate::encoded::{EncodedView, Encoder, QueryRequest};
+use crate::encoded::{EncodedView, QueryRequest};
 use crate::live::Settings;
 use crate::meters::{Count, Tally};
 use crate::options::Options;
+use crate::other::Other;
 use crate::pick::Scratch;
 use crate::recurse::{self, Forwarded, Hosts, Recursion};
 use crate::responder::now;
@@ -38,8 +39,6 @@ pub(crate) struct Slow {
     pub settings: Arc<Settings>,
     pub table: Arc<Table>,
     pub own: Arc<dyn Reader>,
-    /// Other datacenters, in the order of [`Options::others`].
-    pub others: Vec<(Encoder, Arc<dyn Reader>)>,
     pub hold: Duration,
     pub pool: BufferPool,
     pub recursion: Arc<Recursion>,
@@ -92,7 +91,7 @@ enum Missing {
     /// The result of a prepared query.
     Query(QueryRequest),
     /// The rows of another datacenter.
-    Datacenter(usize),
+    Datacenter(Other),
     /// The response of a recursor.
     Response,
     /// The addresses of host names. The number repeats the random selection in which they are.
@@ -106,6 +105,8 @@ struct Obtained {
     is_local: bool,
     hosts: Hosts,
     random: Option<u64>,
+    /// The datacenter of the name, if it is another one.
+    datacenter: Option<Other>,
 }
 
 /// How often a response is made again because it contains further host names.
@@ -186,7 +187,7 @@ impl Slow {
         Client { ip, mut permit }: Client,
     ) -> Answered {
         let mut obtained = Obtained::default();
-        let (mut rows, mut datacenter, mut host_rounds, mut row_rounds) = (None, None, 0, 0);
+        let (mut rows, mut host_rounds, mut row_rounds) = (None, 0, 0);
         let mut needs_leader = self.settings.staleness.needs_leader();
         loop {
             // The encoded view is released before anything is awaited.
@@ -199,7 +200,7 @@ impl Slow {
                 Ok((reply, _)) if needs_leader && reply.rcode != rcode::REFUSED => {
                     let confirmed = self.own.current(Consistency::Default);
                     tokio::time::timeout(self.hold, confirmed).await.ok()?.ok()?;
-                    (rows, datacenter, needs_leader) = (None, None, false);
+                    (rows, obtained.datacenter, needs_leader) = (None, None, false);
                 }
                 Ok(answered) => return Some(answered),
                 Err(Missing::Response) => {
@@ -219,13 +220,13 @@ impl Slow {
                     host_rounds += 1;
                     obtained.hosts.is_final = host_rounds == HOST_ROUNDS;
                 }
-                Err(Missing::Datacenter(other)) if datacenter.is_none() => {
-                    datacenter = Some(&self.others[other]);
-                    rows = Some(self.others[other].0.empty());
+                Err(Missing::Datacenter(other)) if obtained.datacenter.is_none() => {
+                    rows = Some(other.table.encoder().empty());
+                    obtained.datacenter = Some(other);
                 }
                 Err(missing) if row_rounds < ROW_ROUNDS => {
                     row_rounds += 1;
-                    rows = Some(self.obtain(datacenter, rows, missing).await?);
+                    rows = Some(self.obtain(obtained.datacenter.as_ref(), rows, missing).await?);
                 }
                 Err(_) => return None,
             }
@@ -271,7 +272,8 @@ impl Slow {
             let (hosts, viewer) = (Some(&obtained.hosts), &Viewer::Client(Some(client)));
             let context =
                 Context { forwards, hosts, viewer, ..self.context(&options, channel, encoded) };
-            let Buffers { scratch, out } = buffers;
+            let age_s = obtained.datacenter.as_ref().map_or(context.age_s, Other::age_s);
+            let (context, Buffers { scratch, out }) = (Context { age_s, ..context }, buffers);
             let random = obtained.random.unwrap_or(*scratch.random());
             *scratch.random() = random;
             let is_sorted = encoded.query.as_ref().is_some_and(|query| query.is_sorted);
@@ -285,7 +287,9 @@ impl Slow {
                     let (name, client, edns) = (name(query), Some(client), question.edns);
                     Err(Missing::Query(QueryRequest { name, client, edns }))
                 }
-                Err(Detour::Datacenter(other)) => Err(Missing::Datacenter(other)),
+                Err(Detour::Datacenter(other)) => {
+                    Err(Missing::Datacenter(options.others[other].clone()))
+                }
                 Err(Detour::Foreign) => Err(Missing::Response),
                 Err(Detour::Hosts) => {
                     Err(Missing::Hosts(std::mem::take(&mut scratch.unresolved), random))
@@ -307,13 +311,13 @@ impl Slow {
     /// Adds what is missing to the rows so far, or to a copy of the table; `None` if it cannot be obtained in time.
     async fn obtain(
         &self,
-        datacenter: Option<&(Encoder, Arc<dyn Reader>)>,
+        datacenter: Option<&Other>,
         rows: Option<EncodedView>,
         missing: Missing,
     ) -> Option<EncodedView> {
-        let own = self.table.encoder();
-        let (encoder, reader) =
-            datacenter.map_or((&*own, &self.own), |(encoder, reader)| (encoder, reader));
+        let (table, reader) =
+            datacenter.map_or((&self.table, &self.own), |it| (&it.table, &it.reader));
+        let encoder = table.encoder();
         let copy = || rows.clone().unwrap_or_else(|| EncodedView::clone(&self.table.load()));
         let add = |view: &View| {
             let mut encoded = copy();
@@ -332,6 +336,11 @@ impl Slow {
         };
         let added = seams::evaluate(&**reader, reader.view(), self.hold, add);
         match (tokio::time::timeout(self.hold, added).await, &missing) {
+            (Ok(Ok(encoded)), Missing::Query(request))
+                if encoded.query.as_ref().is_some_and(|it| it.is_empty) =>
+            {
+                Some(self.fail_over(datacenter, &encoded, request).await.unwrap_or(encoded))
+            }
             (Ok(Ok(encoded)), _) => Some(encoded),
             // Most addresses are not ours, and recursors answer for them without a server.
             (_, Missing::Address(ip)) if self.settings.load().recurses => {
@@ -341,6 +350,29 @@ impl Slow {
             }
             _ => None,
         }
+    }
+
+    /// The result of a query that has no instance in its own datacenter, from the first other one that has any.
+    async fn fail_over(
+        &self,
+        home: Option<&Other>,
+        base: &EncodedView,
+        request: &QueryRequest,
+    ) -> Option<EncodedView> {
+        let options = Arc::clone(&self.settings.load());
+        let name = String::from_utf8_lossy(&options.datacenter).into_owned();
+        let own = Other { name, table: Arc::clone(&self.table), reader: Arc::clone(&self.own) };
+        let home = home.unwrap_or(&own);
+        let others: Vec<&Other> =
+            [&own].into_iter().chain(&options.others).filter(|it| it.name != home.name).collect();
+        let view = home.reader.view();
+        let query =
+            catalog::query::resolve(&view, model::Tenant::DEFAULT, &request.name).ok()?.ok()?;
+        let readers: Vec<_> = others.iter().map(|it| (it.name.as_str(), &it.reader)).collect();
+        let execute = |nth: usize, view: &View| {
+            others[nth].table.encoder().failed_over(&query, view, base, request)
+        };
+        seams::fail_over(&query, &readers, execute).await.0
     }
 
     fn context<'a>(

@@ -16,6 +16,9 @@ pub struct Table {
     encoder: ArcSwap<Encoder>,
     current: ArcSwap<EncodedView>,
     publisher: Mutex<Publisher>,
+    datacenter: String,
+    /// The tables of other datacenters, which have the same settings.
+    others: Mutex<Vec<std::sync::Weak<Table>>>,
 }
 
 /// State that only the publisher uses.
@@ -29,13 +32,41 @@ struct Publisher {
 
 /// An empty table. Until the first publish, all rows count as not held.
 pub fn table(config: &Config) -> Arc<Table> {
-    let encoder = Encoder::new(config, &config.datacenter);
+    table_of(config, &config.datacenter)
+}
+
+fn table_of(config: &Config, datacenter: &str) -> Arc<Table> {
+    let encoder = Encoder::new(config, datacenter);
     let current = ArcSwap::from_pointee(encoder.empty());
     let encoder = ArcSwap::from_pointee(encoder);
-    Arc::new(Table { encoder, current, publisher: Mutex::default() })
+    Arc::new(Table {
+        encoder,
+        current,
+        publisher: Mutex::default(),
+        datacenter: datacenter.to_owned(),
+        others: Mutex::default(),
+    })
+}
+
+/// Only Consul's names have a datacenter.
+fn only_consul(config: &Config) -> Config {
+    Config { schemes: Vec::new(), ..config.clone() }
 }
 
 impl Table {
+    /// The table for another datacenter; the same one as long as it is in use.
+    pub fn of_datacenter(&self, name: &str) -> Arc<Table> {
+        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        others.retain(|other| other.strong_count() > 0);
+        let known =
+            others.iter().filter_map(|it| it.upgrade()).find(|other| other.datacenter == name);
+        known.unwrap_or_else(|| {
+            let new = table_of(&only_consul(self.encoder().config()), name);
+            others.push(Arc::downgrade(&new));
+            new
+        })
+    }
+
     /// The newest encoded view. Dropping the guard never frees it, because the publisher keeps it longer.
     pub(crate) fn load(&self) -> Guard<Arc<EncodedView>> {
         self.current.load()
@@ -48,7 +79,12 @@ impl Table {
     /// Encodes everything again with new settings.
     pub(crate) fn reconfigure(&self, config: &Config) {
         let mut publisher = self.publisher.lock().unwrap_or_else(PoisonError::into_inner);
-        let encoder = Encoder::new(config, &config.datacenter);
+        let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        others
+            .iter()
+            .filter_map(|it| it.upgrade())
+            .for_each(|other| other.reconfigure(&only_consul(config)));
+        let encoder = Encoder::new(config, &self.datacenter);
         let next = match &publisher.view {
             Some(view) => encoder.whole(view),
             None => encoder.empty(),

@@ -15,6 +15,7 @@ fn node(id: u128, started_ms: u64) -> Protocol {
         tags: Tags::new(),
         keys: crate::Keys::default(),
         tls: net::tls::Tls::default(),
+        is_wan: false,
         is_open: true,
         timing: Timing::default(),
     };

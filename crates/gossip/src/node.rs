@@ -81,6 +81,18 @@ impl Gossip {
         Ok(self.shell.with(|protocol, now| protocol.fire(now, content)))
     }
 
+    /// The same for a node of another datacenter, so this node gets the event too.
+    pub fn fire_for_another(&self, content: Vec<u8>) -> Result<(), EventTooLong> {
+        let time = self.fire(content.clone())?;
+        self.shell.deliver(Event { time, content });
+        Ok(())
+    }
+
+    /// Between datacenters: the coordinates of the members that this node has probed, by their ids.
+    pub fn coordinates(&self) -> std::collections::BTreeMap<u128, Coordinate> {
+        self.shell.coordinates()
+    }
+
     /// Waits for events of other nodes, and returns them in the order of their arrival. Each is returned once, to one
     /// caller; those from before this node joined are not.
     pub async fn events(&self) -> Vec<Event> {

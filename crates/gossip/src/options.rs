@@ -26,6 +26,8 @@ pub struct Options {
     /// Whether it exchanges messages with others. If not, it ignores all of them until
     /// [`Gossip::open`](crate::Gossip::open).
     pub is_open: bool,
+    /// Whether its members are in several datacenters. It then keeps their coordinates, and does not take over their keys.
+    pub is_wan: bool,
     /// Periods and time limits.
     pub timing: Timing,
 }

@@ -113,6 +113,8 @@ struct Peer {
     leaves: Option<bool>,
     window: Window,
     round_trips: RoundTrips,
+    /// Its coordinate at the last probe, between datacenters.
+    coordinate: Option<Box<crate::vivaldi::Coordinate>>,
 }
 
 /// A node's part in the protocol.
@@ -136,6 +138,8 @@ pub(crate) struct Protocol {
     probe: Option<Probe>,
     /// `None` unless coordinates are enabled.
     vivaldi: Option<Vivaldi>,
+    /// Whether the coordinates of others are kept.
+    is_wan: bool,
     /// Whether the published coordinate is outdated.
     has_moved: bool,
     clock: Clock,
@@ -179,6 +183,7 @@ impl Protocol {
             events: Events::default(),
             probe: None,
             vivaldi: None,
+            is_wan: options.is_wan,
             has_moved: false,
             clock: Clock::default(),
             timers,

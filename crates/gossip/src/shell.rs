@@ -35,6 +35,9 @@ use tokio::sync::{Notify, watch};
 /// How many datagrams are read before timers are handled.
 const BATCH: usize = 256;
 
+/// The most events for another datacenter that wait for their reader.
+const RELAYED_MAX: usize = 1024;
+
 /// How long a leaving node waits for a confirmation.
 const LEAVE_TIME: Duration = Duration::from_secs(2);
 
@@ -54,6 +57,9 @@ pub(crate) struct Shell {
     pub(crate) answerer: std::sync::OnceLock<Answerer>,
     /// Held while this node lists or changes the keys of all members.
     managing: tokio::sync::Mutex<()>,
+    is_wan: bool,
+    /// Events that this node has fired for another datacenter.
+    relayed: Mutex<Vec<Event>>,
     id: u128,
     datacenter: String,
     started: Instant,
@@ -109,6 +115,8 @@ impl Shell {
             tls: options.tls.clone(),
             answerer: std::sync::OnceLock::new(),
             managing: tokio::sync::Mutex::default(),
+            is_wan: options.is_wan,
+            relayed: Mutex::default(),
             id: options.id,
             datacenter: options.datacenter.clone(),
             started: Instant::now(),
@@ -149,12 +157,26 @@ impl Shell {
 
     pub(crate) async fn events(&self) -> Vec<Event> {
         loop {
-            let events = self.lock().take_events();
+            let mut events = self.lock().take_events();
+            events.append(&mut self.relayed.lock().unwrap_or_else(PoisonError::into_inner));
             if !events.is_empty() {
                 return events;
             }
             self.has_events.notified().await;
         }
+    }
+
+    /// Returns an event from [`Shell::events`] as if another node had fired it.
+    pub(crate) fn deliver(&self, event: Event) {
+        let mut relayed = self.relayed.lock().unwrap_or_else(PoisonError::into_inner);
+        if relayed.len() < RELAYED_MAX {
+            relayed.push(event);
+        }
+        self.has_events.notify_one();
+    }
+
+    pub(crate) fn coordinates(&self) -> std::collections::BTreeMap<u128, Coordinate> {
+        self.lock().coordinates()
     }
 
     pub(crate) fn counts(&self) -> Counts {

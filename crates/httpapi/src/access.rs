@@ -9,6 +9,7 @@
 
 pub mod audit;
 pub mod quotas;
+mod sites;
 
 use crate::admission::Class;
 use crate::call::Call;
@@ -109,9 +110,14 @@ impl Call {
     /// Gives a request without a token the agent's, and checks the token if that needs no server. `None` if
     /// [`Call::confirm_token`] must follow.
     pub fn check_token(&mut self) -> Option<Result<(), Problem>> {
-        let shared = Arc::clone(&self.shared);
-        let (settings, reader) =
-            (&shared.context.settings.access, &shared.context.datacenters.here().reader);
+        if self.must_reach_site() { None } else { self.check_in_view() }
+    }
+
+    fn check_in_view(&mut self) -> Option<Result<(), Problem>> {
+        let (shared, site) = (Arc::clone(&self.shared), self.site.clone());
+        let settings = &shared.context.settings.access;
+        let reader =
+            &site.as_ref().map_or(shared.context.datacenters.here(), |site| &site.access).reader;
         let view = reader.view();
         let is_known = reader.is_complete() && view.index().0 > 0;
         if view.acl_settings().is_none() && is_known {
@@ -143,6 +149,12 @@ impl Call {
 
     /// Checks a token that this node does not know, and which may just have been created through another.
     pub async fn confirm_token(&mut self) -> Result<(), Problem> {
+        if self.site.is_some() {
+            self.reach_site().await?;
+            if let Some(checked) = self.check_in_view() {
+                return checked;
+            }
+        }
         let reader = Arc::clone(&self.here().reader);
         let Ok(view) = reader.current(Consistency::Default).await else {
             return self.without_leader();
@@ -172,7 +184,7 @@ impl Call {
     }
 
     fn without_leader(&mut self) -> Result<(), Problem> {
-        if self.context.settings.access.down_policy != DownPolicy::Allow {
+        if self.context.settings.access.down_policy != DownPolicy::Allow || self.site.is_some() {
             return Err(Problem::Unverified(Unverified::NoLeader));
         }
         self.token.leave_unchecked();

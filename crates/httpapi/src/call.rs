@@ -59,6 +59,10 @@ pub struct Call {
     pub dialect: usize,
     /// The endpoint.
     pub endpoint: Endpoint,
+    /// The datacenter that the request is for, if it is another one.
+    pub site: Option<Arc<seams::Site>>,
+    /// Whether that is no longer the one in `?dc`.
+    pub is_moved: bool,
     /// The priority class.
     pub class: Class,
     /// The query string.
@@ -115,29 +119,19 @@ impl Call {
         dialect.downcast_ref().expect("a handler is in the table of its own dialect")
     }
 
-    /// Access to this node's own datacenter.
+    /// Access to the datacenter that the request is for.
     pub fn here(&self) -> &CatalogAccess {
-        self.context.datacenters.here()
+        self.site.as_ref().map_or(self.context.datacenters.here(), |site| &site.access)
     }
 
-    /// Access to a datacenter by name; an empty name is this node's own.
-    pub fn access_of(&self, datacenter: &str) -> Result<CatalogAccess, Problem> {
-        self.datacenter(datacenter).cloned()
+    /// The members and the servers of that datacenter.
+    pub fn membership(&self) -> Option<&Arc<dyn seams::Membership>> {
+        self.site.as_ref().map(|site| &site.membership).or(self.context.membership.as_ref())
     }
 
-    /// The same as a reference, which cannot outlive the request.
-    pub fn datacenter(&self, datacenter: &str) -> Result<&CatalogAccess, Problem> {
-        let datacenters = &self.context.datacenters;
-        let access = match datacenter {
-            "" => Some(datacenters.here()),
-            name => datacenters.access(name),
-        };
-        access.ok_or(Problem::NoPathToDatacenter)
-    }
-
-    /// The token's rights in the current view of this node's own datacenter.
+    /// The token's rights in the current view of that datacenter.
     pub fn authorizer(&self) -> Authorizer {
-        self.context.datacenters.here().reader.view().authorizer(&self.token)
+        self.here().reader.view().authorizer(&self.token)
     }
 
     /// Rejects the request unless the token may read this agent.

@@ -79,6 +79,8 @@ pub struct Identity {
     pub join_port: u16,
     /// The port for gossip between datacenters.
     pub serf_wan_port: u16,
+    /// The port of another datacenter's server whose address has none.
+    pub wan_join_port: u16,
     /// The HTTP port, which is only reported.
     pub http_port: u16,
     /// The DNS port, which is only reported.

@@ -49,6 +49,11 @@ pub trait Dialect: Any + Send + Sync {
         false
     }
 
+    /// Whether an endpoint is about the datacenter in `?dc` alone, so that the ACLs of that one decide.
+    fn takes_datacenter(&self, _endpoint: Endpoint) -> bool {
+        false
+    }
+
     /// Corrects the headers of a response that describe access control, for an agent that may have ACLs.
     fn report_acls(&self, _answer: &mut Answer, _context: &Context) {}
 

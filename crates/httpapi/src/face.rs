@@ -157,6 +157,7 @@ impl Service for Face {
                 }
                 let handler = matched.handler;
                 let mut call = exchange.call(route, request, matched);
+                call.find_site();
                 let checked = call.check_token();
                 exchange.caller.clone_from(&call.caller);
                 match checked {
@@ -255,6 +256,8 @@ impl Exchange {
             token: matched.token,
             caller: None,
             is_identified: false,
+            site: None,
+            is_moved: false,
             request,
             query: matched.query,
             hints: matched.hints,

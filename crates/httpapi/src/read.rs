@@ -184,7 +184,12 @@ pub trait ReadFormat: Send + Sync {
 
     /// The catalog that the request reads.
     fn access<'c>(&self, call: &'c Call) -> Result<&'c CatalogAccess, Problem> {
-        Ok(call.context.datacenters.here())
+        Ok(call.here())
+    }
+
+    /// For a request that may have a better result in other datacenters: looks for that.
+    fn elsewhere<'c>(&self, _call: &'c Call) -> Option<seams::BoxFuture<'c, Option<ReadOutput>>> {
+        None
     }
 
     /// Parameters that do not change the result.
@@ -226,7 +231,13 @@ pub async fn answer(call: Box<Call>, read: &Read) -> Answer {
         Err(problem) => return request.failed(&problem),
     };
     match request.wait(&*access.reader).await {
-        Ok(found) => request.found(found, &*access.reader),
+        Ok(found) => {
+            let better = match read.format.elsewhere(&request.call) {
+                Some(elsewhere) => elsewhere.await,
+                None => None,
+            };
+            request.found(better.unwrap_or(found), &*access.reader)
+        }
         Err(problem) => request.failed(&problem),
     }
 }
@@ -235,7 +246,7 @@ pub async fn answer(call: Box<Call>, read: &Read) -> Answer {
 /// lease is valid, and the response is cached or was small the last time. Returns all other requests.
 pub fn answer_at_once(call: Box<Call>, read: &Read) -> Result<Answer, Box<Call>> {
     let Ok(options) = read.format.options(&call) else { return Err(call) };
-    if options.index > 0 {
+    if options.index > 0 || read.format.elsewhere(&call).is_some() {
         return Err(call);
     }
     let request = ReadRequest { call, read, options, on_overload: OnOverload::Reject };

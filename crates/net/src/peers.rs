@@ -64,6 +64,8 @@ pub trait Answer: Send + Sync {
 pub struct Secrets {
     keys: Arc<dyn Fn() -> Vec<Secret> + Send + Sync>,
     tls: Tls,
+    /// The name of the servers that are dialled, if they are in another datacenter.
+    distant: Option<String>,
 }
 
 /// One key.
@@ -79,12 +81,17 @@ impl Secrets {
     /// Keys that may change. Own connections are made again with a new first key, and those of others end soon after
     /// their key is gone.
     pub fn changing(now: impl Fn() -> Vec<Vec<u8>> + Send + Sync + 'static) -> Secrets {
-        Secrets { keys: Arc::new(now), tls: Tls::default() }
+        Secrets { keys: Arc::new(now), tls: Tls::default(), distant: None }
     }
 
     /// The same with TLS, whose changes have the same effect.
     pub fn with_tls(self, tls: Tls) -> Secrets {
         Secrets { tls, ..self }
+    }
+
+    /// The same for connections to the servers of another datacenter, which have this name, and more time.
+    pub fn to_distant(self, server_name: String) -> Secrets {
+        Secrets { distant: Some(server_name), ..self }
     }
 
     /// The key for own connections.

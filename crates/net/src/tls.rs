@@ -10,7 +10,7 @@ mod settings;
 
 pub use certificates::{Certificates, Identity};
 pub(crate) use port::drain;
-pub use port::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, Presented, Role, Tls};
+pub use port::{Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, Presented, Role, Tls};
 pub use refusal::Refusal;
 pub use settings::{BetweenNodes, Prepared, Settings, has_suite};
 

@@ -1,8 +1,13 @@
 //! Access to the catalogs of the datacenters.
 
-use crate::{Leases, Reader, Sessions, Writer};
-use std::collections::BTreeMap;
+use crate::{
+    Backups, BoxFuture, Certificates, KeyAction, KeyReport, Leases, Member, Membership,
+    MembershipError,
+};
+use crate::{Reader, Sessions, Writer};
+use model::{Coordinate, Index};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 /// Access to the catalog of one datacenter.
 #[derive(Clone)]
@@ -17,20 +22,87 @@ pub struct CatalogAccess {
     pub leases: Arc<dyn Leases>,
 }
 
+/// Another datacenter. This node holds those of its rows that are requested, as a client agent does (decision 0031).
+pub struct Site {
+    /// Its name, in lower case.
+    pub name: String,
+    /// Its catalog.
+    pub access: CatalogAccess,
+    /// Its servers; they are its only members here.
+    pub membership: Arc<dyn Membership>,
+    /// Saves and restores its catalog.
+    pub backups: Arc<dyn Backups>,
+    /// Its certificate authority.
+    pub certificates: Arc<dyn Certificates>,
+    /// Its gossip.
+    pub gossip: Arc<dyn SiteGossip>,
+}
+
+/// What a server of another datacenter does in its gossip for this node.
+pub trait SiteGossip: Send + Sync {
+    /// Sends an event to all its members.
+    fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>>;
+
+    /// Lists the keys of all its members, or changes them.
+    fn keys(
+        &self,
+        change: Option<(KeyAction, Vec<u8>)>,
+    ) -> BoxFuture<'_, Result<KeyReport, MembershipError>>;
+}
+
+/// How far a datacenter has the ACLs of the primary one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Replication {
+    /// The primary's index up to which all was copied, and when.
+    pub success: Option<(Index, SystemTime)>,
+    /// The last error, and its time.
+    pub error: Option<(String, SystemTime)>,
+}
+
+/// A server of any datacenter, named `NODE.DATACENTER`, with its coordinate among all of them if that is known.
+pub type WanMember = (Member, Option<Coordinate>);
+
+/// The pool of the servers of all datacenters.
+pub trait Wan: Send + Sync {
+    /// The other datacenters, the nearest first.
+    fn sites(&self) -> Arc<Vec<Arc<Site>>>;
+
+    /// Waits until that list is no longer this one.
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()>;
+
+    /// Its members; a client agent gets them from its server. Empty if that has no port for the pool.
+    fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>>;
+
+    /// Joins the server at this address.
+    fn join(&self, address: std::net::SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>>;
+
+    /// Makes a failed member one that has left, or forgets it. Returns false if no member has this name.
+    fn force_leave(&self, name: &str, prune: bool) -> bool;
+
+    /// What needs an operator's attention, each as a sentence.
+    fn problems(&self) -> Vec<String>;
+
+    /// The state of the replication of ACLs, as the leader of the own datacenter has it.
+    fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>>;
+}
+
 /// The datacenters that this node can reach.
 #[derive(Clone)]
 pub struct Datacenters {
     own: Arc<str>,
-    reachable: Arc<BTreeMap<String, CatalogAccess>>,
+    here: CatalogAccess,
+    wan: Option<Arc<dyn Wan>>,
 }
 
 impl Datacenters {
     /// A node that reaches only its own datacenter.
-    pub fn only(own: &str, access: CatalogAccess) -> Datacenters {
-        Datacenters {
-            own: Arc::from(own),
-            reachable: Arc::new(BTreeMap::from([(own.to_owned(), access)])),
-        }
+    pub fn only(own: &str, here: CatalogAccess) -> Datacenters {
+        Datacenters { own: Arc::from(own), here, wan: None }
+    }
+
+    /// The same node with the others.
+    pub fn with(self, wan: Arc<dyn Wan>) -> Datacenters {
+        Datacenters { wan: Some(wan), ..self }
     }
 
     /// The name of this node's own datacenter.
@@ -40,20 +112,28 @@ impl Datacenters {
 
     /// Access to this node's own datacenter.
     pub fn here(&self) -> &CatalogAccess {
-        self.reachable.get(&*self.own).expect("the constructor adds the own datacenter")
+        &self.here
     }
 
-    /// Access to a datacenter by name, ignoring case; `None` if it is not reachable.
-    pub fn access(&self, datacenter: &str) -> Option<&CatalogAccess> {
-        if datacenter.eq_ignore_ascii_case(&self.own) {
-            return Some(self.here());
-        }
-        self.reachable.get(datacenter)
+    /// The pool of the servers of all datacenters.
+    pub fn wan(&self) -> Option<&dyn Wan> {
+        self.wan.as_deref()
     }
 
-    /// All names: this node's own first, then the others in alphabetical order.
-    pub fn names(&self) -> Vec<&str> {
-        let others = self.reachable.keys().map(String::as_str).filter(|name| *name != &*self.own);
-        std::iter::once(&*self.own).chain(others).collect()
+    /// The other datacenters, the nearest first.
+    pub fn sites(&self) -> Arc<Vec<Arc<Site>>> {
+        self.wan().map(Wan::sites).unwrap_or_default()
+    }
+
+    /// Another datacenter by name, ignoring case.
+    pub fn site(&self, name: &str) -> Option<Arc<Site>> {
+        self.sites().iter().find(|site| site.name.eq_ignore_ascii_case(name)).cloned()
+    }
+
+    /// All names: this node's own, then the others by their distance.
+    pub fn names(&self) -> Vec<String> {
+        std::iter::once(self.own.to_string())
+            .chain(self.sites().iter().map(|site| site.name.clone()))
+            .collect()
     }
 }

@@ -11,6 +11,7 @@ mod balanced;
 mod certificates;
 mod consumers;
 mod datacenters;
+mod failover;
 pub mod fakes;
 mod leases;
 mod lifecycle;
@@ -38,7 +39,8 @@ pub use backups::{Backup, BackupError, Backups, RestoreRequest, Restores};
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
 pub use consumers::{Consumers, Position};
-pub use datacenters::{CatalogAccess, Datacenters};
+pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
+pub use failover::fail_over;
 pub use leases::{Candidacy, Leases, NoLeases, RunsOn};
 pub use lifecycle::{Lifecycle, ReloadError};
 pub use logged::LoggedComplaints;
@@ -55,6 +57,7 @@ pub use names::{
 pub use pool::{GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats};
 pub use prober::Prober;
 pub use projection::Projection;
+pub use reader::Following;
 pub use reader::{
     Consistency, Leadership, LogPosition, MOST_FETCHES, ReadError, Reader, evaluate, next_fetch,
 };

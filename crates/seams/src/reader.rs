@@ -62,6 +62,17 @@ pub struct LogPosition {
     pub peers: usize,
 }
 
+/// Whether the rows of another datacenter are kept up to date.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Following {
+    /// They are.
+    Active,
+    /// Nobody has needed any for a while. The next request begins again.
+    Idle,
+    /// None of its servers responds.
+    Lost,
+}
+
 /// Reads the catalog of one datacenter.
 pub trait Reader: Send + Sync {
     /// The latest view on this node, for DNS and stale reads.
@@ -114,6 +125,11 @@ pub trait Reader: Send + Sync {
     fn contact(&self) -> (bool, Duration) {
         let now = self.leadership();
         (now.leader.is_some(), now.last_contact)
+    }
+
+    /// Whether the rows of another datacenter are kept up to date now.
+    fn following(&self) -> Following {
+        Following::Active
     }
 
     /// The state of the log.

@@ -22,6 +22,8 @@ use model::SessionId;
 use prost::Message;
 use seams::{Backups, BoxFuture, CatalogAccess, Membership, ServerRef, WriteError};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::SystemTime;
 use uuid::Uuid;
 use wire::{Failure, Operation, Request, Response};
 
@@ -36,6 +38,7 @@ pub(crate) struct Agents {
     pub feeds: Arc<Feeds>,
     pub signer: Arc<crate::authority::Signer>,
     pub backups: Arc<ServerBackups>,
+    pub wan: Arc<crate::sites::pool::ServerWan>,
 }
 
 impl Handler for Agents {
@@ -49,6 +52,13 @@ impl Handler for Agents {
 }
 
 impl Agents {
+    /// The changes, with what the follower needs to know about datacenters.
+    async fn follow(&self, follow: wire::Follow) -> Result<Response, Failure> {
+        let changes = self.feeds.follow(follow).await?;
+        let clock_ms = Some(crate::sites::wire::millis(SystemTime::now()));
+        Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, ..changes })
+    }
+
     async fn execute(&self, request: Bytes) -> Result<Response, Failure> {
         let Request { operation, enforces_acls } = Request::decode(request).unwrap_or_default();
         if !enforces_acls && self.access.reader.view().acl_settings().is_some() {
@@ -56,7 +66,10 @@ impl Agents {
             return Err(Failure::new(wire::Cause::Unsupported, text));
         }
         match operation.ok_or_else(Failure::too_new)? {
-            Operation::Follow(follow) => self.feeds.follow(follow).await,
+            Operation::Follow(follow) => self.follow(follow).await,
+            Operation::Sites(request) => {
+                self.wan.execute(request.operation.ok_or_else(Failure::too_new)?).await
+            }
             Operation::NextPage(agent) => self.feeds.next_page(agent).await,
             Operation::Write(write) => {
                 let committed = self.writer.relay(write.entry, write.is_repeated).await?;

@@ -24,10 +24,15 @@ pub(crate) fn unavailable(cause: &str) -> Bytes {
         .into()
 }
 
+/// The bytes of a request.
+pub(crate) fn encode(operation: Operation) -> Bytes {
+    Request { operation: Some(operation), enforces_acls: true }.encode_to_vec().into()
+}
+
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20, 30, 31, 32, 40")]
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20, 30, 31, 32, 40, 50")]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
     #[prost(bool, tag = "100")]
@@ -57,6 +62,8 @@ pub(crate) enum Operation {
     ReadAutopilot(bool),
     #[prost(message, tag = "40")]
     Authority(crate::authority::wire::Request),
+    #[prost(message, tag = "50")]
+    Sites(crate::sites::wire::Request),
     #[prost(message, tag = "30")]
     Save(Save),
     /// The next piece of the backup with this number.
@@ -200,6 +207,11 @@ pub(crate) struct Response {
     /// The servers of the log.
     #[prost(message, repeated, tag = "9")]
     pub servers: Vec<Server>,
+    /// With changes: the version of the pool of datacenters, and the server's clock since 1970.
+    #[prost(fixed64, tag = "10")]
+    pub pool: u64,
+    #[prost(uint64, optional, tag = "11")]
+    pub clock_ms: Option<u64>,
 }
 
 /// A server of the log. With changes, only its address and its vote are sent.

@@ -8,9 +8,10 @@ use super::link::{Reached, Round};
 use super::{Shared, servers};
 use crate::agents::HEARTBEAT;
 use crate::agents::wire::{Cause, Failure, Follow, Operation, Response, encode_interests};
+use crate::sites::wire::millis;
 use catalog::{Interest, format};
 use gossip::Member;
-use seams::Consistency;
+use seams::{Consistency, Following};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -97,14 +98,44 @@ impl Follower {
 
     /// Follows for ever.
     pub async fn run(mut self) {
+        let mut needed_until = Instant::now();
         loop {
             let round = self.shared.link.take_round();
+            if round.is_requested() {
+                needed_until = Instant::now() + self.idle_time;
+            } else if self.shared.site.is_some()
+                && Instant::now() >= needed_until
+                && self.holds_nothing().await
+            {
+                self.server = None;
+                self.lose_server();
+                self.set_following(Following::Idle);
+                self.shared.link.woken().await;
+                continue;
+            }
             let reached = self.try_servers(&round).await;
+            self.set_following(if reached == Reached::Nobody {
+                Following::Lost
+            } else {
+                Following::Active
+            });
             round.end(reached);
             if reached == Reached::Nobody {
                 self.pause().await;
             }
         }
+    }
+
+    async fn holds_nothing(&self) -> bool {
+        let holding = self.shared.holding.lock().await;
+        holding.replica.interests().iter().chain(holding.missing()).next().is_none()
+    }
+
+    fn set_following(&self, now: Following) {
+        self.shared
+            .link
+            .contact
+            .send_if_modified(|contact| std::mem::replace(&mut contact.following, now) != now);
     }
 
     /// Sends one request: to the present server, and if that fails to each of the others.
@@ -128,7 +159,10 @@ impl Follower {
         self.lose_server();
         if Instant::now() >= self.warn_at {
             self.warn_at = Instant::now() + WARNING_PERIOD;
-            warn!(reason, "no server responds; serving the last known rows");
+            warn!(
+                datacenter = self.shared.site,
+                reason, "no server responds; serving the last known rows"
+            );
         }
         Reached::Nobody
     }
@@ -283,11 +317,16 @@ impl Follower {
         self.shared.link.contact.send_if_modified(|contact| {
             let is_new = contact.server.as_deref() != Some(server);
             if is_new {
-                info!(peer = server, "following a server");
+                info!(datacenter = self.shared.site, peer = server, "following a server");
                 self.shared.meters.servers.inc();
                 contact.server = Some(server.to_owned());
             }
-            let has_changed = is_new || contact.leader != response.leader;
+            let has_changed =
+                is_new || contact.leader != response.leader || contact.pool != response.pool;
+            let clock = response
+                .clock_ms
+                .map_or(0, |there| there.abs_diff(millis(std::time::SystemTime::now())));
+            (contact.pool, contact.clocks_apart) = (response.pool, Duration::from_millis(clock));
             (contact.leader, contact.servers) = (response.leader, response.servers);
             (contact.age, contact.heard) = (Some(Duration::from_millis(response.age_ms)), now);
             has_changed

@@ -12,6 +12,9 @@ use std::sync::Arc;
 /// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
 pub(crate) const MOST_SHOWN: usize = 8192;
 
+/// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
+const MANY: usize = 1024;
+
 /// The rows and the interests of an agent.
 pub(super) struct Holding {
     pub replica: Replica,
@@ -49,6 +52,18 @@ impl Holding {
     /// Whether a sweep is needed to make room.
     pub fn is_full(&self) -> bool {
         self.shown.len() >= MOST_SHOWN
+    }
+
+    /// What to hold of another datacenter for an interest.
+    pub fn widened(&self, interest: Interest) -> Interest {
+        let registry = match &interest {
+            Interest::Service(key) => Interest::Registry(key.tenant),
+            Interest::Node(key) => Interest::Registry(key.tenant),
+            _ => return interest,
+        };
+        let held = self.replica.interests();
+        let is_wide = held.contains(&registry) || held.len() >= MANY && !held.cover(&interest);
+        if is_wide { registry } else { interest }
     }
 
     /// Shows an interest if its rows are here; returns whether they are.

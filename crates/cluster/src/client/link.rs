@@ -1,6 +1,6 @@
 //! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
 
-use crate::agents::wire::{Cause, Failure, Operation, Request, Response, Server};
+use crate::agents::wire::{Cause, Failure, Operation, Response, Server};
 use crate::forward::route::PATIENCE;
 use crate::network::Kind;
 use catalog::Interest;
@@ -23,10 +23,17 @@ const CALL_LIMIT: Duration = Duration::from_secs(12);
 
 /// The connection of an agent.
 pub(super) struct Link {
-    peers: Peers,
+    route: Route,
     pub contact: watch::Sender<Contact>,
     next: Mutex<Round>,
     wake: Notify,
+}
+
+/// How requests reach a server.
+pub(super) enum Route {
+    Direct(Peers),
+    /// Through this agent's own server, to the datacenter with this name.
+    Through(std::sync::Arc<super::Shared>, String),
 }
 
 /// What the last response of a server said.
@@ -41,6 +48,14 @@ pub(super) struct Contact {
     pub age: Option<Duration>,
     /// When the response arrived, or the process started.
     pub heard: Instant,
+    /// The version of the server's pool of datacenters.
+    pub pool: u64,
+    /// By how much the server's clock differs.
+    pub clocks_apart: Duration,
+    /// How the last round for another datacenter ended, or that there is none.
+    pub following: seams::Following,
+    /// Whether gossip has no server of that datacenter as alive.
+    pub has_failed: bool,
 }
 
 /// What readers and writers want from the follower's next request.
@@ -86,11 +101,21 @@ impl Round {
 
 impl Link {
     /// A link without a server; `age` is that of the rows from the last run.
-    pub fn new(peers: Peers, age: Option<Duration>) -> Link {
+    pub fn new(route: Route, age: Option<Duration>) -> Link {
         let heard = Instant::now();
-        let contact = Contact { server: None, leader: None, servers: Vec::new(), age, heard };
+        let contact = Contact {
+            server: None,
+            leader: None,
+            servers: Vec::new(),
+            age,
+            heard,
+            pool: 0,
+            clocks_apart: Duration::ZERO,
+            following: seams::Following::Idle,
+            has_failed: false,
+        };
         let (next, wake) = Default::default();
-        Link { peers, contact: watch::Sender::new(contact), next, wake }
+        Link { route, contact: watch::Sender::new(contact), next, wake }
     }
 
     /// Waits for the end of a round that begins after this call, with what `add` adds to it.
@@ -151,10 +176,31 @@ impl Link {
         operation: Operation,
         limit: Duration,
     ) -> Result<Response, Failure> {
-        let request =
-            Request { operation: Some(operation), enforces_acls: true }.encode_to_vec().into();
-        let bytes = match timeout(limit, self.peers.call(server, Kind::Agent as u8, request)).await
-        {
+        self.send_encoded(server, crate::agents::wire::encode(operation), limit).await
+    }
+
+    /// The same with the bytes of a request.
+    pub async fn send_encoded(
+        &self,
+        server: &str,
+        request: bytes::Bytes,
+        limit: Duration,
+    ) -> Result<Response, Failure> {
+        let peers = match &self.route {
+            Route::Direct(peers) => peers,
+            Route::Through(home, datacenter) => {
+                use crate::sites::wire::{Operation::Relay as Relayed, Relay, Request};
+                let own = home.link.contact.borrow().server.clone();
+                let own = own.ok_or_else(|| {
+                    Failure::new(Cause::Unavailable, "no server of this datacenter responds")
+                })?;
+                let relay =
+                    Relay { datacenter: datacenter.clone(), server: server.to_owned(), request };
+                let operation = Operation::Sites(Request { operation: Some(Relayed(relay)) });
+                return Box::pin(home.link.send(&own, operation, limit)).await;
+            }
+        };
+        let bytes = match timeout(limit, peers.call(server, Kind::Agent as u8, request)).await {
             Ok(Ok(bytes)) => bytes,
             Ok(Err(error)) => {
                 return Err(match error.kind() {
@@ -175,6 +221,16 @@ impl Link {
 
     /// Sends a request to the server that is followed; waits for one until the deadline.
     pub async fn call(&self, operation: Operation, deadline: Instant) -> Result<Response, Failure> {
+        self.call_within(operation, deadline, CALL_LIMIT).await
+    }
+
+    /// The same with the time that the server may take.
+    pub async fn call_within(
+        &self,
+        operation: Operation,
+        deadline: Instant,
+        limit: Duration,
+    ) -> Result<Response, Failure> {
         let no_server = || Failure::new(Cause::NoLeader, "");
         let mut contact = self.contact.subscribe();
         if contact.borrow().server.is_none()
@@ -187,7 +243,7 @@ impl Link {
             server.ok_or_else(|| Failure::new(Cause::Unavailable, "the server was lost"))?;
         tokio::select! {
             biased;
-            response = self.send(&server, operation, CALL_LIMIT) => response,
+            response = self.send(&server, operation, limit) => response,
             _ = contact.wait_for(|now| now.server.is_none()) => {
                 Err(Failure::new(Cause::Unknown, "the server was lost"))
             }

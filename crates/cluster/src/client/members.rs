@@ -2,15 +2,12 @@
 
 use super::Shared;
 use super::follower::jittered;
-use crate::agents::wire::{Operation, Response};
 use crate::following::to_remember;
-use crate::forward::route::PATIENCE;
 use crate::joining::attempt;
 use crate::kept::Kept;
 use crate::membership::shown;
 use crate::options::Join;
-use crate::tags::{ServerTags, server_address};
-use catalog::format::decode_autopilot;
+use crate::tags::ServerTags;
 use gossip::{Gossip, JoinError, Status};
 use model::{Autopilot, Index};
 use seams::{
@@ -21,7 +18,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 /// How long `join` waits until the leader has registered this node, so that the caller can use it at once.
@@ -39,6 +36,7 @@ pub(super) struct ClientMembers {
     pub gossip: Gossip,
     pub shared: Arc<Shared>,
     pub kept: Kept,
+    pub log: super::log_servers::LogServers,
 }
 
 impl ClientMembers {
@@ -111,10 +109,6 @@ impl ClientMembers {
             }
         }
     }
-
-    async fn at_server(&self, operation: Operation) -> Result<Response, MembershipError> {
-        Ok(self.shared.link.call(operation, Instant::now() + PATIENCE).await?)
-    }
 }
 
 impl Membership for ClientMembers {
@@ -147,55 +141,29 @@ impl Membership for ClientMembers {
     }
 
     fn servers(&self) -> Vec<LogServer> {
-        let (members, contact) = (self.now(), self.shared.link.contact.borrow().clone());
-        let servers = members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)));
-        let servers: Vec<_> = servers.collect();
-        let listed = contact.servers.into_iter().map(|server| {
-            let is_it = |(member, tags): &&(&gossip::Member, ServerTags)| {
-                server_address(member, tags) == server.address
-            };
-            let member = servers.iter().find(is_it);
-            LogServer {
-                id: member.map(|(_, tags)| tags.node_id.clone()).unwrap_or_default(),
-                name: member.map(|(member, _)| member.name.clone()),
-                is_leader: contact.leader.as_ref() == Some(&server.address),
-                has_vote: server.has_vote,
-                address: server.address,
-            }
-        });
-        listed.collect()
+        self.log.servers()
     }
 
     fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
-        Box::pin(async move {
-            let response = self.at_server(Operation::ListServers(())).await?;
-            Ok(response.servers.into_iter().map(Into::into).collect())
-        })
+        self.log.servers_at_leader()
     }
 
     fn autopilot(
         &self,
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
-        Box::pin(async move {
-            let response = self.at_server(Operation::ReadAutopilot(is_stale)).await?;
-            let unreadable = || MembershipError::Refused("the server's response is invalid".into());
-            let configuration = decode_autopilot(&response.bytes).ok_or_else(unreadable)?;
-            Ok((configuration, Index(response.index)))
-        })
+        self.log.autopilot(is_stale)
     }
 
     fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let operation = Operation::RemoveServer(Some(server).into());
-        Box::pin(async move { self.at_server(operation).await.map(drop) })
+        self.log.remove_server(server)
     }
 
     fn transfer_leadership(
         &self,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let operation = Operation::TransferLeadership(to.into());
-        Box::pin(async move { self.at_server(operation).await.map(drop) })
+        self.log.transfer_leadership(to)
     }
 
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {

@@ -8,6 +8,7 @@
 //! | how they stay up to date | `follower`; the server's end is `agents/` |
 //! | which server is used, and what is known of it | `servers`, `link` |
 //! | reads, and writes | `reader`, `writer` |
+//! | the same parts for another datacenter | `site` |
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved` |
 //! | the members, and how the servers are found again | `members` |
@@ -19,11 +20,13 @@ mod backups;
 mod follower;
 mod holding;
 mod link;
+mod log_servers;
 mod members;
 mod meters;
 mod reader;
 mod saved;
 mod servers;
+pub(crate) mod site;
 mod writer;
 
 use crate::authority::Local;
@@ -34,6 +37,7 @@ use crate::kept::Kept;
 use crate::leases::Leases;
 use crate::machine::Published;
 use crate::options::ClientOptions;
+use crate::sites::learning::Learning;
 use crate::start::{StartError, secrets};
 use catalog::{Interest, Interests, NodeKey};
 use consensus::DirectoryLock;
@@ -63,6 +67,7 @@ pub struct Client {
     shared: Arc<Shared>,
     members: Arc<ClientMembers>,
     certificates: Arc<Local>,
+    wan: Arc<Learning>,
     saved: Option<Arc<Saved>>,
     surroundings: watch::Receiver<Surroundings>,
     /// Why the configured nodes were not joined.
@@ -82,6 +87,8 @@ struct Shared {
     /// What the catalog has of this node.
     own: watch::Sender<OwnNode>,
     meters: meters::Meters,
+    /// The name of the datacenter, if it is not this node's own.
+    site: Option<String>,
 }
 
 /// Starts a client agent: loads the rows of its last run, joins the others, and follows a server.
@@ -103,17 +110,12 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let mut holding = Holding::new(acl, Arc::clone(&published), pinned);
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
     let age = saved.as_ref().and_then(|saved| saved.load(&mut holding));
-    let shared = Arc::new(Shared {
-        node,
-        published,
-        holding: holding.into(),
-        fetched: Notify::new(),
-        link: Link::new(peers, age),
-        own: watch::Sender::default(),
-        meters: meters::Meters::default(),
-    });
+    let shared =
+        Shared::new(node, published, holding, Link::new(link::Route::Direct(peers), age), None);
     let access = access(&shared);
-    let members = Arc::new(ClientMembers { gossip, shared: Arc::clone(&shared), kept });
+    let log = log_servers::LogServers { shared: Arc::clone(&shared), members: gossip.members() };
+    let members = Arc::new(ClientMembers { gossip, shared: Arc::clone(&shared), kept, log });
+    let wan = Learning::new(options.sites, &shared.node, site::Home(Arc::clone(&shared)));
     let (failed, failure) = watch::channel(None);
     let (changed, surroundings) = watch::channel(Surroundings::default());
     let follower = Follower::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
@@ -121,6 +123,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let gossip = members.gossip.clone();
     let mut tasks = vec![
         tokio::spawn(follower.run()),
+        tokio::spawn(Arc::clone(&wan).run()),
         tokio::spawn(async move { own_node::follow(&of_node, &this.node, &this.own).await }),
         tokio::spawn(Arc::clone(&members).follow(changed)),
         tokio::spawn(Arc::clone(&members).reconnect(options.join, remembered)),
@@ -141,6 +144,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     });
     let certificates = Local::new(Arc::clone(&access.reader), remote, shared.node.name.to_string());
     Ok(Client {
+        wan,
         certificates,
         access,
         backups,
@@ -176,6 +180,11 @@ impl Client {
     /// The interfaces to the catalog.
     pub fn access(&self) -> &CatalogAccess {
         &self.access
+    }
+
+    /// The other datacenters.
+    pub fn wan(&self) -> Arc<dyn seams::Wan> {
+        Arc::<Learning>::clone(&self.wan)
     }
 
     /// The certificate authority.
@@ -232,6 +241,7 @@ impl Client {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.tasks.iter().for_each(JoinHandle::abort);
+            self.wan.sites.stop();
             if let Some(saved) = &self.saved {
                 saved.save(&self.shared).await;
             }
@@ -241,6 +251,26 @@ impl Client {
 }
 
 impl Shared {
+    fn new(
+        node: Node,
+        published: Arc<Published>,
+        holding: Holding,
+        link: Link,
+        site: Option<String>,
+    ) -> Arc<Shared> {
+        let (fetched, own, meters) = Default::default();
+        Arc::new(Shared {
+            node,
+            published,
+            holding: holding.into(),
+            fetched,
+            link,
+            own,
+            meters,
+            site,
+        })
+    }
+
     /// Waits until the catalog has this node as a member.
     async fn registered(&self) {
         // The sender is part of `self`.

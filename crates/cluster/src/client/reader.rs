@@ -32,6 +32,10 @@ impl Shared {
         limit: Duration,
     ) -> Result<Arc<View>, ReadError> {
         let deadline = Instant::now() + limit;
+        let interest = match self.site {
+            Some(_) => self.holding.lock().await.widened(interest),
+            None => interest,
+        };
         let attempts = async {
             loop {
                 let view = self.published.view.load_full();
@@ -101,6 +105,15 @@ impl seams::Reader for Reader {
     fn contact(&self) -> (bool, Duration) {
         let contact = self.0.link.contact.borrow();
         (contact.leader.is_some(), contact.age())
+    }
+
+    fn following(&self) -> seams::Following {
+        let contact = self.0.link.contact.borrow();
+        match contact.following {
+            _ if self.0.site.is_none() => seams::Following::Active,
+            seams::Following::Idle if contact.has_failed => seams::Following::Lost,
+            other => other,
+        }
     }
 
     /// An agent has no log; its rows show the entry with this index.

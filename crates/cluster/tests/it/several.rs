@@ -94,6 +94,7 @@ async fn start(
         ..Node::default()
     };
     let network = Network {
+        wan: None,
         tls: net::tls::Tls::default(),
         listener,
         connections: net::connections::Connections::new(0, 0),

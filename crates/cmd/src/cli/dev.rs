@@ -9,12 +9,15 @@ use clap::Args;
 /// Flags of `rutter dev`.
 #[derive(Args)]
 #[command(
-    after_help = "Examples:\n  $ rutter dev\n  $ rutter dev -servers=3\n  $ rutter dev -no-sample -http-port=0 -dns-port=0"
+    after_help = "Examples:\n  $ rutter dev\n  $ rutter dev -servers=3\n  $ rutter dev -datacenters=2\n  $ rutter dev -no-sample -http-port=0 -dns-port=0"
 )]
 pub struct DevFlags {
     /// Number of servers, each a process with its own loopback address: 127.0.0.1, 127.0.0.2 …
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=servers::MOST))]
     servers: u8,
+    /// Number of datacenters, each with that many servers: dc1, dc2 …
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=servers::MOST))]
+    datacenters: u8,
     /// Do not register the sample service
     #[arg(long)]
     no_sample: bool,
@@ -34,7 +37,7 @@ pub struct DevFlags {
 
 /// Runs an in-memory server with a sample service, or several servers, until it is stopped.
 pub fn run(flags: DevFlags) -> anyhow::Result<()> {
-    if flags.servers > 1 {
+    if flags.servers > 1 || flags.datacenters > 1 {
         return servers::run(flags);
     }
     let raw = Raw {

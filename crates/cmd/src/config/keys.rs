@@ -47,12 +47,17 @@ pub(super) const APPLIED: &[&str] = &[
     "pid_file",
     "primary_datacenter",
     "reconnect_timeout",
+    "reconnect_timeout_wan",
     "recursors",
     "rejoin_after_leave",
     "retry_interval",
+    "retry_interval_wan",
     "retry_join",
+    "retry_join_wan",
     "retry_max",
+    "retry_max_wan",
     "serf_lan",
+    "serf_wan",
     "server",
     "session_ttl_min",
     "skip_leave_on_interrupt",
@@ -82,7 +87,6 @@ pub(super) const LATER: &[&str] = &[
     "enable_syslog",
     "enable_ui",
     "experiments",
-    "gossip_wan",
     "license_path",
     "locality",
     "non_voting_server",
@@ -99,19 +103,13 @@ pub(super) const LATER: &[&str] = &[
     "raft_snapshot_threshold",
     "raft_trailing_logs",
     "read_replica",
-    "reconnect_timeout_wan",
     "reporting",
-    "retry_interval_wan",
-    "retry_join_wan",
-    "retry_max_wan",
     "revision",
     "rpc",
     "segment",
     "segments",
-    "serf_wan",
     "server_rejoin_age_max",
     "snapshot_agent",
-    "start_join_wan",
     "syslog_facility",
     "telemetry",
     "tls_prefer_server_cipher_suites",
@@ -167,8 +165,11 @@ pub(super) const PROTECTION: &[&str] =
 pub(super) const DEFINITIONS: &[&str] = &["check", "checks", "service", "services"];
 
 /// Keys of older files that are applied, and the keys that replace them.
-pub(super) const RENAMED: &[(&str, &str)] =
-    &[("recursor", "recursors"), ("start_join", "retry_join")];
+pub(super) const RENAMED: &[(&str, &str)] = &[
+    ("recursor", "recursors"),
+    ("start_join", "retry_join"),
+    ("start_join_wan", "retry_join_wan"),
+];
 
 /// Keys of older files that Consul still accepts, and the keys that replace them.
 pub(super) const DEPRECATED: &[(&str, &str)] = &[
@@ -186,7 +187,6 @@ pub(super) const DEPRECATED: &[(&str, &str)] = &[
     ("enable_acl_replication", "acl.enable_token_replication"),
     ("enable_ui", "ui_config.enabled"),
     ("key_file", "tls.defaults.key_file"),
-    ("start_join_wan", "retry_join_wan"),
     ("tls_cipher_suites", "tls.defaults.tls_cipher_suites"),
     ("tls_min_version", "tls.defaults.tls_min_version"),
     ("ui", "ui_config.enabled"),
@@ -283,7 +283,6 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
             "test_ca_leaf_root_change_spread",
         ],
     ),
-    ("gossip_wan", GOSSIP),
     ("locality", &["region", "zone"]),
     ("peering", &["enabled", "test_allow_peer_registrations"]),
     ("raft_boltdb", &["NoFreelistSync", "no_freelist_sync"]),
@@ -373,6 +372,7 @@ pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
         &["prefer_namespace"],
     ),
     ("gossip_lan", GOSSIP, &[]),
+    ("gossip_wan", GOSSIP, &[]),
     (
         "ports",
         // `grpc` and `grpc_tls` decide whether `agent/self` reports proxies; nothing listens on these ports.

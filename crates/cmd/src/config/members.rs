@@ -1,7 +1,7 @@
 //! How a node finds the others of its datacenter, and how they communicate.
 
-use super::Raw;
 use super::addresses;
+use super::raw::{Raw, RawGossip};
 use super::resolve::duration;
 use anyhow::{Context, anyhow, ensure};
 use base64::engine::general_purpose::STANDARD;
@@ -77,24 +77,20 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
     let is_client = raw.server != Some(true);
     let gossip_bind = raw.serf_lan.as_deref().filter(|text| !text.is_empty());
     let gossip_bind = gossip_bind.map(|text| addresses::ip("serf_lan", text)).transpose()?;
-    let retry_max = raw.retry_max.unwrap_or(0).max(0);
-    let interval = time("retry_interval", &raw.retry_interval)?.unwrap_or(RETRY_INTERVAL);
-    let all = raw.retry_join.iter().flatten();
-    let all = all.filter(|address| !address.is_empty() && !address.contains(PROVIDER));
+    let port = if gossip_port == 0 { GOSSIP_PORT } else { gossip_port };
     let multiplier = raw.performance.raft_multiplier.map(u32::try_from).transpose();
     Ok(Members {
         expect,
         gossip_bind: gossip_bind.unwrap_or(bind),
         gossip_port_given: raw.ports.serf_lan.is_some(),
-        join: Join {
-            addresses: all.cloned().collect(),
-            port: if gossip_port == 0 { GOSSIP_PORT } else { gossip_port },
-            interval: interval.positive().unwrap_or_default(),
-            max_attempts: u32::try_from(retry_max).unwrap_or(u32::MAX),
-        },
+        join: join(&raw.retry_join, ("retry_interval", &raw.retry_interval), raw.retry_max, port)?,
         key: raw.encrypt.as_deref().filter(|key| !key.is_empty()).map(key).transpose()?,
         keyring_file: raw.disable_keyring_file != Some(true),
-        timing: timing(raw)?,
+        timing: timing(
+            ("gossip_lan", &raw.gossip_lan),
+            ("reconnect_timeout", &raw.reconnect_timeout),
+            gossip::Timing::default(),
+        )?,
         multiplier: multiplier.context("performance.raft_multiplier")?,
         autopilot: super::autopilot::resolve(&raw.autopilot).0,
         leave_on_terminate: raw.leave_on_terminate.unwrap_or(is_client),
@@ -109,12 +105,20 @@ pub const GOSSIP_PORT: u16 = 8301;
 /// Warnings about keys of this file that have no effect, or a surprising one.
 pub(super) fn warnings(raw: &Raw) -> Vec<String> {
     let mut warnings = super::autopilot::resolve(&raw.autopilot).1;
-    let providers = raw.retry_join.iter().flatten().filter(|address| address.contains(PROVIDER));
+    let providers = raw
+        .retry_join
+        .iter()
+        .chain(&raw.retry_join_wan)
+        .flatten()
+        .filter(|address| address.contains(PROVIDER));
     warnings.extend(providers.map(|address| {
         let name = address.split_whitespace().find(|word| word.starts_with(PROVIDER));
         let name = name.unwrap_or(PROVIDER);
         format!("retry_join: {name} has no effect in this version; list addresses or DNS names")
     }));
+    if raw.server != Some(true) && raw.retry_join_wan.is_some() {
+        warnings.push("retry_join_wan has no effect on a client agent".to_owned());
+    }
     for (key, value) in [
         ("encrypt_verify_incoming", raw.encrypt_verify_incoming),
         ("encrypt_verify_outgoing", raw.encrypt_verify_outgoing),
@@ -141,27 +145,49 @@ pub fn key(text: &str) -> anyhow::Result<gossip::Key> {
     gossip::Key::new(&bytes).context("encrypt has invalid key: key size must be 16, 24 or 32 bytes")
 }
 
-fn time(key: &'static str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
-    text.as_deref().map(duration).transpose().context(key)
+fn time(key: &str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
+    text.as_deref().map(duration).transpose().with_context(|| key.to_owned())
 }
 
-fn timing(raw: &Raw) -> anyhow::Result<gossip::Timing> {
-    let typed = &raw.gossip_lan;
-    let mut timing = gossip::Timing::default();
+/// The nodes to join, with the keys for the interval and the most attempts.
+pub(super) fn join(
+    addresses: &Option<Vec<String>>,
+    (key, interval): (&str, &Option<String>),
+    most: Option<i64>,
+    port: u16,
+) -> anyhow::Result<Join> {
+    let addresses = addresses
+        .iter()
+        .flatten()
+        .filter(|address| !address.is_empty() && !address.contains(PROVIDER));
+    Ok(Join {
+        addresses: addresses.cloned().collect(),
+        port,
+        interval: time(key, interval)?.unwrap_or(RETRY_INTERVAL).positive().unwrap_or_default(),
+        max_attempts: u32::try_from(most.unwrap_or(0).max(0)).unwrap_or(u32::MAX),
+    })
+}
+
+/// A timing with the changes of a block, and of the key for how long failed members are remembered.
+pub(super) fn timing(
+    (block, typed): (&str, &RawGossip),
+    remember: (&str, &Option<String>),
+    mut timing: gossip::Timing,
+) -> anyhow::Result<gossip::Timing> {
     let periods = [
-        ("gossip_lan.gossip_interval", &typed.gossip_interval, &mut timing.gossip_period),
-        ("gossip_lan.probe_interval", &typed.probe_interval, &mut timing.probe_period),
-        ("gossip_lan.probe_timeout", &typed.probe_timeout, &mut timing.probe_timeout),
-        ("reconnect_timeout", &raw.reconnect_timeout, &mut timing.remember),
+        (format!("{block}.gossip_interval"), &typed.gossip_interval, &mut timing.gossip_period),
+        (format!("{block}.probe_interval"), &typed.probe_interval, &mut timing.probe_period),
+        (format!("{block}.probe_timeout"), &typed.probe_timeout, &mut timing.probe_timeout),
+        (remember.0.to_owned(), remember.1, &mut timing.remember),
     ];
     for (key, text, period) in periods {
-        let Some(given) = time(key, text)? else { continue };
+        let Some(given) = time(&key, text)? else { continue };
         let given: Option<Duration> = given.positive();
         *period = given.with_context(|| format!("{key} must be more than 0"))?;
     }
     let count = |key: &str, given: Option<i64>, usual: u32| {
         let given = given.unwrap_or(usual.into());
-        ensure!(given > 0, "gossip_lan.{key}={given} must be more than 0");
+        ensure!(given > 0, "{block}.{key}={given} must be more than 0");
         Ok(u32::try_from(given).unwrap_or(u32::MAX))
     };
     let members = u32::try_from(timing.gossip_members).unwrap_or(u32::MAX);

@@ -32,6 +32,7 @@ mod snapshot;
 mod sockaddr;
 mod sort;
 pub mod tls;
+mod wan;
 pub mod watches;
 
 pub use acl::AccessControl;

@@ -22,8 +22,8 @@ pub struct Ports {
     pub server: u16,
     /// Gossip in the datacenter, over UDP and TCP.
     pub serf_lan: u16,
-    /// Gossip between datacenters: reported, but not bound yet.
-    pub serf_wan: u16,
+    /// Gossip between datacenters, over UDP and TCP.
+    pub serf_wan: Option<u16>,
     /// Whether a port for proxies (`grpc` or `grpc_tls`) is configured: shown in `agent/self`, but not bound.
     pub xds: bool,
 }
@@ -46,7 +46,11 @@ pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
         dns: port("dns", typed.dns, 8600)?,
         server: needed("server", typed.server, 8300)?,
         serf_lan: needed("serf_lan", typed.serf_lan, gossip)?,
-        serf_wan: port("serf_wan", typed.serf_wan, 8302)?.unwrap_or(0),
+        serf_wan: port(
+            "serf_wan",
+            typed.serf_wan,
+            if gossip == 0 { 0 } else { super::wan::WAN_PORT },
+        )?,
         // Defaults of a Consul server: disabled, and 8503.
         xds: typed.grpc.unwrap_or(-1) > 0 || typed.grpc_tls.unwrap_or(8503) > 0,
     })

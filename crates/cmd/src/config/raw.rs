@@ -41,6 +41,7 @@ pub struct Raw {
     pub encrypt_verify_incoming: Option<bool>,
     pub encrypt_verify_outgoing: Option<bool>,
     pub gossip_lan: RawGossip,
+    pub gossip_wan: RawGossip,
     pub http_config: RawHttp,
     pub leave_on_terminate: Option<bool>,
     pub limits: RawLimits,
@@ -59,12 +60,17 @@ pub struct Raw {
     pub ports: RawPorts,
     pub primary_datacenter: Option<String>,
     pub reconnect_timeout: Option<String>,
+    pub reconnect_timeout_wan: Option<String>,
     pub recursors: Option<Vec<String>>,
     pub rejoin_after_leave: Option<bool>,
     pub retry_interval: Option<String>,
     pub retry_join: Option<Vec<String>>,
     pub retry_max: Option<i64>,
+    pub retry_interval_wan: Option<String>,
+    pub retry_join_wan: Option<Vec<String>>,
+    pub retry_max_wan: Option<i64>,
     pub serf_lan: Option<String>,
+    pub serf_wan: Option<String>,
     pub server: Option<bool>,
     pub session_ttl_min: Option<String>,
     pub skip_leave_on_interrupt: Option<bool>,
@@ -146,7 +152,7 @@ pub struct RawLimits {
     pub txn_max_req_len: Option<i64>,
 }
 
-/// The block `gossip_lan`: the timing of messages between members.
+/// The blocks `gossip_lan` and `gossip_wan`: the timing of messages between members.
 #[derive(Debug, Clone, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RawGossip {
@@ -180,7 +186,8 @@ impl Raw {
     }
 
     /// Applies the settings of `over`: its values replace existing ones, and maps and lists are merged.
-    pub fn merge(&mut self, over: Raw) {
+    pub fn merge(&mut self, mut over: Raw) {
+        self.merge_gossip(&mut over);
         take(&mut self.addresses.dns, over.addresses.dns);
         take(&mut self.addresses.http, over.addresses.http);
         take(&mut self.addresses.https, over.addresses.https);
@@ -235,20 +242,29 @@ impl Raw {
         take(&mut self.retry_interval, over.retry_interval);
         join(&mut self.retry_join, over.retry_join);
         take(&mut self.retry_max, over.retry_max);
-        take(&mut self.serf_lan, over.serf_lan);
         take(&mut self.server, over.server);
         take(&mut self.session_ttl_min, over.session_ttl_min);
         take(&mut self.skip_leave_on_interrupt, over.skip_leave_on_interrupt);
         take_all(&mut self.tagged_addresses, over.tagged_addresses);
         self.autopilot.extend(over.autopilot);
         self.dns_config.merge(over.dns_config);
-        self.gossip_lan.merge(over.gossip_lan);
         self.http_config.merge(over.http_config);
         take(&mut self.limits.http_max_conns_per_client, over.limits.http_max_conns_per_client);
         take(&mut self.limits.kv_max_value_size, over.limits.kv_max_value_size);
         take(&mut self.limits.txn_max_req_len, over.limits.txn_max_req_len);
         take(&mut self.performance.raft_multiplier, over.performance.raft_multiplier);
         self.ports.merge(over.ports);
+    }
+
+    fn merge_gossip(&mut self, over: &mut Raw) {
+        self.gossip_lan.merge(std::mem::take(&mut over.gossip_lan));
+        take(&mut self.serf_lan, over.serf_lan.take());
+        self.gossip_wan.merge(std::mem::take(&mut over.gossip_wan));
+        take(&mut self.reconnect_timeout_wan, over.reconnect_timeout_wan.take());
+        take(&mut self.retry_interval_wan, over.retry_interval_wan.take());
+        join(&mut self.retry_join_wan, over.retry_join_wan.take());
+        take(&mut self.retry_max_wan, over.retry_max_wan.take());
+        take(&mut self.serf_wan, over.serf_wan.take());
     }
 }
 

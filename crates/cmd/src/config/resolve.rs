@@ -41,7 +41,7 @@ pub struct Config {
     pub node_id_given: bool,
     /// The datacenter, in lower case.
     pub datacenter: String,
-    /// The primary datacenter, which is only reported.
+    /// The datacenter that has the ACLs of all.
     pub primary_datacenter: String,
     /// The address to bind for connections from other servers.
     pub bind: IpAddr,
@@ -67,6 +67,8 @@ pub struct Config {
     pub server: bool,
     /// How the server finds others and communicates with them.
     pub members: Members,
+    /// How it finds the servers of other datacenters.
+    pub wan: super::wan::Wan,
     /// The minimal TTL of a session.
     pub session_ttl_min: Nanos,
     /// How long blocking queries wait, and how old stale reads may be.
@@ -184,6 +186,7 @@ fn faults(raw: &Raw, wanted: Use) -> Vec<anyhow::Result<()>> {
         client_addresses(raw).map(drop),
         ports(raw).map(drop),
         check_ports(raw),
+        super::wan::wan(raw, None).map(drop),
         node_id(raw).map(drop),
         node_name(raw).map(drop),
         check_node_meta(raw),
@@ -220,6 +223,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         https: super::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
         warnings: warnings(&raw, &name, dev),
         members,
+        wan: super::wan::wan(&raw, ports.serf_wan)?,
         server,
         node: node_row(&name, &addresses, &raw),
         node_id: node_id.unwrap_or_else(Uuid::new_v4),
@@ -245,7 +249,10 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         dns: dns::Config { node: name.clone(), ..dns_config(&raw, &datacenter)? },
         data: raw.data_dir.filter(|_| !dev),
         pid_file: raw.pid_file.filter(|file| !file.as_os_str().is_empty()),
-        primary_datacenter: raw.primary_datacenter.unwrap_or_else(|| datacenter.clone()),
+        primary_datacenter: raw
+            .primary_datacenter
+            .filter(|name| !name.is_empty())
+            .unwrap_or_else(|| datacenter.clone()),
         datacenter,
     })
 }

@@ -182,7 +182,7 @@ fn every_key_of_dns_config_is_accepted() {
 #[test]
 fn a_key_of_a_missing_feature_is_accepted_with_a_warning() {
     for (text, key) in [
-        (r#"{"retry_join_wan": ["a"]}"#, "retry_join_wan"),
+        (r#"{"primary_gateways": ["a"]}"#, "primary_gateways"),
         (r#"{"ui_config": {"enabled": true}}"#, "ui_config"),
         (r#"{"ports": {"grpc": 8502}}"#, "ports.grpc"),
         (r#"{"auto_config": {"enabled": false}}"#, "auto_config"),

@@ -57,7 +57,7 @@ async fn role(client: &Inputs, behind: u64, server: &Inputs) -> Result<Role, Str
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     let dial = async {
-        let mut stream = client.connect(stream, true).await.ok()?;
+        let mut stream = client.connect(stream, net::tls::Expected::Server).await.ok()?;
         stream.write_all(b"r").await.ok().map(|()| stream)
     };
     let (_open, accepted) =

@@ -37,7 +37,9 @@ pub struct Ports {
     pub server: Option<TcpListener>,
     /// The port for gossip; `None` on a server that runs alone.
     pub gossip: Option<gossip::Sockets>,
-    /// The keys and the TLS for both.
+    /// The port for gossip between datacenters.
+    pub wan: Option<gossip::Sockets>,
+    /// The keys and the TLS for all.
     pub secrets: Secrets,
     /// Limits the connections of agents.
     pub connections: Connections,
@@ -61,40 +63,68 @@ fn log_limits(config: &Config, own: &Own) -> consensus::Limits {
 pub async fn start(
     (config, own): (&Config, &Own),
     identity: &Identity,
-    ports: Ports,
-    projection: Arc<dyn Projection>,
+    mut ports: Ports,
+    table: &Arc<dns::Table>,
 ) -> anyhow::Result<Role> {
-    let Ports { server, gossip, secrets: Secrets { keys, tls, switches }, connections } = ports;
-    let tls = tls.ports.nodes.clone();
-    let (data, members, projections) = (config.data.clone(), &config.members, vec![projection]);
-    let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
-    let Some(listener) = server else {
-        let options = ClientOptions {
-            data,
-            node: config.node.clone(),
-            acl: config.access.acl,
-            projections,
-            gossip: gossip::Options {
-                name: config.node.name.to_string(),
-                id: config.node_id.as_u128(),
-                datacenter: config.datacenter.clone(),
-                advertise: gossip_address,
-                tags: identity.tags(),
-                keys,
-                tls,
-                is_open: true,
-                timing: members.timing.clone(),
-            },
-            sockets: gossip.context("a client agent needs the port for gossip")?,
-            join: members.join.clone(),
-            rejoins: members.rejoins,
-            pinned: own.pinned(),
-            idle_time: own.replica_idle_time,
-        };
-        return Ok(Role::Client(cluster::start_client(options).await?));
+    let projections = vec![Arc::clone(table) as Arc<dyn Projection>];
+    let derived = (projections, super::datacenters::options(config, own, table));
+    match ports.server.take() {
+        Some(listener) => start_server((config, own), identity, (listener, ports), derived).await,
+        None => start_client((config, own), identity, ports, derived).await,
+    }
+}
+
+/// What is derived from the rows of this datacenter, and how the others are followed.
+type Derived = (Vec<Arc<dyn Projection>>, cluster::SiteOptions);
+
+async fn start_client(
+    (config, own): (&Config, &Own),
+    identity: &Identity,
+    ports: Ports,
+    (projections, sites): Derived,
+) -> anyhow::Result<Role> {
+    let members = &config.members;
+    let options = ClientOptions {
+        data: config.data.clone(),
+        node: config.node.clone(),
+        acl: config.access.acl,
+        projections,
+        gossip: gossip::Options {
+            name: config.node.name.to_string(),
+            id: config.node_id.as_u128(),
+            datacenter: config.datacenter.clone(),
+            advertise: SocketAddr::new(config.advertise, identity.serf_lan_port),
+            tags: identity.tags(),
+            keys: ports.secrets.keys,
+            tls: ports.secrets.tls.ports.nodes.clone(),
+            is_open: true,
+            is_wan: false,
+            timing: members.timing.clone(),
+        },
+        sockets: ports.gossip.context("a client agent needs the port for gossip")?,
+        join: members.join.clone(),
+        rejoins: members.rejoins,
+        pinned: own.pinned(),
+        idle_time: own.replica_idle_time,
+        sites,
     };
+    Ok(Role::Client(cluster::start_client(options).await?))
+}
+
+async fn start_server(
+    (config, own): (&Config, &Own),
+    identity: &Identity,
+    (listener, ports): (TcpListener, Ports),
+    (projections, sites): Derived,
+) -> anyhow::Result<Role> {
+    let Ports { gossip, wan, secrets: Secrets { keys, tls, switches }, connections, .. } = ports;
+    let (data, members, tls) = (config.data.clone(), &config.members, tls.ports.nodes.clone());
+    let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
     let mut tags = identity.tags();
     tags.insert("acls".to_owned(), u8::from(config.access.acl != catalog::Acl::Off).to_string());
+    let address = SocketAddr::new(config.advertise_wan(), identity.serf_wan_port);
+    let (timing, join) = (config.wan.timing.clone(), config.wan.join.clone());
+    let wan = wan.map(|sockets| cluster::WanOptions { sockets, address, timing, join, sites });
     let network = Network {
         listener,
         connections,
@@ -103,6 +133,7 @@ pub async fn start(
         datacenter: config.datacenter.clone(),
         keys,
         tls,
+        wan,
         tags,
         timing: members.timing.clone(),
         expect: members.expect,
@@ -198,6 +229,11 @@ impl Role {
     /// The certificate authority.
     pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
         either!(self, certificates())
+    }
+
+    /// The other datacenters.
+    pub fn wan(&self) -> Arc<dyn seams::Wan> {
+        either!(self, wan())
     }
 
     /// This node's gossip; `None` on a server without a port for it.

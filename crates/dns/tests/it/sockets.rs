@@ -4,8 +4,7 @@ use crate::message::{packet, query, read};
 use crate::world::World;
 use catalog::Interest;
 use dns::{
-    Answers, Config, Count, DetourReason, Limits, Meters, Path, Readers, Server, StartError,
-    Transport,
+    Answers, Config, Count, DetourReason, Limits, Meters, Path, Server, StartError, Transport,
 };
 use seams::fakes::FakeCatalog;
 use seams::{BoxFuture, Consistency, Leadership, Projection, ReadError, Reader, Subscription};
@@ -34,7 +33,7 @@ fn runtime() -> Runtime {
         .expect("threads")
 }
 
-pub fn serve(world: World, readers: Readers) -> Running {
+pub fn serve(world: World, readers: Arc<dyn Reader>) -> Running {
     let runtime = runtime();
     let server = start(&runtime, "127.0.0.1:0", &world, readers).expect("starts");
     let address = server.addresses()[0];
@@ -45,7 +44,7 @@ fn start(
     runtime: &Runtime,
     address: &str,
     world: &World,
-    readers: Readers,
+    readers: Arc<dyn Reader>,
 ) -> Result<Server, StartError> {
     let _inside = runtime.enter();
     let listen = [address.parse().expect("an address")];
@@ -53,9 +52,8 @@ fn start(
     dns::start(sockets, &world.config, &world.table, readers, &Meters::default())
 }
 
-pub fn own(world: &World) -> Readers {
-    let own = Arc::clone(&world.catalog) as Arc<dyn Reader>;
-    Readers { own, others: Default::default() }
+pub fn own(world: &World) -> Arc<dyn Reader> {
+    Arc::clone(&world.catalog) as Arc<dyn Reader>
 }
 
 pub fn small_world(config: Config) -> World {
@@ -445,7 +443,7 @@ fn a_query_that_takes_too_long_fails_and_the_slow_path_is_bounded() {
     let world = World { table: dns::table(&config), catalog, config };
     world.catalog.hold_nothing();
     let stuck = Arc::new(Stuck(Arc::clone(&world.catalog)));
-    let running = serve(world, Readers { own: stuck, others: Default::default() });
+    let running = serve(world, stuck);
     let begun = Instant::now();
     let answer = running.udp(&packet(
         &json!({"name": "web.service.consul", "type": "A", "options": {"bufsize": 1232}}),
@@ -466,9 +464,13 @@ fn another_datacenter_is_queried_through_its_reader() {
     let world = small_world(Config::default());
     let far = World::new(Config::default());
     far.lines("node f1 10.2.0.1 | far f f1:90");
-    let mut readers = own(&world);
-    readers.others.insert("dc2".to_owned(), Arc::clone(&far.catalog) as Arc<dyn Reader>);
-    let running = serve(world, readers);
+    let reader = own(&world);
+    let running = serve(world, reader);
+    running
+        .server()
+        .live()
+        .set_datacenters(vec![("dc2".to_owned(), own(&far))])
+        .expect("valid settings");
     let answer = running.udp(&query("far.service.DC2.consul", "SRV")).expect("an answer");
     assert_eq!(answer["answer"][0]["rdata"], "1 1 90 f1.node.dc2.consul.");
     assert_eq!(answer["additional"][0]["name"], "f1.node.dc2.consul.");

@@ -63,7 +63,16 @@ impl Protocol {
             && let Some(peer) = self.peers.get_mut(&probe.member.id)
         {
             vivaldi.update(&other, peer.round_trips.add(round_trip));
+            peer.coordinate = self.is_wan.then(|| Box::new(other));
             self.has_moved = true;
         }
+    }
+
+    /// The coordinates that were kept, by the ids of their members.
+    pub(crate) fn coordinates(&self) -> std::collections::BTreeMap<u128, Coordinate> {
+        self.peers
+            .iter()
+            .filter_map(|(id, peer)| Some((*id, **peer.coordinate.as_ref()?)))
+            .collect()
     }
 }

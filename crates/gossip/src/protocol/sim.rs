@@ -101,6 +101,7 @@ fn options(index: usize) -> Options {
         tags: Tags::from([("role".into(), "consul".into())]),
         keys: crate::Keys::default(),
         tls: net::tls::Tls::default(),
+        is_wan: false,
         is_open: true,
         timing: Timing::default(),
     }

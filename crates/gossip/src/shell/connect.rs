@@ -2,7 +2,7 @@
 
 use super::Shell;
 use crate::stream::Challenge;
-use net::tls::{Connection, Refusal};
+use net::tls::{Connection, Expected, Refusal};
 use std::io;
 use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -20,7 +20,7 @@ impl Shell {
     /// is sent.
     pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<(Connection, Challenge)> {
         let (stream, challenge) = open(to).await?;
-        match self.tls.connect(stream, false).await {
+        match self.tls.connect(stream, Expected::Node).await {
             Ok(stream) => Ok((stream, challenge)),
             Err(Refusal::NoTlsThere) if self.keys.ring().is_strict() => open(to)
                 .await

@@ -186,7 +186,7 @@ impl Shell {
 
     /// Gives this node and that one the later of their keyrings. Returns whether both have the same version now.
     pub(super) async fn compare_keys(&self, with: SocketAddr) -> bool {
-        if self.keys.is_empty() {
+        if self.keys.is_empty() || self.is_wan {
             return false;
         }
         let compared = match self.request(with, KeyOperation::Compare(self.keys.keyring())).await {

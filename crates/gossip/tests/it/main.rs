@@ -25,6 +25,7 @@ fn options(name: &str, address: SocketAddr) -> Options {
         tags: Tags::from([("name".into(), name.into())]),
         keys: gossip::Keys::default(),
         tls: net::tls::Tls::default(),
+        is_wan: false,
         is_open: true,
         timing: Timing::default(),
     }

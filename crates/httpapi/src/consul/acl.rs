@@ -16,6 +16,7 @@ pub mod bootstrap;
 mod links;
 pub mod login;
 pub mod policy;
+mod primary;
 pub mod reads;
 pub mod role;
 mod scope;
@@ -48,16 +49,34 @@ pub async fn replication(call: Call) -> Result<Answer, Problem> {
     const NEVER: &str = "0001-01-01T00:00:00Z";
     admit(&call)?;
     call.access()?;
+    if call.site.is_some() {
+        return Err(Problem::bad(
+            "the state of a datacenter's replication is known only to its own nodes",
+        ));
+    }
+    let (datacenters, primary) =
+        (&call.context.datacenters, &call.context.identity.primary_datacenter);
+    let wan = datacenters.wan().filter(|_| !primary.eq_ignore_ascii_case(datacenters.own()));
+    let state = match wan {
+        Some(wan) => wan.replication().await?,
+        None => seams::Replication::default(),
+    };
+    let time = |at: Option<std::time::SystemTime>| {
+        at.and_then(|at| jiff::Timestamp::try_from(at).ok())
+            .map_or(NEVER.to_owned(), |at| format!("{at:.0}"))
+    };
+    let (index, (error, failed_at)) =
+        (state.success.map_or(0, |(index, _)| index.0), state.error.unzip());
     Ok(Answer::json(&json!({
-        "Enabled": false,
-        "Running": false,
-        "SourceDatacenter": "",
-        "ReplicationType": "",
-        "ReplicatedIndex": 0,
-        "ReplicatedRoleIndex": 0,
-        "ReplicatedTokenIndex": 0,
-        "LastSuccess": NEVER,
-        "LastError": NEVER,
-        "LastErrorMessage": "",
+        "Enabled": wan.is_some(),
+        "Running": wan.is_some(),
+        "SourceDatacenter": wan.map_or("", |_| primary),
+        "ReplicationType": wan.map_or("", |_| "tokens"),
+        "ReplicatedIndex": index,
+        "ReplicatedRoleIndex": index,
+        "ReplicatedTokenIndex": index,
+        "LastSuccess": time(state.success.map(|(_, at)| at)),
+        "LastError": time(failed_at),
+        "LastErrorMessage": error.unwrap_or_default(),
     })))
 }

@@ -22,7 +22,7 @@ const LONGEST_TAG: usize = 512;
 
 /// The configuration in effect, and the index of its last change.
 async fn in_effect(call: &Call, is_stale: bool) -> Result<(Autopilot, Index), Problem> {
-    if let Some(membership) = &call.context.membership {
+    if let Some(membership) = call.membership() {
         return Ok(membership.autopilot(is_stale).await?);
     }
     let view = call.here().reader.view();
@@ -168,7 +168,10 @@ pub(crate) async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
     let (all, (limits, _)) = (servers(call).await?, in_effect(call, true).await?);
     let leader = all.iter().find(|one| one.server.is_leader);
     let (index, term) = leader.map_or((0, 0), |leader| (leader.last_index, leader.last_term));
-    let members = members::of_datacenter(&call.context);
+    let members = call
+        .site
+        .as_ref()
+        .map_or_else(|| members::of_datacenter(&call.context), |site| site.membership.members());
     let health = |known: ServerHealth| {
         let name = known.server.name.as_deref();
         let member = members.iter().find(|member| Some(&*member.name) == name).cloned();

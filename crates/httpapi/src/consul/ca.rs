@@ -39,7 +39,8 @@ impl From<CertificateError> for Problem {
 /// The authority of this datacenter.
 pub(super) fn certificates(call: &Call) -> Result<&dyn Certificates, Problem> {
     call.requested_datacenter()?;
-    Ok(call.context.certificates.as_deref().ok_or(CertificateError::Disabled)?)
+    let theirs = call.site.as_ref().map(|site| &*site.certificates);
+    Ok(theirs.or(call.context.certificates.as_deref()).ok_or(CertificateError::Disabled)?)
 }
 
 /// Waits for a change; returns false if the deadline comes first.

@@ -18,7 +18,7 @@ use model::{Folded, Index, Instance, Node, NodeId, NodeName, Row, ServiceName, T
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// `GET datacenters`: this node's own first.
+/// `GET datacenters`: this node's own, then the others by their distance.
 pub async fn datacenters(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::json(&call.context.datacenters.names()))
 }
@@ -30,9 +30,7 @@ pub fn datacenter<'c>(input: &'c ReadInput) -> &'c str {
 
 /// The name of the datacenter in `?dc`, in its own spelling.
 pub fn datacenter_name(call: &Call) -> &str {
-    let datacenters = &call.context.datacenters;
-    let requested = call.query.given("dc").unwrap_or(datacenters.own());
-    if requested.eq_ignore_ascii_case(datacenters.own()) { datacenters.own() } else { requested }
+    call.site.as_ref().map_or(call.context.datacenters.own(), |site| &site.name)
 }
 
 /// `GET nodes`.

@@ -5,7 +5,6 @@
 //! Source: Consul, "Coordinate HTTP API"; story 29.
 
 use super::json::{FieldPath, each_member, members};
-use super::members::coordinate;
 use crate::answer::{Answer, append};
 use crate::call::Call;
 use crate::long::{self, Rows};
@@ -23,18 +22,21 @@ fn enabled(call: &Call) -> Result<(), Problem> {
     }
 }
 
-/// `GET datacenters`: this node with its coordinate, since there is no pool between datacenters.
+/// `GET datacenters`: the coordinates that the servers of all datacenters have among each other.
 pub async fn datacenters(call: Call) -> Result<Answer, Problem> {
     enabled(&call)?;
-    let is = &call.context.identity;
-    let seen = call.authorizer().node_read(is.node_name.as_str());
-    let own =
-        json!({ "Node": is.node_name.as_str(), "Segment": "", "Coord": coordinate(&call.context) });
-    Ok(Answer::json(&json!([{
-        "Datacenter": is.datacenter,
-        "AreaID": "wan",
-        "Coordinates": seen.then_some(own).into_iter().collect::<Vec<_>>(),
-    }])))
+    let (members, rights) = (super::members::of_wan(&call.context).await?, call.authorizer());
+    let of_datacenter = |name: &String| {
+        let members = members.iter().filter(|(member, _)| member.tags.get("dc") == Some(name));
+        let rows = members.filter_map(|(member, coordinate)| {
+            let node = Some(super::members::node_of(member)).filter(|node| rights.node_read(node))?;
+            Some(json!({ "Node": node, "Segment": "", "Coord": coordinate_shape(coordinate.as_ref()?) }))
+        });
+        json!({ "Datacenter": name, "AreaID": "wan", "Coordinates": rows.collect::<Vec<_>>() })
+    };
+    Ok(Answer::json(
+        &call.context.datacenters.names().iter().map(of_datacenter).collect::<Vec<_>>(),
+    ))
 }
 
 /// `GET nodes`.

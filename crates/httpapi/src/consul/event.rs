@@ -45,6 +45,10 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
     let authorizer = access.reader.view().authorizer(&call.token);
     Problem::unless(authorizer.event_write(&event.name), "event:write", &event.name)?;
     check_size(&event)?;
+    if let Some(site) = &call.site {
+        site.gossip.fire(event.encode().ok_or_else(|| too_large("after"))?).await?;
+        return Ok(Answer::json(&shape(&event)));
+    }
     let node = call.context.identity.node_name.as_str();
     let (supervisor, instances) = (&call, call.context.registrar.instances());
     let is_search = filters.service.0.is_some();

@@ -1,7 +1,7 @@
 //! `/v1/operator/keyring`: lists and changes the gossip keys of all members.
 //!
 //! Consul has a second pool of the servers, the WAN pool, and its clients expect both. Here a server has one keyring,
-//! which is shown for each.
+//! which is shown for each, and all datacenters have the same keys.
 //!
 //! Source: Consul, "Keyring Operator HTTP API"; story 33.
 
@@ -56,14 +56,74 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
     let Some(pool) = &call.context.pool else {
         return Err(in_both("this server runs without gossip, because its port is in use"));
     };
-    let report = pool.keys(action.map(|action| (action, key.as_slice())));
-    let report = report.ok_or_else(|| in_both("key size must be 16, 24 or 32 bytes"))?.await;
-    check(&report, dc, lists)?;
-    if !lists {
+    let here = |action: Option<KeyAction>| {
+        let report = pool.keys(action.map(|action| (action, key.as_slice())));
+        report.ok_or_else(|| in_both("key size must be 16, 24 or 32 bytes"))
+    };
+    let (own, sites) = (
+        here(action)?,
+        if is_local_only { Default::default() } else { call.context.datacenters.sites() },
+    );
+    let mut reports = of_sites(&sites, None, "nothing was changed").await?;
+    if let Some(action) = action {
+        // Each datacenter checks its own members again, but by then another may have made the change.
+        if !sites.is_empty() {
+            reports.push((dc.clone(), here(None)?.await));
+        }
+        reports
+            .iter()
+            .try_for_each(|(dc, report)| check(&refusals(report, action, &key), dc, false))?;
+        check(&own.await, dc, false)?;
+        of_sites(&sites, Some((action, key.clone())), "others have made the change, so repeat it")
+            .await?;
         return Ok(Answer::empty());
     }
-    let pools = [true, false].into_iter().filter(|is_wan| !(*is_wan && is_local_only));
-    Ok(Answer::json(&pools.map(|is_wan| shape(&call, &report, is_wan)).collect::<Value>()))
+    reports.insert(0, (dc.clone(), own.await));
+    check(&reports[0].1, dc, true)?;
+    let all = KeyReport {
+        members: reports.iter().flat_map(|(_, it)| it.members.clone()).collect(),
+        is_sent: false,
+    };
+    let wan = (!is_local_only).then(|| shape(&call, dc, &all, true));
+    let lans = reports.iter().map(|(dc, report)| shape(&call, dc, report, false));
+    Ok(Answer::json(&wan.into_iter().chain(lans).collect::<Value>()))
+}
+
+/// Lists or changes the keys in the other datacenters, which must all succeed. `outcome` is what holds otherwise.
+async fn of_sites(
+    sites: &[std::sync::Arc<seams::Site>],
+    change: Option<(KeyAction, Vec<u8>)>,
+    outcome: &str,
+) -> Result<Vec<(String, KeyReport)>, Problem> {
+    let mut reports = Vec::new();
+    for site in sites {
+        let failed = |error| {
+            Problem::Invalid(format_errors(&[format!(
+                "{} (LAN) error: {error}; {outcome}",
+                site.name
+            )]))
+        };
+        let report = site.gossip.keys(change.clone()).await.map_err(failed)?;
+        check(&report, &site.name, change.is_none())?;
+        reports.push((site.name.clone(), report));
+    }
+    Ok(reports)
+}
+
+/// A list in which the members have failed that would refuse a change.
+fn refusals(listed: &KeyReport, action: KeyAction, key: &[u8]) -> KeyReport {
+    let judge = |keys: Vec<Vec<u8>>| match action {
+        KeyAction::Use if !keys.iter().any(|it| it == key) => {
+            Err("Requested key is not in the keyring; install it first".to_owned())
+        }
+        KeyAction::Remove if keys.first().is_some_and(|it| it == key) => {
+            Err("Removing the primary key is not allowed; use another one first".to_owned())
+        }
+        _ => Ok(keys),
+    };
+    let members =
+        listed.members.iter().map(|(member, keys)| (member.clone(), keys.clone().and_then(judge)));
+    KeyReport { members: members.collect(), is_sent: false }
 }
 
 /// Consul's error, which has this node for each pool.
@@ -104,7 +164,7 @@ fn check(report: &KeyReport, dc: &str, lists: bool) -> Result<(), Problem> {
 }
 
 /// How many members of a pool have each key.
-fn shape(call: &Call, report: &KeyReport, is_wan: bool) -> Value {
+fn shape(call: &Call, dc: &str, report: &KeyReport, is_wan: bool) -> Value {
     let is_in_pool = |member: &Member| !is_wan || is_server(member);
     let members = report.members.iter().filter(|(member, _)| is_in_pool(member));
     let keyrings: Vec<_> = members.filter_map(|(_, keys)| keys.as_ref().ok()).collect();
@@ -117,13 +177,14 @@ fn shape(call: &Call, report: &KeyReport, is_wan: bool) -> Value {
     };
     let mut shape = json!({
         "WAN": is_wan,
-        "Datacenter": call.context.identity.datacenter,
+        "Datacenter": dc,
         "Segment": "",
         "Keys": counted(usize::MAX),
         "PrimaryKeys": counted(1),
         "NumNodes": keyrings.len(),
     });
-    let failed = of_datacenter(&call.context).into_iter();
+    let failed =
+        of_datacenter(&call.context).into_iter().filter(|_| dc == call.context.identity.datacenter);
     for member in failed.filter(|one| one.status == MemberStatus::Failed && is_in_pool(one)) {
         shape["Messages"][member.name] = "has failed; its keys are not known".into();
     }

@@ -24,6 +24,8 @@ pub async fn own(call: Call) -> Result<Answer, Problem> {
     let members = of_datacenter(&call.context);
     let own = members.iter().find(|member| member.name == is.node_name.as_str()).cloned();
     let own = own.unwrap_or_else(|| own_member(is));
+    let wan = if is.server { of_wan(&call.context).await? } else { Vec::new() };
+    let wan: Vec<_> = wan.into_iter().map(|(member, _)| member).collect();
     let mut shown = json!({
         "Config": {
             "Datacenter": is.datacenter,
@@ -52,7 +54,7 @@ pub async fn own(call: Call) -> Result<Answer, Problem> {
         },
         "Coord": call.context.settings.coordinates.then(|| coordinate(&call.context)),
         "Member": shape(&own),
-        "Stats": stats(&call, &members),
+        "Stats": stats(&call, &members, &wan),
         "Meta": Pairs(&is.node_meta),
     });
     if call.context.settings.xds {
@@ -83,7 +85,7 @@ fn own_member(is: &Identity) -> Member {
     }
 }
 
-/// This server in the pool between datacenters, which has no other members yet.
+/// This server in the pool between datacenters, as it is listed without a port for that.
 fn wan_member(is: &Identity) -> Member {
     let name = format!("{}.{}", is.node_name, is.datacenter);
     let mut member = Member { name, port: is.serf_wan_port, ..own_member(is) };
@@ -112,6 +114,31 @@ pub fn servers(context: &Context) -> Vec<LogServer> {
             has_vote: true,
         }],
     }
+}
+
+/// The same for the datacenter that a request is for.
+pub fn servers_for(call: &Call) -> Vec<LogServer> {
+    call.site.as_ref().map_or_else(|| servers(&call.context), |site| site.membership.servers())
+}
+
+/// The servers of all datacenters with their coordinates; without a pool for them only this node.
+pub async fn of_wan(context: &Context) -> Result<Vec<seams::WanMember>, Problem> {
+    let members = match context.datacenters.wan() {
+        Some(wan) => wan.members().await?,
+        None => Vec::new(),
+    };
+    Ok(if members.is_empty() {
+        vec![(wan_member(&context.identity), Some(Default::default()))]
+    } else {
+        members
+    })
+}
+
+/// The name of a node that is named `NODE.DATACENTER` between datacenters.
+pub fn node_of(member: &Member) -> &str {
+    let node =
+        member.tags.get("dc").and_then(|name| member.name.strip_suffix(name)?.strip_suffix('.'));
+    node.unwrap_or(&member.name)
 }
 
 /// Whether a member is a server.
@@ -143,8 +170,13 @@ fn shape(member: &Member) -> Value {
 
 /// `GET members`; with `?wan` those of the pool between datacenters.
 pub async fn members(call: Call) -> Result<Answer, Problem> {
-    let search = filter::of(&call, &filter::MEMBER)?;
     let is_wan = call.query.given("wan").is_some();
+    let wan = if is_wan && call.context.identity.server {
+        of_wan(&call.context).await?
+    } else {
+        Vec::new()
+    };
+    let search = filter::of(&call, &filter::MEMBER)?;
     if call.query.given("segment").is_some_and(|segment| segment != "_all") {
         return Err(match is_wan {
             true => Problem::bad("Cannot provide a segment with wan=true"),
@@ -153,14 +185,13 @@ pub async fn members(call: Call) -> Result<Answer, Problem> {
             }
         });
     }
-    let is = &call.context.identity;
     let authorizer = call.authorizer();
     let mut members = match is_wan {
-        true if is.server && authorizer.node_read(is.node_name.as_str()) => vec![wan_member(is)],
-        true => Vec::new(),
+        true => wan.into_iter().map(|(member, _)| member).collect(),
         false => of_datacenter(&call.context),
     };
-    members.retain(|member| is_wan || authorizer.node_read(&member.name));
+    members
+        .retain(|member| authorizer.node_read(if is_wan { node_of(member) } else { &member.name }));
     let mut members: Vec<_> = members.iter().map(|one| (shape(one), one.address)).collect();
     filter::retain(&mut members, search.as_ref(), |search, (shown, address)| {
         search.keeps(&MemberRow::new(shown, *address))
@@ -182,7 +213,7 @@ pub async fn version(call: Call) -> Result<Answer, Problem> {
 }
 
 /// Statistics. All values are text, as in Consul, and unknown ones are 0.
-fn stats(call: &Call, members: &[Member]) -> Value {
+fn stats(call: &Call, members: &[Member], wan: &[Member]) -> Value {
     let is = &call.context.identity;
     let reader = &call.context.datacenters.here().reader;
     let leadership = reader.leadership();
@@ -223,7 +254,7 @@ fn stats(call: &Call, members: &[Member]) -> Value {
             "version": "rust",
         },
         "serf_lan": serf_stats(members, is.encrypted, pool.unwrap_or_default()),
-        "serf_wan": serf_stats(&[wan_member(is)], is.encrypted, PoolStats::default()),
+        "serf_wan": serf_stats(wan, is.encrypted, PoolStats::default()),
     });
     if let (false, Value::Object(stats)) = (is.server, &mut stats) {
         // A client agent has no log and is not in the pool between datacenters.

@@ -100,6 +100,32 @@ impl Dialect for Consul {
         )
     }
 
+    fn takes_datacenter(&self, endpoint: crate::routes::Endpoint) -> bool {
+        const OF_A_DATACENTER: [&str; 18] = [
+            "acl/",
+            "catalog/",
+            "config",
+            "connect/",
+            "coordinate/",
+            "event/fire/",
+            "health/",
+            "internal/",
+            "kv/",
+            "operator/",
+            "query",
+            "session/",
+            "snapshot",
+            "status/",
+            "txn",
+            "rutter/why/",
+            "rutter/digest",
+            "rutter/audit",
+        ];
+        const OF_ALL: [&str; 2] = ["operator/keyring", "coordinate/datacenters"];
+        let path = endpoint.pattern.trim_start_matches("/v1/");
+        OF_A_DATACENTER.iter().any(|prefix| path.starts_with(prefix)) && !OF_ALL.contains(&path)
+    }
+
     fn owner(&self) -> Owner {
         Owner::http()
     }

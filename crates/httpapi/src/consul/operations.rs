@@ -44,7 +44,7 @@ pub async fn join(call: Call) -> Result<Answer, Problem> {
 async fn join_any(call: &Call, is_wan: bool) -> Result<(), Vec<String>> {
     let is = &call.context.identity;
     let (own_port, default_port) = match is_wan {
-        true => (is.serf_wan_port, is.serf_wan_port),
+        true => (is.serf_wan_port, is.wan_join_port),
         false => (is.serf_lan_port, is.join_port),
     };
     let address = call.name();
@@ -70,7 +70,10 @@ async fn join_any(call: &Call, is_wan: bool) -> Result<(), Vec<String>> {
 async fn join_one(call: &Call, at: SocketAddr, is_wan: bool) -> Result<(), String> {
     dial(at).await?;
     match &call.context.membership {
-        _ if is_wan => Err("this version cannot join other datacenters".to_owned()),
+        _ if is_wan && let Some(wan) = call.context.datacenters.wan() => {
+            wan.join(at).await.map_err(|error| error.to_string())
+        }
+        _ if is_wan => Err("this agent is always alone and cannot join others".to_owned()),
         Some(membership) => membership.join(at).await.map_err(|error| error.to_string()),
         None => Err("this agent is always alone and cannot join others".to_owned()),
     }
@@ -121,9 +124,19 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
     let may = call.authorizer().operator_write();
     Problem::unless(may, "operator:write", "")?;
     let (is, name) = (&call.context.identity, call.name());
+    let wan = call.context.datacenters.wan();
     let left = match &call.context.membership {
+        _ if call.query.has("wan")
+            && wan.is_some_and(|wan| wan.force_leave(&name, call.query.has("prune"))) =>
+        {
+            Ok(())
+        }
         Some(membership) if !call.query.has("wan") => {
             majority::may_force_leave(&call.context, &name)?;
+            // A server is in both pools.
+            wan.inspect(|wan| {
+                _ = wan.force_leave(&format!("{name}.{}", is.datacenter), call.query.has("prune"))
+            });
             membership.force_leave(name.clone(), call.query.has("prune")).await
         }
         _ => {

@@ -47,9 +47,9 @@ pub(super) async fn servers(call: &Call) -> Result<Vec<ServerHealth>, Problem> {
             server,
         }
     };
-    match &call.context.membership {
+    match call.membership() {
         Some(membership) if !call.query.has("stale") => Ok(membership.servers_at_leader().await?),
-        _ => Ok(members::servers(&call.context).into_iter().map(here).collect()),
+        _ => Ok(members::servers_for(call).into_iter().map(here).collect()),
     }
 }
 
@@ -86,9 +86,9 @@ pub async fn remove_peer(call: Call) -> Result<Answer, Problem> {
         (None, Some(address)) => ("address", address, ServerRef::Address(address.to_owned())),
     };
     may_write(&access(&call)?.1)?;
-    let all = members::servers(&call.context);
+    let all = members::servers_for(&call);
     let is_given = |one: &LogServer| [&one.id, &one.address].iter().any(|it| is_same(it, given));
-    let removed = match &call.context.membership {
+    let removed = match call.membership() {
         _ if all.len() == 1 && all.iter().any(is_given) => {
             let why =
                 format!("{what} {} is the only server, which cannot be removed", quote(given));
@@ -114,7 +114,7 @@ fn is_same(one: &str, other: &str) -> bool {
 /// `POST raft/transfer-leader`: makes another server the leader, by default the one that has caught up best.
 pub async fn transfer_leader(call: Call) -> Result<Answer, Problem> {
     may_write(&access(&call)?.1)?;
-    let all = members::servers(&call.context);
+    let all = members::servers_for(&call);
     let to = match call.query.given("id") {
         None if all.len() < 2 => return Err(Problem::invalid("cannot find peer")),
         None => None,
@@ -129,7 +129,7 @@ pub async fn transfer_leader(call: Call) -> Result<Answer, Problem> {
             }
         },
     };
-    let Some(membership) = &call.context.membership else {
+    let Some(membership) = call.membership() else {
         return Err(Problem::invalid("cannot find peer"));
     };
     membership.transfer_leadership(to).await?;

@@ -92,7 +92,10 @@ impl Call {
 
     /// The same as a reference, which cannot outlive the request.
     pub fn requested_datacenter(&self) -> Result<&CatalogAccess, Problem> {
-        self.datacenter(self.query.given("dc").unwrap_or_default())
+        let is_own = |name: &str| name.eq_ignore_ascii_case(self.context.datacenters.own());
+        let is_found =
+            self.site.is_some() || self.is_moved || self.query.given("dc").is_none_or(is_own);
+        if is_found { Ok(self.here()) } else { Err(Problem::NoPathToDatacenter) }
     }
 }
 

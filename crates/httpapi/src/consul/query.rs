@@ -70,6 +70,12 @@ impl ReadFormat for Format {
         call.requested_datacenter()
     }
 
+    fn elsewhere<'c>(&self, call: &'c Call) -> Option<seams::BoxFuture<'c, Option<ReadOutput>>> {
+        let sites = Some(call.context.datacenters.sites()).filter(|sites| !sites.is_empty())?;
+        let (Action::Execute, name) = action(call) else { return None };
+        Some(Box::pin(execute::fail_over(call, name, sites)))
+    }
+
     fn found(
         &self,
         call: &Call,

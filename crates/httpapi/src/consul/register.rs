@@ -44,11 +44,8 @@ struct ParsedCheck {
 pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     let json = call.json().await?;
     let mut given = read(&json)?;
-    let datacenter = match given.datacenter.is_empty() {
-        true => call.query.given("dc").unwrap_or_default().into(),
-        false => given.datacenter.clone(),
-    };
-    let access = call.access_of(&datacenter)?;
+    call.move_to(&given.datacenter).await?;
+    let access = call.access()?;
     validate(&mut given)?;
     check_names(&given)?;
     // The view is dropped here. If it were kept during the write, it would keep replaced rows in memory.
@@ -240,10 +237,8 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
         }
         Ok(true)
     })?;
-    if datacenter.is_empty() {
-        datacenter = call.query.given("dc").unwrap_or_default().into();
-    }
-    let access = call.access_of(&datacenter)?;
+    call.move_to(&datacenter).await?;
+    let access = call.access()?;
     if node.is_empty() {
         return Err(Problem::invalid("Must provide node"));
     }

@@ -57,7 +57,8 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
 fn backups(call: &Call) -> Result<Arc<dyn Backups>, Problem> {
     call.requested_datacenter()?;
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
-    call.context.backups.clone().ok_or(Problem::Disabled("Snapshot"))
+    let theirs = call.site.as_ref().map(|site| &site.backups);
+    theirs.or(call.context.backups.as_ref()).cloned().ok_or(Problem::Disabled("Snapshot"))
 }
 
 impl From<BackupError> for Problem {

@@ -16,6 +16,6 @@ pub async fn leader(call: Call) -> Result<Answer, Problem> {
 /// `GET peers`: the addresses of the servers of the log.
 pub async fn peers(call: Call) -> Result<Answer, Problem> {
     call.access()?;
-    let servers = members::servers(&call.context).into_iter();
+    let servers = members::servers_for(&call).into_iter();
     Ok(Answer::json(&servers.map(|server| server.address).collect::<Vec<_>>()))
 }

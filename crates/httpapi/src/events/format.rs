@@ -12,7 +12,7 @@ const FORMAT: u8 = 1;
 
 impl Event {
     /// The event without its time; `None` if a field is far too long.
-    pub(super) fn encode(&self) -> Option<Vec<u8>> {
+    pub fn encode(&self) -> Option<Vec<u8>> {
         let mut out = [&[FORMAT], self.id.as_bytes().as_slice()].concat();
         let texts = [&self.name, &self.node, &self.service, &self.tag].map(String::as_bytes);
         for field in texts.into_iter().chain([&*self.payload]) {

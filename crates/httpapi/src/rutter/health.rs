@@ -31,6 +31,7 @@ enum Kind {
     NoVote,
     NotInLog,
     MembersFailed,
+    Datacenter,
 }
 
 /// A finding with its advice.
@@ -51,6 +52,8 @@ pub async fn health(call: Call) -> Result<Answer, Problem> {
     findings.extend(servers.iter().filter_map(|server| of_server(server, has_leader)));
     findings.extend(servers.iter().filter_map(of_disk));
     findings.extend(of_members(&members, &servers, has_leader));
+    let of_wan = call.context.datacenters.wan().map(|wan| wan.problems()).unwrap_or_default();
+    findings.extend(of_wan.into_iter().map(|text| (Kind::Datacenter, text)));
     findings.sort();
     let count = |status| members.iter().filter(|member| member.status == status).count();
     let finding = |(kind, text): &Finding| json!({ "Kind": kind, "Text": text });

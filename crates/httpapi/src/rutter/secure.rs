@@ -32,6 +32,10 @@ pub async fn progress(call: Call) -> Result<Answer, Problem> {
 /// `PUT step/:name`.
 pub async fn take(call: Call) -> Result<Answer, Problem> {
     must_manage(&call)?;
+    if !call.context.datacenters.sites().is_empty() {
+        let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";
+        return Err(Problem::invalid(why));
+    }
     securing(&call)?.take(&call.name()).await.map_err(Problem::invalid)?;
     Ok(Answer::empty())
 }

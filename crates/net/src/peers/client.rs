@@ -4,6 +4,7 @@ use super::frames::{Frame, LARGEST_MESSAGE_BYTES, PIECE_BYTES};
 use super::greeting::{self, Rejection};
 use super::link::{Event, Link, PING_PERIOD, prepare};
 use super::{BUDGET, BoxFuture, Secret, Secrets, cost};
+use crate::tls::Expected;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
@@ -23,6 +24,9 @@ const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
 /// The time for the handshake of TLS, and again for the greeting and the proof.
 const GREETING_LIMIT: Duration = Duration::from_secs(1);
+
+/// How much longer both may take to another datacenter, where one lost packet should not end the attempt.
+const DISTANT_FACTOR: u32 = 3;
 
 /// The least time between two attempts to connect. Much shorter than an election, which must not wait for it.
 const CONNECT_PERIOD: Duration = Duration::from_millis(50);
@@ -342,13 +346,17 @@ fn receive(frame: Frame, requests: &mut Requests) -> io::Result<()> {
 
 async fn connect(address: SocketAddr, secrets: &Secrets) -> Result<(Link, Proven), Rejection> {
     let too_late = |what| move |_| io::Error::new(io::ErrorKind::TimedOut, what);
-    let connecting = timeout(CONNECT_LIMIT, TcpStream::connect(address));
+    let (expected, factor) = secrets
+        .distant
+        .as_deref()
+        .map_or((Expected::Server, 1), |name| (Expected::Distant(name), DISTANT_FACTOR));
+    let connecting = timeout(CONNECT_LIMIT * factor, TcpStream::connect(address));
     let stream = connecting.await.map_err(too_late("the server does not answer"))??;
     prepare(&stream)?;
     let tls = secrets.tls.outgoing();
-    let handshake = timeout(GREETING_LIMIT, secrets.tls.connect(stream, true));
+    let handshake = timeout(GREETING_LIMIT * factor, secrets.tls.connect(stream, expected));
     let mut stream = handshake.await.map_err(too_late("the server accepts no connections"))??;
-    let greeting = timeout(GREETING_LIMIT, greeting::as_client(&mut stream, secrets));
+    let greeting = timeout(GREETING_LIMIT * factor, greeting::as_client(&mut stream, secrets));
     let secret = greeting.await.map_err(too_late("the server accepts no connections"))??;
     Ok((Link::new(stream), (secret, tls)))
 }

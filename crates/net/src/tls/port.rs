@@ -55,6 +55,17 @@ pub enum Presented {
     Server,
 }
 
+/// Whom a node dials.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Expected<'e> {
+    /// Any node.
+    Node,
+    /// A server of the own datacenter.
+    Server,
+    /// A server with this name, of another datacenter.
+    Distant(&'e str),
+}
+
 /// What another node may request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
@@ -154,7 +165,11 @@ impl Tls {
     }
 
     /// Makes the handshake with another node, if own connections use TLS.
-    pub async fn connect(&self, stream: TcpStream, to_server: bool) -> Result<Connection, Refusal> {
+    pub async fn connect(
+        &self,
+        stream: TcpStream,
+        expected: Expected<'_>,
+    ) -> Result<Connection, Refusal> {
         let prepared = self.prepared();
         let dialling = prepared
             .as_ref()
@@ -163,7 +178,8 @@ impl Tls {
         else {
             return Ok(Box::new(stream));
         };
-        let name = ServerName::try_from(server_name.clone());
+        let server_name = if let Expected::Distant(name) = expected { name } else { server_name };
+        let name = ServerName::try_from(server_name.to_owned());
         let name = name.or_else(|_| stream.peer_addr().map(|address| address.ip().into()))?;
         let stream = TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
             match Refusal::from(error) {
@@ -174,11 +190,13 @@ impl Tls {
         match stream.get_ref().1.peer_certificates().and_then(<[_]>::first) {
             Some(certificate) if is_of_service(certificate) => Err(Refusal::OfService),
             Some(certificate)
-                if to_server && *verifies_server_name && !has_name(certificate, server_name) =>
+                if expected != Expected::Node
+                    && *verifies_server_name
+                    && !has_name(certificate, server_name) =>
             {
                 Err(Refusal::WrongName {
                     found: names(certificate).join(", "),
-                    expected: server_name.clone(),
+                    expected: server_name.to_owned(),
                 })
             }
             _ => Ok(Box::new(stream)),

@@ -27,10 +27,7 @@ fn members_are_a_table() -> Result<()> {
     let ran = cli.run(&["members", "-status=("])?;
     ensure!(ran.code == 1 && ran.err.starts_with("Failed to compile status regexp: "), "{ran:?}");
     let wide = cli.output(&["members", "-wan"])?;
-    ensure!(
-        wide.lines().nth(1).is_some_and(|l| l.starts_with("n1.dc1  127.0.0.1:8302  ")),
-        "{wide}"
-    );
+    ensure!(wide.lines().nth(1).is_some_and(|l| l.starts_with("n1.dc1  127.0.0.1:")), "{wide}");
     let output = without_ids(&cli.output(&["members", "-detailed"])?);
     let second = format!("n1    {at}  alive   acls=0,ap=default,bootstrap=1,build=1.22.0:,dc=dc1,");
     ensure!(output.starts_with(&format!("Node  {address}  Status  Tags\n")), "{output}");

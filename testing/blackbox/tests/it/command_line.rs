@@ -265,11 +265,11 @@ fn a_file_in_hcl_is_accepted() -> Result<()> {
 
 #[test]
 fn keys_without_effect_are_accepted_with_a_warning() -> Result<()> {
-    let config = json!({ "ports": { "grpc": 8502, "https": 8501 }, "retry_join_wan": ["a"], "ui_config": { "enabled": true } });
+    let config = json!({ "ports": { "grpc": 8502, "https": 8501 }, "primary_gateways": ["a"], "ui_config": { "enabled": true } });
     let server = Launch::dev().config(&config).start()?;
     until("the warnings", SOON, || {
         let output = server.process.output();
-        for key in ["ports.grpc", "ports.https", "retry_join_wan", "ui_config"] {
+        for key in ["ports.grpc", "ports.https", "primary_gateways", "ui_config"] {
             let warned = output.lines().any(|line| line.contains("WARN") && line.contains(key));
             ensure!(warned, "no warning about {key}:\n{output}");
         }

@@ -128,6 +128,30 @@ fn three_servers_go_on_when_the_leader_is_killed() -> Result<()> {
 }
 
 #[test]
+fn two_datacenters_answer_for_each_other() -> Result<()> {
+    if !tools::present("two_datacenters_answer_for_each_other", &["curl", "dig"]) {
+        return Ok(());
+    }
+    let mut dev = dev(&["-datacenters=2"]).spawn()?;
+    let output = dev.wait_for_output(&["kill -9 "]).map(|_| dev.output())?;
+    let commands = output
+        .lines()
+        .map(str::trim)
+        .filter(|line| ["curl ", "dig ", "/"].iter().any(|is| line.starts_with(is)));
+    let printed =
+        commands.map(|line| tools::run(&["sh", "-c", line])).collect::<Result<String>>()?;
+    ensure!(
+        ["n2.dc2  127.0.0.2:", "is far", "n2.node.dc2.consul."]
+            .iter()
+            .all(|it| printed.contains(it)),
+        "{printed}"
+    );
+    dev.signal(Signal::SIGINT)?;
+    ensure!(dev.wait_end(SOON)?.success(), "{}", dev.output());
+    Ok(())
+}
+
+#[test]
 fn no_sample_leaves_the_catalog_empty() -> Result<()> {
     let server = dev(&["-no-sample"]).start()?;
     let services = server.client().get_json("/v1/catalog/services")?;

@@ -220,7 +220,7 @@ fn named_consul_it_logs_the_messages_that_scripts_wait_for() -> Result<()> {
         " Datacenter: 'dc1' (Segment: '<all>')\n",
         " Server: true (Bootstrap: true)\n",
         &format!(" Client Addr: [127.0.0.1] (HTTP: {}, HTTPS: -1, ", server.http.port()),
-        &format!(" Cluster Addr: 127.0.0.1 (LAN: {}, WAN: 8302)\n", server.gossip.port()),
+        &format!(" Cluster Addr: 127.0.0.1 (LAN: {}, WAN: ", server.gossip.port()),
         " Encrypt: Gossip: false, TLS-Outgoing: false, TLS-Incoming: false",
         "==> Log data will now stream in as it occurs:\n",
         "cluster leadership acquired\n",

@@ -47,6 +47,7 @@ mod config_validate;
 mod config_watches;
 mod consul_template;
 mod dashboard;
+mod datacenters;
 mod debian_package;
 mod dev_command;
 mod distributed_app;

@@ -85,6 +85,8 @@ struct Server {
     /// The address for other servers, as `status/leader` returns it.
     server: String,
     gossip: String,
+    /// The address for gossip between datacenters.
+    wan: String,
 }
 
 /// The end of a server, with its name.
@@ -100,12 +102,18 @@ async fn run_cluster(
     let started = start_cluster(flags, directory, stop, tasks, &lines).await;
     let (servers, leader, mut endings) = started.map_err(|error| lines.explain(error))?;
     lines.print_from_now_on();
-    say(&instructions(&servers, leader, !flags.no_sample));
-    let mut left = servers.len();
+    let size = usize::from(flags.servers);
+    say(&match flags.datacenters {
+        1 => instructions(&servers, leader, !flags.no_sample),
+        _ => for_datacenters(&servers, size, !flags.no_sample),
+    });
+    let mut left = vec![size; flags.datacenters.into()];
     while let Some((name, how)) = endings.recv().await {
-        left -= 1;
-        eprint(&describe_end(&name, how.as_ref(), left, servers.len()));
-        if left == 0 {
+        let datacenter = servers.iter().position(|server| server.name == name).unwrap_or(0) / size;
+        left[datacenter] -= 1;
+        let place = if left.len() > 1 { format!("dc{}: ", datacenter + 1) } else { String::new() };
+        eprint(&(place + &describe_end(&name, how.as_ref(), left[datacenter], size)));
+        if left.iter().all(|left| *left == 0) {
             return Ok(());
         }
     }
@@ -122,9 +130,12 @@ async fn start_cluster(
 ) -> anyhow::Result<(Vec<Server>, usize, mpsc::Receiver<Ended>)> {
     let (ended, endings) = mpsc::channel(MOST as usize);
     let mut servers: Vec<Server> = Vec::new();
-    for n in 1..=flags.servers {
-        let join = servers.first().map(|first| first.gossip.as_str());
-        let (name, words) = command(flags, directory, n, join);
+    let size = usize::from(flags.servers);
+    for n in 1..=flags.servers * flags.datacenters {
+        let join = servers.get(servers.len() / size * size).map(|first| first.gossip.as_str());
+        let (name, mut words) = command(flags, directory, n, join);
+        let first = servers.first().filter(|_| join.is_none());
+        words.extend(first.map(|first| format!("-retry-join-wan={}", first.wan)));
         let child = Guarded::start(words, None).context("cannot start a server")?;
         let (ready, ports) = oneshot::channel();
         let (lines, line) = (lines.clone(), Vec::new());
@@ -137,11 +148,17 @@ async fn start_cluster(
         let server = Server::read(name, pid.unwrap_or_default(), &line);
         servers.push(server.context("a server printed no ports")?);
     }
-    let leader = timeout(START_LIMIT, wait_for_leader(&servers)).await;
-    let leader = leader.context("the servers have elected no leader")??;
-    if !flags.no_sample {
-        register_sample(&servers).await?;
+    let mut leader = 0;
+    for datacenter in servers.chunks(size).rev() {
+        let elected = timeout(START_LIMIT, wait_for_leader(datacenter)).await;
+        leader = elected.context("the servers have elected no leader")??;
+        if !flags.no_sample {
+            register_sample(datacenter).await?;
+        }
     }
+    let joined =
+        timeout(START_LIMIT, wait_for_datacenters(&servers, flags.datacenters.into())).await;
+    joined.context("the datacenters have not found each other")?;
     Ok((servers, leader, endings))
 }
 
@@ -157,6 +174,7 @@ fn command(flags: &DevFlags, directory: &Path, n: u8, join: Option<&str>) -> (St
         "-server".to_owned(),
         format!("-bootstrap-expect={}", flags.servers),
         format!("-node={name}"),
+        format!("-datacenter=dc{}", (n - 1) / flags.servers + 1),
         format!("-data-dir={}", own.display()),
         format!("-pid-file={}", own.join("pid").display()),
         format!("-bind={ip}"),
@@ -183,6 +201,7 @@ impl Server {
             dns: word("dns=")?.parse().ok()?,
             server: word("server=")?.to_owned(),
             gossip: word("gossip=")?.to_owned(),
+            wan: word("wan=")?.to_owned(),
         })
     }
 
@@ -301,6 +320,19 @@ async fn wait_for_leader(servers: &[Server]) -> anyhow::Result<usize> {
     leader.context("there are no servers")
 }
 
+/// Waits until every server knows so many datacenters.
+async fn wait_for_datacenters(servers: &[Server], count: usize) {
+    for server in servers {
+        while !server
+            .get("/v1/catalog/datacenters")
+            .await
+            .is_ok_and(|names| names[count - 1].is_string())
+        {
+            sleep(PAUSE).await;
+        }
+    }
+}
+
 /// Registers an instance of the sample service with each server.
 async fn register_sample(servers: &[Server]) -> anyhow::Result<()> {
     for server in servers {
@@ -360,6 +392,31 @@ fn instructions(servers: &[Server], leader: usize, has_sample: bool) -> String {
          kill -9 {}\n\n",
         servers.len(),
         leader.pid
+    )
+}
+
+/// Commands to try with several datacenters of this size, all at the first server.
+fn for_datacenters(servers: &[Server], size: usize, has_sample: bool) -> String {
+    let (program, Server { http, dns, .. }) = (sample::program(), &servers[0]);
+    let row = |(nth, it): (usize, &Server)| {
+        format!("  {} in dc{} at http://{}, process {}\n", it.name, nth / size + 1, it.http, it.pid)
+    };
+    let mut lines = vec![
+        format!("{program} members -wan -http-addr={http}"),
+        format!("curl -X PUT -d 'is far' 'http://{http}/v1/kv/rutter?dc=dc2'"),
+        format!("curl 'http://{http}/v1/kv/rutter?dc=dc2&raw&stale'"),
+    ];
+    lines.extend(has_sample.then(|| {
+        format!("dig @{} -p {} {}.service.dc2.consul SRV", dns.ip(), dns.port(), sample::NAME)
+    }));
+    let second: Vec<&str> =
+        servers[size..][..size].iter().map(|server| server.pid.as_str()).collect();
+    format!(
+        "\n{} datacenters are joined:\n\n{}\nTry:\n\n  {}\n\nThen end dc2, and try them again:\n\n  kill -9 {}\n\n",
+        servers.len() / size,
+        servers.iter().enumerate().map(row).collect::<String>(),
+        lines.join("\n  "),
+        second.join(" ")
     )
 }
 

@@ -39,6 +39,8 @@ pub(crate) struct QueryFacts {
     pub is_sorted: bool,
     /// The OPT record of the response, if it differs from the query's.
     pub edns: Option<Edns>,
+    /// Whether it has found no instance.
+    pub is_empty: bool,
 }
 
 impl Encoder {
@@ -53,6 +55,45 @@ impl Encoder {
             Err(Unresolved::NotFound) => return Ok(Err(Absence::NoSuchQuery)),
             Err(_) => return Ok(Err(Absence::UnusableTemplate)),
         };
+        self.run(&found, request).map(Ok)
+    }
+
+    /// The settings.
+    pub fn config(&self) -> &crate::Config {
+        &self.config
+    }
+
+    /// The result of a query of another datacenter in this encoder's; `None` without instances.
+    pub fn failed_over(
+        &self,
+        query: &query::Resolved<'_>,
+        view: &View,
+        base: &EncodedView,
+        request: &QueryRequest,
+    ) -> Held<Option<EncodedView>> {
+        let query = query.elsewhere(view);
+        let (Execution { served, .. }, ttl) = self.run(&query, request)?;
+        if served.is_empty() {
+            return Ok(None);
+        }
+        // `base` has the nodes of the other datacenter, which may have the same names.
+        let (mut encoded, nodes) = (base.clone(), self.empty());
+        let rows = served
+            .into_iter()
+            .flat_map(|(offer, health)| self.rows_of(view, &nodes, offer, Ok(health)));
+        let row = ServiceDraft::from_rows(rows.collect()).finish(ttl.into(), Selection::All);
+        encoded.rows[CONSUL].put(&Folded::new(QUERY_KEY), row);
+        let edns = request.edns.map(Edns::scoped);
+        encoded.query =
+            Some(Arc::new(QueryFacts { absence: None, is_sorted: false, edns, is_empty: false }));
+        Ok(Some(encoded))
+    }
+
+    fn run<'v>(
+        &self,
+        found: &query::Resolved<'v>,
+        request: &QueryRequest,
+    ) -> Held<(Execution<'v>, u32)> {
         let subnet = request.edns.and_then(|edns| edns.subnet);
         let execution = found.execute(&Caller {
             token: &self.config.token,
@@ -65,7 +106,7 @@ impl Encoder {
         })?;
         let service = Folded::new(&found.service.service);
         let ttl = found.ttl().map_or_else(|| self.config.service_ttl(service.as_str()), seconds);
-        Ok(Ok((execution, ttl)))
+        Ok((execution, ttl))
     }
 
     /// `base` with the result of a prepared query.
@@ -76,13 +117,13 @@ impl Encoder {
         request: &QueryRequest,
     ) -> Held<EncodedView> {
         let mut encoded = base.clone();
-        let mut facts = QueryFacts { absence: None, is_sorted: false, edns: None };
+        let mut facts = QueryFacts { absence: None, is_sorted: false, edns: None, is_empty: false };
         let mut has_instances = false;
         match self.execute(view, request)? {
             Err(absence) => facts.absence = Some(absence),
             Ok((Execution { served, withheld, is_sorted, .. }, ttl)) => {
                 has_instances = !served.is_empty();
-                facts.is_sorted = is_sorted;
+                (facts.is_sorted, facts.is_empty) = (is_sorted, !has_instances);
                 // The result may depend on the client's subnet (RFC 7871 §7.2.1).
                 facts.edns = request.edns.filter(|_| has_instances).map(Edns::scoped);
                 let served = served.into_iter().map(|(offer, health)| (offer, Ok(health)));

@@ -33,6 +33,7 @@ pub async fn bootstrap(mut call: Call) -> Result<Answer, Problem> {
     let secret = body::read(&mut call, "Request decoding failed", Need::Optional, decode).await?;
     let limit = call.context.settings.hold_limit;
     tokio::time::timeout(limit, until_enabled(&call)).await.unwrap_or(Ok(()))?;
+    super::primary::go(&mut call).await?;
     let file = reset_file(&call);
     let specified = match &file {
         Some(file) => read_reset(file).await,
@@ -65,7 +66,7 @@ fn has_built_in_policies(scope: &Scope) -> bool {
 /// The path of the reset file. A client agent has none: its administrator is not that of the cluster.
 fn reset_file(call: &Call) -> Option<PathBuf> {
     let identity = &call.context.identity;
-    let is_here = call.query.given("dc").is_none_or(|name| name == identity.datacenter);
+    let is_here = call.site.is_none();
     let has_one = identity.server && is_here && !identity.data_dir.is_empty();
     has_one.then(|| Path::new(&identity.data_dir).join(RESET_FILE))
 }

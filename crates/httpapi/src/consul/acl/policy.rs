@@ -41,11 +41,13 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
         return Err(Problem::bad("Cannot specify the ID when creating a new policy"));
     }
     let id = body::id_in_path(&call, &id, "Policy ID")?;
+    super::primary::go(&mut call).await?;
     scope::write(&call, |scope| plan(scope, policy.clone(), &id)).await
 }
 
 /// `DELETE /v1/acl/policy/:id`.
-pub async fn delete(call: Call) -> Result<Answer, Problem> {
+pub async fn delete(mut call: Call) -> Result<Answer, Problem> {
+    super::primary::go(&mut call).await?;
     let check = |_: &Scope, object: &Object| match built_in_name(object) {
         Some(name) => Err(Problem::Invalid(format!(
             "Delete operation not permitted on the builtin {name} policy"

@@ -44,11 +44,13 @@ fn decode(json: &Json) -> Result<Given, Problem> {
 pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     let given = body::read(&mut call, "Role decoding failed", Need::Required, decode).await?;
     let id = body::id_in_path(&call, &given.id, "Role ID")?;
+    super::primary::go(&mut call).await?;
     scope::write(&call, |scope| plan(scope, &given, &id)).await
 }
 
 /// `DELETE /v1/acl/role/:id`.
-pub async fn delete(call: Call) -> Result<Answer, Problem> {
+pub async fn delete(mut call: Call) -> Result<Answer, Problem> {
+    super::primary::go(&mut call).await?;
     scope::delete(&call, Kind::Role, "role ID", |_, _| Ok(())).await
 }
 

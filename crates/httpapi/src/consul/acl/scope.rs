@@ -211,8 +211,12 @@ pub async fn respond(
         Change::Create(object, secret) => (object, secret),
         Change::Update(object) => (object, secret),
         Change::Bootstrap { token, secret, .. } => (Object::Token(token), Some(secret)),
-        Change::Remove(_) => return Ok(Answer::json(&true)),
+        Change::Remove(key) => {
+            super::primary::copied(call, key, None).await;
+            return Ok(Answer::json(&true));
+        }
     };
+    super::primary::copied(call, object.key(), Some(&object)).await;
     // The write has happened, so the client gets its secret even if the leader is lost now.
     let reader = &call.requested_datacenter()?.reader;
     let view = current(call).await.unwrap_or_else(|_| reader.view());

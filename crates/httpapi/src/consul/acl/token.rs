@@ -2,6 +2,7 @@
 
 use super::super::json::FieldPath;
 use super::body::{self, Need};
+use super::primary;
 use super::scope::{self, Scope, uuid};
 use super::{forbidden, links};
 use crate::answer::Answer;
@@ -69,6 +70,13 @@ fn time(at: &FieldPath, value: &Json) -> Result<Option<Timestamp>, Problem> {
 /// `PUT /v1/acl/token`.
 pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     let given = body::read(&mut call, DECODING_FAILED, Need::Required, decode).await?;
+    create_given(call, given).await
+}
+
+async fn create_given(mut call: Call, given: Given) -> Result<Answer, Problem> {
+    if !given.is_local {
+        primary::go(&mut call).await?;
+    }
     scope::write(&call, |scope| given.create(scope)).await
 }
 
@@ -76,13 +84,15 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
 pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     if let Some(id) = call.name().strip_suffix("/clone") {
         let given = body::read(&mut call, DECODING_FAILED, Need::Optional, decode).await?;
+        primary::go_for_token(&mut call, id).await?;
         return scope::write(&call, |scope| duplicate(scope, id, &given.description)).await;
     }
     let given = body::read(&mut call, DECODING_FAILED, Need::Required, decode).await?;
     let id = body::id_in_path(&call, &given.accessor, "Token Accessor ID")?;
     if id.is_empty() {
-        return scope::write(&call, |scope| given.create(scope)).await;
+        return create_given(call, given).await;
     }
+    primary::go_for_token(&mut call, &id).await?;
     let mut secret = None;
     let change = scope::commit(&call, |scope| {
         scope.must_write()?;
@@ -95,7 +105,9 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
 }
 
 /// `DELETE /v1/acl/token/:accessor`.
-pub async fn delete(call: Call) -> Result<Answer, Problem> {
+pub async fn delete(mut call: Call) -> Result<Answer, Problem> {
+    let accessor = call.name();
+    primary::go_for_token(&mut call, &accessor).await?;
     let check = |scope: &Scope, object: &Object| match object.token().map(|token| token.accessor) {
         Some(ANONYMOUS) => {
             Err(Problem::invalid("Delete operation not permitted on the anonymous token"))

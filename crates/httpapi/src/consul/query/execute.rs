@@ -12,13 +12,17 @@ use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadInput, ReadOptions, ReadOutput};
 use bytes::Bytes;
 use catalog::Offer;
+use catalog::View;
+use catalog::query::Execution;
 use catalog::query::{self, Caller, Resolved, Unresolved};
 use lang::number;
 use model::Index;
+use model::Tenant;
 use seams::Reader;
 use serde_json::json as value;
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// `?limit`; without a positive one there is none.
 pub fn limit(call: &Call) -> Result<usize, Problem> {
@@ -63,8 +67,13 @@ fn output(body: Bytes, filtered: bool) -> ReadOutput {
 
 /// The instances that a query returns.
 pub fn execute(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
-    let (call, found) = (input.call, resolve(input, name)?);
-    let result = found.execute(&Caller {
+    let found = resolve(input, name)?;
+    let result = found.execute(&caller(input.call)?)?;
+    Ok(shown(input.view, (datacenter(input), result.failovers.len()), &found, &result))
+}
+
+fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
+    Ok(Caller {
         token: &call.token,
         agent: call.context.identity.node_name.as_str(),
         address: Some(client_address(call)),
@@ -72,7 +81,52 @@ pub fn execute(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
         connect: connect(call)?,
         limit: limit(call)?,
         random: fastrand::u64(..),
-    })?;
+    })
+}
+
+/// The result of a query that has no instance in its own datacenter, from the first other one that has any; or else
+/// from the last that was tried. `None` if no other is tried.
+pub async fn fail_over(
+    call: &Call,
+    name: String,
+    sites: Arc<Vec<Arc<seams::Site>>>,
+) -> Option<ReadOutput> {
+    let (view, datacenters) = (call.here().reader.view(), &call.context.datacenters);
+    let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
+    let own = call.site.is_some().then(|| (datacenters.own(), &datacenters.here().reader));
+    let others =
+        sites.iter().filter(|it| call.site.as_ref().is_none_or(|home| home.name != it.name));
+    let others: Vec<_> =
+        own.into_iter().chain(others.map(|it| (it.name.as_str(), &it.access.reader))).collect();
+    let order = found.failover(&others.iter().map(|(name, _)| *name).collect::<Vec<_>>());
+    let caller = Caller { near: "", ..caller(call).ok()? };
+    let nothing = (!order.is_empty())
+        .then(|| found.execute(&caller).ok())?
+        .filter(|it| it.served.is_empty())?;
+    let execute = |nth: usize, view: &View| {
+        let there = found.elsewhere(view);
+        let (result, tried) =
+            (there.execute(&caller)?, order.iter().take_while(|it| **it != nth).count() + 1);
+        Ok((!result.served.is_empty()).then(|| {
+            shown(
+                view,
+                (others[nth].0, tried),
+                &there,
+                &Execution { failovers: Vec::new(), ..result },
+            )
+        }))
+    };
+    let (result, tried) = seams::fail_over(&found, &others, execute).await;
+    result.or_else(|| Some(shown(&view, (tried.last()?, tried.len()), &found, &nothing)))
+}
+
+/// The response for the result in a datacenter, after so many failovers.
+fn shown(
+    view: &View,
+    (datacenter, failovers): (&str, usize),
+    found: &Resolved<'_>,
+    result: &Execution<'_>,
+) -> ReadOutput {
     let mut out = b"{\"Service\":".to_vec();
     append(&mut out, &found.service.service);
     out.extend_from_slice(b",\"Nodes\":[");
@@ -80,30 +134,30 @@ pub fn execute(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
         if number > 0 {
             out.push(b',');
         }
-        append_instance(input, offer, &mut out);
+        append_instance(view, datacenter, offer, &mut out);
     }
     let peer = result.failovers.last().unwrap_or(&found.service.peer);
     let rest = json(&value!({
         "DNS": { "TTL": found.row.dns_ttl },
-        "Datacenter": if peer.is_empty() { datacenter(input) } else { "" },
+        "Datacenter": if peer.is_empty() { datacenter } else { "" },
         "PeerName": peer,
-        "Failovers": result.failovers.len(),
+        "Failovers": failovers,
     }));
     out.extend_from_slice(b"],");
     out.extend_from_slice(&rest[1..]);
-    Ok(output(out.into(), result.filtered))
+    output(out.into(), result.filtered)
 }
 
 /// Appends an instance with its node and checks. Unlike in `health/service`, empty lists are `null`.
-fn append_instance(input: &ReadInput, offer: &Offer<'_>, out: &mut Vec<u8>) {
-    let checks = input.view.checks_for(input.tenant(), offer.instance).map(|check| {
+fn append_instance(view: &View, datacenter: &str, offer: &Offer<'_>, out: &mut Vec<u8>) {
+    let checks = view.checks_for(Tenant::DEFAULT, offer.instance).map(|check| {
         let is_own = check.instance.is_empty() || check.instance == offer.instance.id;
         if is_own { Cow::Borrowed(&**check) } else { Cow::Owned(adopted(check, offer.instance)) }
     });
     let checks: Vec<_> = checks.collect();
     let shapes: Vec<_> = checks.iter().map(|check| BareCheck(check)).collect();
     out.extend_from_slice(b"{\"Node\":");
-    append(out, &NodeShape(offer.node, datacenter(input)));
+    append(out, &NodeShape(offer.node, datacenter));
     out.extend_from_slice(b",\"Service\":");
     append(out, &BareService(offer.instance));
     out.extend_from_slice(b",\"Checks\":");

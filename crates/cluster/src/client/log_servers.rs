@@ -1,0 +1,111 @@
+//! The servers of a log that this node follows, and an operator's requests about them.
+
+use super::Shared;
+use crate::agents::wire::{Operation, Response};
+use crate::forward::route::PATIENCE;
+use crate::membership::shown;
+use crate::tags::{ServerTags, server_address};
+use catalog::format::decode_autopilot;
+use model::{Autopilot, Index};
+use seams::{BoxFuture, LogServer, Member, Membership, MembershipError, ServerHealth, ServerRef};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// The servers among some members. This is all that a node knows of the members of another datacenter.
+pub(super) struct LogServers {
+    pub shared: Arc<Shared>,
+    pub members: watch::Receiver<Arc<Vec<gossip::Member>>>,
+}
+
+impl LogServers {
+    fn now(&self) -> Arc<Vec<gossip::Member>> {
+        Arc::clone(&self.members.borrow())
+    }
+
+    async fn at_server(&self, operation: Operation) -> Result<Response, MembershipError> {
+        Ok(self.shared.link.call(operation, Instant::now() + PATIENCE).await?)
+    }
+}
+
+fn elsewhere() -> BoxFuture<'static, Result<(), MembershipError>> {
+    Box::pin(std::future::ready(Err(MembershipError::Refused(
+        "send this to a node of that datacenter".to_owned(),
+    ))))
+}
+
+impl Membership for LogServers {
+    fn members(&self) -> Vec<Member> {
+        self.now().iter().map(shown).collect()
+    }
+
+    fn join(&self, _: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
+        elsewhere()
+    }
+
+    fn force_leave(&self, _: String, _: bool) -> BoxFuture<'_, Result<(), MembershipError>> {
+        elsewhere()
+    }
+
+    /// This node is no member there.
+    fn leave(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
+    fn servers(&self) -> Vec<LogServer> {
+        let (members, contact) = (self.now(), self.shared.link.contact.borrow().clone());
+        let servers = members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)));
+        let servers: Vec<_> = servers.collect();
+        let listed = contact.servers.into_iter().map(|server| {
+            let is_it = |(member, tags): &&(&gossip::Member, ServerTags)| {
+                server_address(member, tags) == server.address
+            };
+            let member = servers.iter().find(is_it);
+            LogServer {
+                id: member.map(|(_, tags)| tags.node_id.clone()).unwrap_or_default(),
+                name: member.map(|(member, _)| member.name.clone()),
+                is_leader: contact.leader.as_ref() == Some(&server.address),
+                has_vote: server.has_vote,
+                address: server.address,
+            }
+        });
+        listed.collect()
+    }
+
+    fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
+        Box::pin(async move {
+            let response = self.at_server(Operation::ListServers(())).await?;
+            Ok(response.servers.into_iter().map(Into::into).collect())
+        })
+    }
+
+    fn autopilot(
+        &self,
+        is_stale: bool,
+    ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
+        Box::pin(async move {
+            let response = self.at_server(Operation::ReadAutopilot(is_stale)).await?;
+            let unreadable = || MembershipError::Refused("the server's response is invalid".into());
+            let configuration = decode_autopilot(&response.bytes).ok_or_else(unreadable)?;
+            Ok((configuration, Index(response.index)))
+        })
+    }
+
+    fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let operation = Operation::RemoveServer(Some(server).into());
+        Box::pin(async move { self.at_server(operation).await.map(drop) })
+    }
+
+    fn transfer_leadership(
+        &self,
+        to: Option<ServerRef>,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let operation = Operation::TransferLeadership(to.into());
+        Box::pin(async move { self.at_server(operation).await.map(drop) })
+    }
+
+    fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
+        elsewhere()
+    }
+}

@@ -1,0 +1,190 @@
+//! Another datacenter, which this node follows with the parts of a client agent.
+
+use super::backups::ClientBackups;
+use super::follower::Follower;
+use super::holding::Holding;
+use super::link::{Link, Route};
+use super::log_servers::LogServers;
+use super::{Shared, access, authority};
+use crate::agents::wire::{self, Cause, Failure, Response};
+use crate::authority::Local;
+use crate::backups::restoring::Restorer;
+use crate::forward::route::PATIENCE;
+use crate::machine::Published;
+use crate::sites::SiteOptions;
+use crate::sites::wire::{KeyChange, Keyrings, Operation, Request};
+use crate::tags::{ServerTags, server_address};
+use bytes::Bytes;
+use catalog::{Acl, Interests};
+use gossip::{Member, Status};
+use model::Node;
+use net::peers::{Peers, Secrets};
+use prost::Message;
+use seams::{
+    BoxFuture, Following, KeyAction, KeyReport, MembershipError, Site, SiteGossip, Waiters,
+};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+/// The longest time for a request of an agent that a server passes on. The agent cancels it sooner.
+const RELAY_LIMIT: Duration = Duration::from_secs(120);
+
+/// The time for a change of the keys of all members of a datacenter.
+const KEYS_LIMIT: Duration = Duration::from_secs(70);
+
+/// How a node reaches the servers of other datacenters.
+pub(crate) enum Way {
+    /// A server connects to them.
+    Direct(Secrets),
+    /// A client agent sends its requests to its own server.
+    Through(Home),
+}
+
+/// A client agent's connection to its own datacenter.
+#[derive(Clone)]
+pub(crate) struct Home(pub(super) Arc<Shared>);
+
+impl Home {
+    /// Waits until its server has another version of the pool than this one.
+    pub async fn other_version(&self, known: u64) -> u64 {
+        let mut contact = self.0.link.contact.subscribe();
+        contact.wait_for(|now| now.pool != known).await.map_or(known, |now| now.pool)
+    }
+
+    /// Sends a request about datacenters to its server.
+    pub async fn request<T: Message + Default>(&self, operation: Operation) -> Result<T, Failure> {
+        decode(self.0.link.call(about_sites(operation), Instant::now() + PATIENCE).await?)
+    }
+}
+
+fn about_sites(operation: Operation) -> wire::Operation {
+    wire::Operation::Sites(Request { operation: Some(operation) })
+}
+
+fn decode<T: Message + Default>(response: Response) -> Result<T, Failure> {
+    T::decode(response.bytes).map_err(|error| Failure::new(Cause::Unknown, error.to_string()))
+}
+
+/// A datacenter that is followed until this is dropped.
+pub(crate) struct Followed {
+    pub site: Arc<Site>,
+    shared: Arc<Shared>,
+    servers: watch::Sender<Arc<Vec<Member>>>,
+    follower: JoinHandle<()>,
+}
+
+impl Drop for Followed {
+    fn drop(&mut self) {
+        self.follower.abort();
+    }
+}
+
+impl Followed {
+    /// Nothing is sent before the first request.
+    pub fn start(name: &str, node: &Node, way: &Way, options: &SiteOptions) -> Followed {
+        let route = match way {
+            Way::Direct(secrets) => {
+                let server_name = format!("server.{name}.{}", options.domain.trim_matches('.'));
+                Route::Direct(Peers::new(secrets.clone().to_distant(server_name)))
+            }
+            Way::Through(home) => Route::Through(Arc::clone(&home.0), name.to_owned()),
+        };
+        // Its leader's settings of ACLs apply, which are among its rows.
+        let projections = options.projection.iter().map(|make| make(name)).collect();
+        let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
+        let holding = Holding::new(Acl::Off, Arc::clone(&published), Interests::default());
+        let shared = Shared::new(
+            node.clone(),
+            published,
+            holding,
+            Link::new(route, None),
+            Some(name.to_owned()),
+        );
+        let (servers, members) = watch::channel(Arc::default());
+        let follower = tokio::spawn(
+            Follower::new(Arc::clone(&shared), members.clone(), options.idle_time).run(),
+        );
+        let (access, of) = (access(&shared), || Arc::clone(&shared));
+        let signer =
+            authority::Remote { shared: of(), members: members.clone(), is_pinned: false.into() };
+        let site = Site {
+            name: name.to_owned(),
+            membership: Arc::new(LogServers { shared: of(), members }),
+            backups: Arc::new(ClientBackups {
+                shared: of(),
+                restorer: Restorer::new(Arc::clone(&access.writer)),
+            }),
+            certificates: Local::new(
+                Arc::clone(&access.reader),
+                Arc::new(signer),
+                node.name.to_string(),
+            ),
+            gossip: Arc::new(ItsGossip(of())),
+            access,
+        };
+        Followed { site: Arc::new(site), shared, servers, follower }
+    }
+
+    /// Replaces its servers.
+    pub fn set_servers(&self, servers: Vec<Member>) {
+        let is_any_alive = servers.iter().any(|it| it.status == Status::Alive);
+        self.shared.link.contact.send_if_modified(|contact| {
+            std::mem::replace(&mut contact.has_failed, !is_any_alive) == is_any_alive
+        });
+        self.servers.send_if_modified(|old| {
+            **old != servers && {
+                *old = Arc::new(servers);
+                true
+            }
+        });
+    }
+
+    /// By how much the clock of its server differed from this node's, unless that is long ago.
+    pub fn clocks_apart(&self) -> Option<Duration> {
+        let contact = self.shared.link.contact.borrow();
+        (contact.following == Following::Active).then_some(contact.clocks_apart)
+    }
+
+    /// Passes the request of a client agent on, but only to one of its servers.
+    pub async fn relay(&self, server: &str, request: Bytes) -> Result<Response, Failure> {
+        let is_it = |member: &Member| {
+            ServerTags::of(member).is_some_and(|tags| server_address(member, &tags) == server)
+        };
+        if !self.servers.borrow().iter().any(is_it) {
+            return Err(Failure::new(Cause::Unavailable, "it is no server of that datacenter"));
+        }
+        self.shared.link.send_encoded(server, request, RELAY_LIMIT).await
+    }
+}
+
+struct ItsGossip(Arc<Shared>);
+
+impl SiteGossip for ItsGossip {
+    fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let request = about_sites(Operation::Fire(content));
+        Box::pin(async move {
+            Ok(self.0.link.call(request, Instant::now() + PATIENCE).await.map(drop)?)
+        })
+    }
+
+    fn keys(
+        &self,
+        change: Option<(KeyAction, Vec<u8>)>,
+    ) -> BoxFuture<'_, Result<KeyReport, MembershipError>> {
+        let (action, key) = match change {
+            None => (0, Vec::new()),
+            Some((KeyAction::Install, key)) => (1, key),
+            Some((KeyAction::Use, key)) => (2, key),
+            Some((KeyAction::Remove, key)) => (3, key),
+        };
+        let request = about_sites(Operation::Keys(KeyChange { action, key }));
+        Box::pin(async move {
+            let response =
+                self.0.link.call_within(request, Instant::now() + PATIENCE, KEYS_LIMIT).await?;
+            Ok(decode::<Keyrings>(response)?.into())
+        })
+    }
+}

@@ -1,0 +1,88 @@
+//! The other datacenters on a client agent, which is not in their pool. Each response of its server says which version of
+//! the pool that has, and the agent requests the members when it changes.
+
+use super::Sites;
+use super::wire::{Operation, Pool, Replicated};
+use crate::client::site::{Home, Way};
+use crate::coordinates::convert;
+use crate::membership::shown;
+use seams::{BoxFuture, MembershipError, Replication, Site, Wan, WanMember};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause after a failed request.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The other datacenters of a client agent.
+pub(crate) struct Learning {
+    pub sites: Sites,
+    pub home: Home,
+}
+
+impl Learning {
+    pub fn new(options: super::SiteOptions, node: &model::Node, home: Home) -> Arc<Learning> {
+        Arc::new(Learning {
+            sites: Sites::new(options, node.clone(), Way::Through(home.clone())),
+            home,
+        })
+    }
+
+    /// Follows the pool for ever.
+    pub async fn run(self: Arc<Self>) {
+        let mut known = 0;
+        loop {
+            let version = self.home.other_version(known).await;
+            match self.home.request::<Pool>(Operation::Members(())).await {
+                Ok(pool) => {
+                    let members: Vec<_> =
+                        pool.members.iter().filter_map(|it| it.member()).collect();
+                    self.sites.update(&members, &pool.order);
+                    known = version;
+                }
+                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+}
+
+/// The members of a pool, as clients see them.
+pub(super) fn listed(pool: &Pool) -> Vec<WanMember> {
+    pool.members
+        .iter()
+        .filter_map(|it| Some((shown(&it.member()?), it.coordinate().map(convert))))
+        .collect()
+}
+
+impl Wan for Learning {
+    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
+        self.sites.sites()
+    }
+
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()> {
+        Box::pin(self.sites.changed(since))
+    }
+
+    fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>> {
+        Box::pin(async move { Ok(listed(&self.home.request(Operation::Members(())).await?)) })
+    }
+
+    fn join(&self, _: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let refused = MembershipError::Refused("Must be a server to join WAN cluster".to_owned());
+        Box::pin(std::future::ready(Err(refused)))
+    }
+
+    fn force_leave(&self, _: &str, _: bool) -> bool {
+        false
+    }
+
+    fn problems(&self) -> Vec<String> {
+        self.sites.problems()
+    }
+
+    fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {
+        Box::pin(async move {
+            Ok(self.home.request::<Replicated>(Operation::Replication(false)).await?.into())
+        })
+    }
+}

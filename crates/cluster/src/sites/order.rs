@@ -1,0 +1,151 @@
+//! Which other datacenters there are among the members of the pool, and in which order. Pure.
+
+use crate::tags::ServerTags;
+use gossip::{Coordinate, Member, Status};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most other datacenters; the farthest are left out.
+const MOST: usize = 256;
+
+/// The name of a member's datacenter.
+pub(super) fn datacenter(member: &Member) -> &str {
+    member.tags.get("dc").map_or("", String::as_str)
+}
+
+/// The other datacenters that have a server which has not left, by the median distance of their servers in whole
+/// milliseconds, and then by name.
+pub(super) fn by_distance(
+    members: &[Member],
+    own: &str,
+    (here, coordinates): (Option<Coordinate>, &BTreeMap<u128, Coordinate>),
+) -> Vec<String> {
+    let mut all: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for member in
+        members.iter().filter(|it| it.status != Status::Left && ServerTags::of(it).is_some())
+    {
+        let distance =
+            here.zip(coordinates.get(&member.id)).map(|(here, there)| here.distance(there));
+        all.entry(datacenter(member))
+            .or_default()
+            .extend(distance.map(|seconds| (seconds * 1e3) as u64));
+    }
+    let others = all.into_iter().filter(|(name, _)| !["", own].contains(name));
+    let median = |(name, mut distances): (&str, Vec<u64>)| {
+        distances.sort_unstable();
+        (distances.get(distances.len() / 2).copied().unwrap_or(u64::MAX), name.to_owned())
+    };
+    others
+        .map(median)
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .take(MOST)
+        .map(|(_, name)| name)
+        .collect()
+}
+
+fn cluster(member: &Member) -> Option<u128> {
+    ServerTags::of(member)?.cluster
+}
+
+/// The servers of a datacenter under their own names. If two clusters have its name, only those of the one that was
+/// `chosen`, as long as it has a server that is alive.
+pub(super) fn servers_of(members: &[Member], name: &str, chosen: &mut Option<u128>) -> Vec<Member> {
+    let all = || members.iter().filter(|member| datacenter(member) == name);
+    let alive: BTreeSet<u128> =
+        all().filter(|it| it.status == Status::Alive).filter_map(cluster).collect();
+    if chosen.is_none_or(|id| !alive.contains(&id)) {
+        *chosen = alive.first().copied().or(*chosen);
+    }
+    let suffix = format!(".{name}");
+    let own_name = |it: &Member| Member {
+        name: it.name.strip_suffix(&suffix).unwrap_or(&it.name).to_owned(),
+        ..it.clone()
+    };
+    all().filter(|it| cluster(it).is_none() || cluster(it) == *chosen).map(own_name).collect()
+}
+
+/// A sentence for each name that several clusters have.
+pub(super) fn twins(members: &[Member]) -> Vec<String> {
+    let mut all: BTreeMap<&str, BTreeMap<u128, &str>> = BTreeMap::new();
+    for member in members.iter().filter(|it| it.status == Status::Alive) {
+        all.entry(datacenter(member))
+            .or_default()
+            .extend(cluster(member).map(|id| (id, member.name.as_str())));
+    }
+    let twins = all.into_iter().filter(|(_, clusters)| clusters.len() > 1);
+    let sentence = |(name, clusters): (&str, BTreeMap<u128, &str>)| {
+        let servers: BTreeSet<&str> = clusters.into_values().collect();
+        format!(
+            "{} are in different clusters that are all named {name}, and each node uses only one of them; give the \
+             others another -datacenter",
+            Vec::from_iter(servers).join(" and ")
+        )
+    };
+    twins.map(sentence).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn server(id: u128, datacenter: &str, cluster: u128, status: Status) -> Member {
+        let given = [("role", "consul"), ("port", "8300"), ("dc", datacenter)];
+        let mut tags =
+            given.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        ServerTags { cluster: Some(cluster), ..ServerTags::default() }.add_to(&mut tags);
+        Member {
+            name: format!("n{id}.{datacenter}"),
+            id,
+            address: ([10, 0, 0, 1], 8302).into(),
+            tags,
+            status,
+        }
+    }
+
+    #[test]
+    fn datacenters_are_ordered_by_their_median_server_and_then_by_name() {
+        let placed = [
+            ("here", 0.0),
+            ("far", 0.001),
+            ("far", 0.2),
+            ("far", 0.3),
+            ("near", 0.02),
+            ("gone", 0.0),
+        ];
+        let (mut members, mut coordinates) = (Vec::new(), BTreeMap::new());
+        for (id, (name, height)) in (0..).zip(placed) {
+            members.push(server(
+                id,
+                name,
+                1,
+                if name == "gone" { Status::Left } else { Status::Alive },
+            ));
+            coordinates.insert(id, Coordinate { height, ..Coordinate::default() });
+        }
+        members.extend([
+            server(8, "unmeasured", 1, Status::Alive),
+            server(9, "failed", 1, Status::Failed),
+        ]);
+        let order = |here| by_distance(&members, "here", (here, &coordinates));
+        assert_eq!(order(Some(Coordinate::default())), ["near", "far", "failed", "unmeasured"]);
+        assert_eq!(order(None), ["failed", "far", "near", "unmeasured"]);
+    }
+
+    #[test]
+    fn of_two_clusters_with_one_name_the_first_stays_in_use() {
+        let (first, second, mut chosen) =
+            (server(1, "dc2", 7, Status::Alive), server(2, "dc2", 3, Status::Alive), None);
+        let mut used = |members: &[Member]| {
+            servers_of(members, "dc2", &mut chosen)
+                .into_iter()
+                .map(|it| it.name)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(used(std::slice::from_ref(&first)), ["n1"]);
+        let both = [first.clone(), second.clone()];
+        assert_eq!(used(&both), ["n1"]);
+        assert!(twins(&both)[0].starts_with("n1.dc2 and n2.dc2 are in different clusters"));
+        let replaced = [Member { status: Status::Failed, ..first }, second];
+        assert_eq!((used(&replaced), twins(&replaced)), (vec!["n2".to_owned()], Vec::new()));
+    }
+}

@@ -1,0 +1,88 @@
+//! The settings of HTTP and DNS, from the configuration and the ports that were bound.
+
+use super::role::largest_entry;
+use crate::cli::CONSUL_VERSION;
+use crate::config::Config;
+use crate::nofile;
+use crate::sockets::{Sockets, local_addresses};
+use cluster::Expect;
+use httpapi::{Identity, Settings};
+use std::net::{SocketAddr, TcpListener};
+
+/// Clients parse a date here. It is constant, so that builds are reproducible.
+const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
+
+/// What this node reports about itself. The DNS port is added when it is served.
+pub(super) fn identity_of(
+    config: &Config,
+    sockets: &Sockets,
+    encrypted: bool,
+) -> anyhow::Result<Identity> {
+    let http = local_addresses(&sockets.http)?;
+    let server = sockets.server.as_ref().map(TcpListener::local_addr).transpose()?;
+    let server_port = server.map_or(config.ports.server, |address| address.port());
+    Ok(Identity {
+        node_name: config.node.name.clone(),
+        node_id: config.node_id,
+        node_meta: config.node.meta.clone().unwrap_or_default(),
+        datacenter: config.datacenter.clone(),
+        primary_datacenter: config.primary_datacenter.clone(),
+        version: CONSUL_VERSION.to_owned(),
+        revision: String::new(),
+        build_date: BUILD_DATE.to_owned(),
+        address: config.advertise,
+        server_address: SocketAddr::new(config.advertise, server_port),
+        serf_lan_port: sockets.gossip_port(config),
+        join_port: config.members.join.port,
+        serf_wan_port: sockets.wan_port(config),
+        wan_join_port: config.wan.join.port,
+        http_port: http.first().map_or(0, SocketAddr::port),
+        dns_port: 0,
+        server: config.server,
+        bootstrap: config.members.expect == Expect::Alone,
+        bootstrap_expect: config.members.expected(),
+        encrypted,
+        dev_mode: config.dev,
+        data_dir: config.data.as_ref().map_or(String::new(), |dir| dir.display().to_string()),
+    })
+}
+
+pub(super) fn http_settings(config: &Config) -> Settings {
+    Settings {
+        session_ttl_min: config.session_ttl_min,
+        default_query_time: config.queries.default_time,
+        max_query_time: config.queries.max_time,
+        discovery_max_stale: config.queries.discovery_max_stale,
+        kv_max_value_size: config.kv_max_value_size,
+        txn_max_req_len: config.txn_max_req_len,
+        coordinates: config.coordinates,
+        xds: config.ports.xds,
+        printable_paths: config.http_face.printable_paths,
+        use_cache: config.http_face.use_cache,
+        response_headers: config.http_face.response_headers.clone(),
+        block_endpoints: config.http_face.block_endpoints.clone(),
+        allow_write_from: config.http_face.allow_write_from.clone(),
+        ..Settings::default()
+    }
+}
+
+pub(super) fn dns_settings(config: &Config, shares: &nofile::Shares) -> dns::Config {
+    let mut settings = config.dns.clone();
+    settings.limits.tcp_connections = shares.dns_tcp;
+    settings.limits.sent_to_recursors = shares.recursions;
+    settings
+}
+
+pub(super) fn http_limits(config: &Config, shares: &nofile::Shares) -> net::http::Limits {
+    let usual = net::http::Limits::default();
+    let entry = largest_entry(config);
+    net::http::Limits {
+        connections: shares.http,
+        refusing: shares.refusing,
+        connections_per_client: config.http_max_conns_per_client,
+        head: config.http_face.max_header_bytes.unwrap_or(usual.head),
+        // The JSON of an entry is slightly longer than the entry.
+        body: entry + entry / 4,
+        ..usual
+    }
+}

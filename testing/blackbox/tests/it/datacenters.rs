@@ -1,0 +1,62 @@
+//! Several datacenters in the real program.
+
+mod link;
+mod protected;
+mod requests;
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::server::{Launch, Server};
+use serde_json::{Value, json};
+
+/// Gossip between datacenters that notices a failure within a few seconds, and the healing too.
+const FAST: &str = r#"-hcl=gossip_wan { probe_interval = "400ms" probe_timeout = "300ms" gossip_interval = "100ms" }"#;
+
+/// A single server of a datacenter.
+fn site(name: &str, node: &str) -> Launch {
+    Launch::durable().args(&["-datacenter", name, "-node", node, FAST])
+}
+
+/// The address of a server for other datacenters.
+fn wan(server: &Server) -> String {
+    let output = server.process.output();
+    output
+        .split_whitespace()
+        .find_map(|word| word.strip_prefix("wan="))
+        .unwrap_or_default()
+        .to_owned()
+}
+
+/// Waits until an agent knows these datacenters, in any order.
+fn knows(at: &Server, names: &[&str]) -> Result<()> {
+    eventually(&format!("the datacenters {names:?}"), || {
+        let mut known: Vec<String> =
+            serde_json::from_value(at.client().get_json("/v1/catalog/datacenters")?)?;
+        known.sort();
+        ensure!(known == names, "{known:?}");
+        Ok(())
+    })
+}
+
+/// The body that registers an instance on a node that has no agent.
+fn instance(service: &str, address: &str) -> Value {
+    json!({ "Node": format!("of-{service}"), "Address": address, "Service": { "Service": service, "Port": 6379 } })
+}
+
+/// Waits until DNS has exactly this address for a name.
+fn resolves(at: &Server, name: &str, address: &str) -> Result<()> {
+    eventually(name, || {
+        let dug = at.dig(name)?;
+        ensure!(dug.data() == [address], "{dug:?}");
+        Ok(())
+    })
+}
+
+/// Waits until `operator health` reports something.
+fn reports(at: &Server, words: &str) -> Result<()> {
+    eventually(words, || {
+        let findings = at.client().get_json("/v1/rutter/health")?["Findings"].to_string();
+        ensure!(findings.contains(words), "{findings}");
+        Ok(())
+    })
+}

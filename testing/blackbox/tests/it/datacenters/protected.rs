@@ -1,0 +1,130 @@
+//! ACLs, gossip keys and TLS across datacenters.
+
+use super::{knows, site, wan};
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
+use blackbox::server::{Launch, Server};
+use blackbox::tools::printed;
+
+const ROOT: &str = "root-secret";
+const OLD: &str = "i0P+gFTkLPg0h53eNYjydg==";
+const NEW: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
+
+fn with_token(at: &Server, secret: &str) -> Cli {
+    Cli::of(at.http).env("CONSUL_HTTP_TOKEN", secret)
+}
+
+fn field(output: &str, name: &str) -> Result<String> {
+    Ok(output
+        .lines()
+        .find_map(|line| line.strip_prefix(name))
+        .context("no such line")?
+        .trim()
+        .to_owned())
+}
+
+#[test]
+fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<()> {
+    let acl = r#"-hcl=primary_datacenter = "dc1" acl { enabled = true default_policy = "deny" }"#;
+    let first = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
+    let primary = site("dc1", "n1").args(&[acl, &first]).listen()?;
+    let secondary = site("dc2", "f1")
+        .args(&[acl, "-retry-interval-wan=200ms", "-retry-join-wan", &wan(&primary)])
+        .listen()?;
+    let (there, here) = (with_token(&primary, ROOT), with_token(&secondary, ROOT));
+    eventually("the first copy", || here.output(&["acl", "token", "read", "-self"]))?;
+    knows(&primary, &["dc1", "dc2"])?;
+    let rules = r#"-rules=key_prefix "" { policy = "write" }"#;
+    here.output(&["acl", "policy", "create", "-name=keys", rules, "-valid-datacenter=dc2"])?;
+    let create = |more: &[&str]| {
+        here.output(&[&["acl", "token", "create", "-policy-name=keys"], more].concat())
+    };
+    let (global, local) = (create(&[])?, create(&["-local"])?);
+    let (secret, local_secret) = (field(&global, "SecretID:")?, field(&local, "SecretID:")?);
+    let put = |at: &Server, secret: &str, more: &[&str]| {
+        with_token(at, secret).run(&[&["kv", "put"], more, &["a", "b"]].concat())
+    };
+    ensure!(
+        put(&secondary, &secret, &[])?.code == 0 && put(&secondary, &local_secret, &[])?.code == 0
+    );
+    ensure!(
+        put(&primary, &secret, &[])?.err.contains("Permission denied"),
+        "the policy is for dc2"
+    );
+    ensure!(put(&secondary, &secret, &["-datacenter=dc1"])?.err.contains("Permission denied"));
+    ensure!(put(&primary, &secret, &["-datacenter=dc2"])?.code == 0);
+    ensure!(put(&primary, &local_secret, &[])?.err.contains("ACL not found"));
+    ensure!(primary.client().get("/v1/kv/a?dc=dc2&stale")?.status == 403);
+    there.output(&[
+        "acl",
+        "token",
+        "delete",
+        &format!("-accessor-id={}", field(&global, "AccessorID:")?),
+    ])?;
+    eventually("the deletion", || {
+        ensure!(put(&secondary, &secret, &[])?.err.contains("ACL not found"));
+        Ok(())
+    })?;
+    let state = secondary.client().get_json("/v1/acl/replication")?;
+    ensure!(
+        state["SourceDatacenter"] == "dc1" && state["ReplicatedIndex"].as_u64() > Some(0),
+        "{state}"
+    );
+
+    primary.kill()?;
+    let refused = here.run(&["acl", "policy", "create", "-name=late", rules])?;
+    ensure!(refused.code == 1, "{refused:?}");
+    ensure!(
+        put(&secondary, &local_secret, &[])?.code == 0 && put(&secondary, ROOT, &[])?.code == 0
+    );
+    create(&["-local"])?;
+    secondary
+        .process
+        .wait_for_output(&["ACLs are not replicated from the primary datacenter"])
+        .map(drop)
+}
+
+#[test]
+fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    for words in
+        ["tls ca create", "tls cert create -server -dc=dc1", "tls cert create -server -dc=dc2"]
+    {
+        let mut command = Cli::new().command(&words.split(' ').collect::<Vec<_>>());
+        command.current_dir(&directory);
+        printed(command)?;
+    }
+    let protect = |launch: Launch, name: &str| {
+        let [ca, cert, key] = [
+            "consul-agent-ca".into(),
+            format!("{name}-server-consul-0"),
+            format!("{name}-server-consul-0-key"),
+        ]
+        .map(|name: String| directory.path().join(format!("{name}.pem")));
+        let tls = format!(
+            "-hcl=ca_file = {ca:?} cert_file = {cert:?} key_file = {key:?} verify_incoming = true verify_server_hostname = true"
+        );
+        launch.args(&["-encrypt", OLD, &tls])
+    };
+    let one = protect(site("dc1", "n1"), "dc1").start()?;
+    let two = protect(site("dc2", "f1"), "dc2").args(&["-retry-join-wan", &wan(&one)]).start()?;
+    knows(&one, &["dc1", "dc2"])?;
+    let cli = Cli::of(one.http);
+    let early = cli.run(&["keyring", "-use", NEW])?;
+    ensure!(early.code == 1 && early.err.contains("nothing was changed"), "{early:?}");
+    for change in [["-install", NEW], ["-use", NEW], ["-remove", OLD]] {
+        cli.output(&["keyring", change[0], change[1]])?;
+        one.client().put_ok("/v1/kv/key?dc=dc2", change[0])?;
+    }
+    let listed = Cli::of(two.http).output(&["keyring", "-list"])?;
+    let parts = [
+        format!("WAN:\n  {NEW} [2/2]"),
+        format!("dc1 (LAN):\n  {NEW} [1/1]"),
+        format!("dc2 (LAN):\n  {NEW} [1/1]"),
+    ];
+    ensure!(parts.iter().all(|part| listed.contains(part)) && !listed.contains(OLD), "{listed}");
+    let unprotected = site("dc3", "x1").start()?;
+    ensure!(Cli::of(unprotected.http).run(&["join", "-wan", &wan(&one)])?.code == 1);
+    knows(&one, &["dc1", "dc2"])
+}

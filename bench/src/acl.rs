@@ -36,7 +36,8 @@ fn policy(number: u64) -> String {
     format!(r#"{{"Name":"p{number}","Rules":{:?}}}"#, rules.replace('\'', "\""))
 }
 
-fn instance(number: u64) -> String {
+/// The body that registers one of three instances of a service.
+pub fn instance(number: u64) -> String {
     let service = service_name(number / 3);
     format!(
         r#"{{"Node":"host-{0}","Address":"10.9.0.{0}","Service":{{"ID":"i{number}","Service":"{service}","Port":80}}}}"#,

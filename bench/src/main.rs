@@ -12,6 +12,7 @@ mod checks;
 mod churn;
 mod cloud_map;
 mod cluster;
+mod datacenters;
 mod dns;
 mod dns_large;
 mod dns_load;
@@ -71,6 +72,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "health", run: health::run, seconds: 60, needs: &[NGINX] },
     Bench { name: "acl", run: acl::run, seconds: 110, needs: &[] },
     Bench { name: "tls", run: tls::run, seconds: 60, needs: &[NGINX] },
+    Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
     Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 120, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },

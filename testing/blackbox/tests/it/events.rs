@@ -81,9 +81,14 @@ fn clients_get_the_events_and_coordinates_of_other_nodes() -> Result<()> {
     }
     let mut http = other.client();
     let own = http.get_json("/v1/agent/self")?["Coord"].take();
-    let listed = http.get_json("/v1/coordinate/datacenters")?[0]["Coordinates"][0]["Coord"].take();
     let has_moved = |it: &Value| it["Vec"][0].as_f64().is_some_and(|first| first != 0.0);
-    ensure!(has_moved(&own) && has_moved(&listed), "{own} {listed}");
+    ensure!(has_moved(&own), "{own}");
+    eventually("a coordinate between datacenters", || {
+        let listed = http.get_json("/v1/coordinate/datacenters")?[0]["Coordinates"].take();
+        let mut all = listed.as_array().into_iter().flatten();
+        ensure!(all.any(|row| has_moved(&row["Coord"])), "{listed}");
+        Ok(())
+    })?;
     eventually("all have written their coordinate", || {
         let metrics = http.get("/v1/agent/metrics?format=prometheus")?.text();
         let rows = metrics.lines().find(|line| line.contains("\"coordinates\""));

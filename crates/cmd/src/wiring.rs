@@ -379,6 +379,7 @@ fn numbers(
 ) -> Numbers {
     let mut numbers = Numbers::default();
     cluster.register(&mut numbers.registry);
+    numbers.registry.register_collector(Box::new(datacenters::Meters(cluster.wan())));
     agent.register(&mut numbers.registry);
     numbers.dns.register(&mut numbers.registry);
     numbers.http.register(&mut numbers.registry);

@@ -29,7 +29,10 @@ pub(super) fn by_distance(
             .or_default()
             .extend(distance.map(|seconds| (seconds * 1e3) as u64));
     }
-    let others = all.into_iter().filter(|(name, _)| !["", own].contains(name));
+    // Its name goes into DNS, metrics and messages.
+    let is_name =
+        |name: &str| name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'));
+    let others = all.into_iter().filter(|(name, _)| !["", own].contains(name) && is_name(name));
     let median = |(name, mut distances): (&str, Vec<u64>)| {
         distances.sort_unstable();
         (distances.get(distances.len() / 2).copied().unwrap_or(u64::MAX), name.to_owned())

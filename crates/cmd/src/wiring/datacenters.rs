@@ -1,8 +1,12 @@
-//! Connects the other datacenters to DNS: each gets a table, and DNS learns which there are.
+//! Connects the other datacenters to DNS, which gets a table for each, and to the metrics.
 
 use crate::config::{Config, Own};
 use cluster::SiteOptions;
-use seams::{Projection, Wan};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::MetricType;
+use seams::{Following, Projection, Wan};
+use std::fmt;
 use std::sync::Arc;
 
 /// How this node follows them.
@@ -30,5 +34,29 @@ pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
             tracing::error!(%error, "DNS does not serve the other datacenters");
         }
         wan.changed(&sites).await;
+    }
+}
+
+/// The metric of the other datacenters, which is read when it is scraped.
+pub struct Meters(pub Arc<dyn Wan>);
+
+impl fmt::Debug for Meters {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Meters")
+    }
+}
+
+impl Collector for Meters {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let help = "1 while no server of another datacenter responds, for each `datacenter`";
+        let mut family =
+            encoder.encode_descriptor("datacenter_lost", help, None, MetricType::Gauge)?;
+        for site in self.0.sites().iter() {
+            let is_lost = site.access.reader.following() == Following::Lost;
+            family
+                .encode_family(&[("datacenter", site.name.as_str())])?
+                .encode_gauge(&i64::from(is_lost))?;
+        }
+        Ok(())
     }
 }

@@ -13,6 +13,7 @@ pub mod acl;
 mod author;
 pub mod authority;
 mod autopilot;
+mod availability_zone;
 mod character;
 mod check;
 pub mod cloud_map;

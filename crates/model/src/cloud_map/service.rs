@@ -22,6 +22,8 @@ pub mod attribute {
     pub const EC2_INSTANCE: &str = "AWS_EC2_INSTANCE_ID";
     /// The first status of a custom health check.
     pub const INITIAL_HEALTH: &str = "AWS_INIT_HEALTH_STATUS";
+    /// The availability zone, as ECS registers it.
+    pub const AVAILABILITY_ZONE: &str = "AVAILABILITY_ZONE";
 }
 
 /// The type of the check that has an instance's health.

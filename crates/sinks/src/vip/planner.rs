@@ -5,7 +5,7 @@ use super::settings::{Options, Prefer};
 use catalog::vip::{Endpoint, Standing, Table};
 use catalog::{NodeKey, View};
 use model::vip::{Host, Key};
-use model::{Node, NodeName, Tenant, Text};
+use model::{NodeName, Tenant, Text};
 use seams::Complaint;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,9 +14,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const TENANT: Tenant = Tenant::DEFAULT;
-
-/// The key of a node's metadata that has its zone, if it has no locality.
-const ZONE_META: &str = "availability_zone";
 
 /// What a front serves.
 #[derive(Debug, Clone)]
@@ -88,7 +85,8 @@ impl Planner {
         if has_changed || has_new_own {
             let own = view.node_row(&NodeKey::new(TENANT, &self.node)).ok().flatten();
             let configured = Some(&self.options.availability_zone).filter(|zone| !zone.is_empty());
-            let zone = own.and_then(|node| zone_of(node)).cloned().or(configured.map(Text::new));
+            let zone = own.and_then(|node| node.availability_zone());
+            let zone = zone.cloned().or(configured.map(Text::new));
             let is_same_zone = std::mem::replace(&mut self.zone, zone) == self.zone;
             let mut planned = Planned::default();
             self.add_vips(&mut planned, is_same_zone && !has_new_own);
@@ -242,8 +240,7 @@ impl Planner {
                     || endpoint.node.address.parse().is_ok_and(is_own)
             }
             Prefer::AvailabilityZone => {
-                let own = endpoint.instance.locality.as_ref().map(|it| &it.availability_zone);
-                let zone = own.filter(|zone| !zone.is_empty()).or_else(|| zone_of(&endpoint.node));
+                let zone = endpoint.instance.availability_zone(&endpoint.node);
                 zone.is_some() && zone == self.zone.as_ref()
             }
         }
@@ -284,11 +281,6 @@ impl Planner {
 fn group(endpoint: &Endpoint) -> &Text {
     let labels = endpoint.instance.meta.as_ref();
     labels.and_then(|labels| labels.get("HAPROXY_DEPLOYMENT_GROUP")).unwrap_or(endpoint.app())
-}
-
-fn zone_of(node: &Node) -> Option<&Text> {
-    let own = node.locality.as_ref().map(|it| &it.availability_zone).filter(|it| !it.is_empty());
-    own.or_else(|| node.meta.as_ref()?.get(ZONE_META))
 }
 
 #[cfg(test)]

@@ -145,7 +145,7 @@ fn of_task(
     let has_check = of.definition.containers.iter().any(|one| one.has_health_check);
     let task_set = service.and_then(|service| service.deployment_of(of.task));
     let others = [
-        ("AVAILABILITY_ZONE", Some(of.task.availability_zone.clone())),
+        (attribute::AVAILABILITY_ZONE, Some(of.task.availability_zone.clone())),
         (attribute::INITIAL_HEALTH, Some(if has_check { "UNHEALTHY" } else { "HEALTHY" }.into())),
         ("EC2_INSTANCE_ID", of.host.and_then(|host| host.ec2_id()).cloned()),
         ("ECS_TASK_DEFINITION_FAMILY", Some(of.definition.family.clone())),

@@ -3,6 +3,7 @@
 use super::*;
 use crate::vip::settings::tests::read;
 use catalog::{Acl, Command, drain};
+use model::Node;
 use model::{Instance, Weights};
 use seams::Reader;
 use seams::fakes::FakeCatalog;
@@ -21,7 +22,7 @@ fn rig(block: &str) -> Rig {
         catalog.write(vec![Command::PutNode(Node {
             name: format!("n{number}").as_str().into(),
             address: format!("10.0.0.{number}").into(),
-            meta: Some([(Text::new(ZONE_META), Text::new(zone))].into_iter().collect()),
+            meta: Some([(Text::new("availability_zone"), Text::new(zone))].into_iter().collect()),
             ..Node::default()
         })]);
     }

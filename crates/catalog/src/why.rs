@@ -14,6 +14,7 @@
 //! | 5 | the requested tag or named port | [`Cause::Tag`], [`Cause::Port`] |
 //! | 5 | the other conditions of a prepared query | [`Cause::Unselected`] |
 //! | 6 | the requested record type | [`Cause::Address`], [`Cause::NodeAddress`], [`Cause::HostName`] |
+//! | 7 | enough instances are in the preferred availability zone | [`Cause::Far`] |
 //!
 //! The first four are evaluated when a row changes, the others for each request.
 
@@ -21,6 +22,7 @@ mod absence;
 mod cause;
 mod judge;
 mod nearest;
+mod nearness;
 mod remedy;
 mod traces;
 
@@ -28,6 +30,7 @@ pub use absence::Absence;
 pub use cause::{Cause, Family};
 pub use judge::{Causes, Judge, MOST_CAUSES, MOST_EXPLAINED};
 pub use nearest::nearest;
+pub use nearness::{FAR_PRIORITY, Nearness, Preference};
 pub use remedy::Remedy;
 pub use traces::{Gone, Trace};
 

@@ -190,6 +190,7 @@ impl Process {
             config.dns.domain.clone_from(&started.domain);
             config.dns.alt_domain.clone_from(&started.alt_domain);
             config.dns.datacenter.clone_from(&started.datacenter);
+            config.dns.availability_zone.clone_from(&started.availability_zone);
             let new = loaded.own.mesos_dns.as_ref();
             let mesos_dns = parts.mesos_dns.as_ref().map(|(block, api)| (block.reloaded(new), api));
             if let Some((block, _)) = &mesos_dns {

@@ -1,8 +1,10 @@
 //! The configuration of the DNS face, after defaults were applied.
 
 use crate::naming::Scheme;
+use model::Text;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +21,8 @@ pub struct Config {
     pub datacenter: String,
     /// The name of this node, which `_agent` stands for in prepared queries; empty by default.
     pub node: String,
+    /// The availability zone of this node; none by default.
+    pub availability_zone: Option<Text>,
     /// The token whose rights all clients have.
     pub token: catalog::Token,
     /// How long resolvers may cache records of nodes; default 0 s. A longer TTL delays changes.
@@ -27,6 +31,11 @@ pub struct Config {
     pub service_ttl: BTreeMap<String, Duration>,
     /// Withhold instances with the status warning, too; default false.
     pub only_passing: bool,
+    /// Which instances of a service come first; by default none.
+    pub prefer: Prefer,
+    /// How many healthy near instances are enough to do without the others; default 1. With less, few instances
+    /// may get all the load of a zone; with more, more traffic leaves it.
+    pub prefer_min_instances: NonZeroU32,
     /// The most A or AAAA records of a service in a response; default 0: unlimited.
     pub a_record_limit: usize,
     /// The most records over UDP without EDNS; default 3, at most 8.
@@ -52,6 +61,16 @@ pub struct Config {
     pub threads: usize,
     /// Limits outside the hot path.
     pub limits: Limits,
+}
+
+/// Which instances of a service are near.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Prefer {
+    /// None: all instances are equal.
+    #[default]
+    None,
+    /// Those in the availability zone of this node, if it has one.
+    AvailabilityZone,
 }
 
 /// Resolvers for names outside our zones.
@@ -126,10 +145,13 @@ impl Default for Config {
             alt_domain: None,
             datacenter: "dc1".to_owned(),
             node: String::new(),
+            availability_zone: None,
             token: catalog::Token::default(),
             node_ttl: Duration::ZERO,
             service_ttl: BTreeMap::new(),
             only_passing: false,
+            prefer: Prefer::None,
+            prefer_min_instances: NonZeroU32::MIN,
             a_record_limit: 0,
             udp_answer_limit: 3,
             enable_truncate: false,
@@ -179,6 +201,14 @@ impl Default for Limits {
 }
 
 impl Config {
+    /// The availability zone that is preferred among the instances of a datacenter. Only in this node's own: in
+    /// another one, a zone of the same name is not near.
+    pub(crate) fn preferred_zone(&self, datacenter: &str) -> Option<&Text> {
+        let applies = self.prefer == Prefer::AvailabilityZone
+            && datacenter.eq_ignore_ascii_case(&self.datacenter);
+        self.availability_zone.as_ref().filter(|_| applies)
+    }
+
     /// The TTL of a service: by its exact name, else by the longest matching prefix, else by `*`, else 0.
     pub(crate) fn service_ttl(&self, service: &str) -> u32 {
         let exact = self.service_ttl.iter().find(|(name, _)| name.eq_ignore_ascii_case(service));
@@ -204,6 +234,14 @@ pub(crate) fn seconds(duration: Duration) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_zone_is_preferred_in_another_datacenter() {
+        let (prefer, availability_zone) = (Prefer::AvailabilityZone, Some(Text::new("a")));
+        let config = Config { prefer, availability_zone, ..Config::default() };
+        assert_eq!(config.preferred_zone("DC1"), Some(&Text::new("a")));
+        assert_eq!(config.preferred_zone("dc2"), None);
+    }
 
     #[test]
     fn the_longest_pattern_decides_a_ttl() {

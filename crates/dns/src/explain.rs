@@ -1,6 +1,8 @@
 //! Explains a response: runs the query through the code that answers packets, and each instance through the
 //! code that encodes its rows.
 
+mod near;
+
 use crate::answer::{self, Channel, Context, Detour, Reply, Why};
 use crate::encoded::{CONSUL, Chunk, Draft, EncodedView, Encoder, QueryRequest, port_of};
 use crate::listing::parse;
@@ -114,7 +116,7 @@ impl Names for Live {
                 return Some(if is_hidden { hidden("", answer.reason) } else { answer });
             }
         };
-        let instances = match lookup {
+        let mut instances = match lookup {
             Lookup::Rows { key, tag, datacenter }
                 if datacenter.is_none_or(|named| *named == *encoded.datacenter)
                     && reply.why != Why::Empty(Absence::Unreachable) =>
@@ -128,17 +130,13 @@ impl Names for Live {
             }
             _ => Vec::new(),
         };
-        let absence = match reply.why {
-            Why::Empty(absence) => Some(absence),
-            _ => None,
-        };
-        Some(NameAnswer {
-            code: code_name(reply.rcode),
-            records: usize::from(u16::from_be_bytes([out[6], out[7]])),
-            reason: (reply.why != Why::Complete).then(|| reply.why.to_string()),
-            absence,
-            instances,
-        })
+        let preference = (scheme == CONSUL && !instances.is_empty())
+            .then(|| near::preference((encoder, &encoded), &lookup, asked.qtype))
+            .flatten();
+        if let Some(preference) = preference.as_ref().filter(|it| it.omits_far()) {
+            near::omit_far(view, preference, &mut instances);
+        }
+        Some(NameAnswer { instances, preference, ..summary(reply, &out) })
     }
 
     fn records(&self, view: &View, zone: &str) -> Option<Vec<ZoneRecord>> {
@@ -226,6 +224,22 @@ fn compose(
     Ok((reply, out))
 }
 
+/// The explanation of a response, without its instances.
+fn summary(reply: Reply, response: &[u8]) -> NameAnswer {
+    let absence = match reply.why {
+        Why::Empty(absence) => Some(absence),
+        _ => None,
+    };
+    NameAnswer {
+        code: code_name(reply.rcode),
+        records: usize::from(u16::from_be_bytes([response[6], response[7]])),
+        reason: (reply.why != Why::Complete).then(|| reply.why.to_string()),
+        absence,
+        instances: Vec::new(),
+        preference: None,
+    }
+}
+
 /// The explanation for a name that recursors answer: their addresses, in order.
 fn forwarded(options: &Options, question: &Question<'_>) -> NameAnswer {
     let recursors = options.routes.find(&question.name);
@@ -237,13 +251,14 @@ fn forwarded(options: &Options, question: &Question<'_>) -> NameAnswer {
         reason: Some(format!("forwarded to {}", recursors.join(", "))),
         absence: Some(Absence::Forwarded),
         instances: Vec::new(),
+        preference: None,
     }
 }
 
 /// The explanation for a name in a private zone that the client does not see.
 fn hidden(code: &'static str, reason: Option<String>) -> NameAnswer {
     let absence = Some(Absence::PrivateZone);
-    NameAnswer { code, records: 0, reason, absence, instances: Vec::new() }
+    NameAnswer { code, records: 0, reason, absence, instances: Vec::new(), preference: None }
 }
 
 /// Every instance of a prepared query's service, with all reasons why the response does not have it.

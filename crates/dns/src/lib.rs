@@ -48,7 +48,7 @@ mod staleness;
 mod tcp;
 
 pub use answer::{Channel, Cut, DetourReason, Outcome, Reply, Why};
-pub use config::{Config, Limits, Recursors, Soa, Strategy};
+pub use config::{Config, Limits, Prefer, Recursors, Soa, Strategy};
 pub use live::Live;
 pub use meters::{Answers, Count, Meters, Path, Snapshot, Transport};
 pub use naming::cloud_map::CloudMapDns;

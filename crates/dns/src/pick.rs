@@ -1,11 +1,13 @@
 //! Selects instances of a service at random, without allocation and without reading all of them.
 //!
-//! A service knows how many rows have the wanted records, and which chunk has the nth. Only for a tag, every
-//! chunk is searched.
+//! A service knows how many rows have the wanted records, and which chunk has the nth. Only for a tag or a
+//! preferred availability zone, every chunk is searched.
 //!
 //! Selecting k of n rows is the first k steps of a Fisher-Yates shuffle. The permuted array is the identity
 //! before and after each response: the swaps are undone, so the cost depends on the number of records and not
 //! on the service.
+//!
+//! Near rows come first because they have the first numbers, and the first steps swap only among these.
 
 use crate::answer::Detour;
 use crate::encoded::{CONSUL, Chunk, Row, ServiceRow};
@@ -24,8 +26,12 @@ pub(crate) struct Scratch {
     untagged: Option<Want>,
     /// Running totals of the selected rows in each chunk.
     sums: Vec<u32>,
-    /// The selected rows in each chunk.
+    /// The selected rows in each chunk; if near rows come first, those and then the far ones of each chunk.
     masks: Vec<u64>,
+    /// How many of the rows in `masks` come first.
+    near: u32,
+    /// What `masks` select, if near rows come first and no tag restricts them.
+    untagged_near: Option<Want>,
     total: u32,
     /// How many selected rows only repeated a record.
     repeats: u32,
@@ -128,6 +134,8 @@ impl Scratch {
             untagged: None,
             sums: Vec::with_capacity(1024),
             masks: Vec::with_capacity(1024),
+            near: 0,
+            untagged_near: None,
             total: 0,
             repeats: 0,
             seen: Seen::new(),
@@ -184,8 +192,7 @@ impl Scratch {
     }
 
     fn select_tagged(&mut self, service: &ServiceRow, tag: u64, want: Want) -> Selected {
-        self.sums.clear();
-        self.masks.clear();
+        self.clear_masks();
         let mut selected = Selected::default();
         for chunk in &service.chunks {
             let served = chunk.served_with(Some(tag));
@@ -199,28 +206,72 @@ impl Scratch {
         selected
     }
 
+    /// Reorders what [`Scratch::select`] has just selected with the same arguments: the near rows come first, and
+    /// the far ones only if `with_far`.
+    pub fn put_near_first(
+        &mut self,
+        service: &ServiceRow,
+        tag: Option<u64>,
+        want: Want,
+        with_far: bool,
+    ) {
+        self.clear_masks();
+        (self.untagged, self.untagged_near) = (None, tag.is_none().then_some(want));
+        let wanted = |chunk: &Chunk| chunk.served_with(tag) & chunk.wanted(want);
+        self.masks.extend(service.chunks.iter().map(|chunk| wanted(chunk) & chunk.near));
+        if with_far {
+            self.masks.extend(service.chunks.iter().map(|chunk| wanted(chunk) & !chunk.near));
+        }
+        self.sum_near_first(service);
+    }
+
+    /// Counts the rows in `masks`, which begin with the near ones of each chunk.
+    fn sum_near_first(&mut self, service: &ServiceRow) {
+        self.undo();
+        self.sums.clear();
+        for mask in &self.masks {
+            self.total += mask.count_ones();
+            self.sums.push(self.total);
+        }
+        self.near = self.sums[..service.chunks.len()].last().copied().unwrap_or(0);
+    }
+
+    fn clear_masks(&mut self) {
+        self.sums.clear();
+        self.masks.clear();
+        (self.near, self.untagged_near) = (0, None);
+    }
+
     /// The next row of the selection in random order, each once. `service` must be the selected one.
     pub fn pick(&mut self, service: &ServiceRow) -> Option<RowPosition> {
         let step = self.swaps.len() as u32;
         if step == self.total {
             return None;
         }
-        let other = step + self.below(self.total - step);
-        self.order.swap(step as usize, other as usize);
-        self.swaps.push(other);
-        let nth = self.order[step as usize];
         let (chunk, row) = match self.untagged {
             Some(want) => {
-                let (chunk, nth) = service.nth(want, nth);
+                let (chunk, nth) = service.nth(want, self.shuffle(step, self.total));
                 (chunk, nth_bit(service.chunks[chunk].wanted(want), nth))
             }
             None => {
-                let chunk = self.sums.partition_point(|sum| *sum <= nth);
-                let before = if chunk == 0 { 0 } else { self.sums[chunk - 1] };
-                (chunk, nth_bit(self.masks[chunk], nth - before))
+                let nth = self.shuffle(step, if step < self.near { self.near } else { self.total });
+                let at = self.sums.partition_point(|sum| *sum <= nth);
+                let before = if at == 0 { 0 } else { self.sums[at - 1] };
+                let chunk = at.checked_sub(service.chunks.len()).unwrap_or(at);
+                (chunk, nth_bit(self.masks[at], nth - before))
             }
         };
         Some(RowPosition { chunk: chunk as u32, row })
+    }
+
+    /// One step of the shuffle: the number of a random row among those from `step` to before `end`. Inlined, because
+    /// it runs for each record.
+    #[inline(always)]
+    fn shuffle(&mut self, step: u32, end: u32) -> u32 {
+        let other = step + self.below(end - step);
+        self.order.swap(step as usize, other as usize);
+        self.swaps.push(other);
+        self.order[step as usize]
     }
 
     /// Whether the response has no record with this `key` yet; remembers the key.
@@ -232,9 +283,12 @@ impl Scratch {
             return true;
         }
         self.repeats += 1;
-        if let (REPEATS, Some(want)) = (self.repeats, self.untagged) {
-            self.untagged = None;
-            self.select_different(service, want);
+        if self.repeats == REPEATS {
+            match (self.untagged.take(), self.untagged_near) {
+                (Some(want), _) => self.select_different(service, want),
+                (None, Some(want)) => self.keep_different(service, want),
+                (None, None) => {}
+            }
         }
         false
     }
@@ -246,14 +300,22 @@ impl Scratch {
 
     fn select_different(&mut self, service: &ServiceRow, want: Want) {
         self.undo();
-        self.sums.clear();
-        self.masks.clear();
+        self.clear_masks();
         for chunk in &service.chunks {
             let different = chunk.different(want);
             self.total += different.count_ones();
             self.sums.push(self.total);
             self.masks.push(different);
         }
+    }
+
+    /// The same if near rows come first.
+    #[cold]
+    fn keep_different(&mut self, service: &ServiceRow, want: Want) {
+        for (mask, chunk) in self.masks.iter_mut().zip(service.chunks.iter().cycle()) {
+            *mask &= chunk.different(want);
+        }
+        self.sum_near_first(service);
     }
 
     fn undo(&mut self) {

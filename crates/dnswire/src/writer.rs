@@ -162,6 +162,14 @@ impl<'b> Writer<'b> {
         (self.at, self.uncompressed, self.counts) = (mark.at, mark.uncompressed, mark.counts);
     }
 
+    /// Replaces bytes of a record's data, from offset `at` of the message.
+    ///
+    /// # Panics
+    /// If these bytes were not written yet.
+    pub fn overwrite(&mut self, at: usize, bytes: &[u8]) {
+        self.buffer[..self.at][at..at + bytes.len()].copy_from_slice(bytes);
+    }
+
     /// Writes a record whose data is the concatenation of `parts`, and returns the offset of the data.
     pub fn record(
         &mut self,

@@ -4,7 +4,7 @@
 //! differ from the response.
 
 use crate::BoxFuture;
-use catalog::why::{Absence, Causes};
+use catalog::why::{Absence, Causes, Preference};
 use catalog::{InstanceKey, View};
 use model::{InstanceId, NodeName};
 use std::net::IpAddr;
@@ -212,6 +212,8 @@ pub struct NameAnswer {
     /// The instances of the service or node, each with the reasons why it is withheld; without any
     /// if it is served.
     pub instances: Vec<(NodeName, InstanceId, Causes)>,
+    /// How the response prefers the agent's availability zone, if it does.
+    pub preference: Option<Preference>,
 }
 
 /// A domain name or a label as Route 53 prints it: in lower case, and with an octal escape such as `\057` for each

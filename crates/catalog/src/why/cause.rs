@@ -43,6 +43,8 @@ pub enum Cause {
     NodeAddress(Text),
     /// Its address is a host name. Other instances have IP addresses, which take precedence.
     HostName(Text),
+    /// It is not in this availability zone, which is preferred and has enough instances.
+    Far(Text),
 }
 
 /// The kind of address that a query needs.
@@ -119,6 +121,7 @@ impl Cause {
             Cause::Address(_) => "address",
             Cause::NodeAddress(_) => "node_address",
             Cause::HostName(_) => "host_name",
+            Cause::Far(_) => "far",
         }
     }
 
@@ -157,6 +160,7 @@ impl Cause {
             Cause::Address(family) => Remedy::Address(*family),
             Cause::NodeAddress(host) => Remedy::Resolve(host.clone()),
             Cause::HostName(_) => Remedy::HostName,
+            Cause::Far(_) => Remedy::Far,
         }
     }
 }
@@ -190,6 +194,7 @@ impl fmt::Display for Cause {
             Cause::HostName(host) => {
                 write!(f, "its address is the host name {host}, and IP addresses win")
             }
+            Cause::Far(zone) => write!(f, "it is not in zone {zone}, which has enough instances"),
         }
     }
 }

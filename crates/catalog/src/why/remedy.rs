@@ -51,6 +51,8 @@ pub enum Remedy {
     Resolve(Text),
     /// Register the instance with an IP address; those of others take precedence over host names.
     HostName,
+    /// None: it is served when the preferred availability zone has too few instances.
+    Far,
 }
 
 impl Remedy {

@@ -362,6 +362,8 @@ pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
             "max_stale",
             "node_ttl",
             "only_passing",
+            "prefer",
+            "prefer_min_instances",
             "recursor_strategy",
             "recursor_timeout",
             "service_ttl",

@@ -23,6 +23,7 @@ mod members;
 pub mod mesos_dns;
 mod own;
 mod ports;
+mod prefer;
 mod protection;
 mod raw;
 mod recursors;

@@ -99,6 +99,8 @@ pub struct RawDns {
     pub max_stale: Option<String>,
     pub node_ttl: Option<String>,
     pub only_passing: Option<bool>,
+    pub prefer: Option<String>,
+    pub prefer_min_instances: Option<i64>,
     pub recursor_strategy: Option<String>,
     pub recursor_timeout: Option<String>,
     pub service_ttl: Option<BTreeMap<String, String>>,
@@ -279,6 +281,8 @@ impl RawDns {
         take(&mut self.max_stale, over.max_stale);
         take(&mut self.node_ttl, over.node_ttl);
         take(&mut self.only_passing, over.only_passing);
+        take(&mut self.prefer, over.prefer);
+        take(&mut self.prefer_min_instances, over.prefer_min_instances);
         take(&mut self.recursor_strategy, over.recursor_strategy);
         take(&mut self.recursor_timeout, over.recursor_timeout);
         take_all(&mut self.service_ttl, over.service_ttl);

@@ -6,7 +6,7 @@ use super::log::{LogTo, log_to};
 use super::members::{self, Members, members};
 use super::ports::{Ports, check_ports, ports};
 use super::raw::{Raw, RawDns};
-use super::recursors;
+use super::{prefer, recursors};
 use anyhow::{Context, bail, ensure};
 use cluster::Expect;
 use http::header::{HeaderName, HeaderValue};
@@ -323,6 +323,7 @@ fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
         warnings.push(even.to_owned());
     }
     warnings.extend(members::warnings(raw));
+    warnings.extend(prefer::warning(raw));
     warnings
 }
 
@@ -472,6 +473,9 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
         alt_domain,
         datacenter: datacenter.to_owned(),
         node: usual.node,
+        availability_zone: prefer::own_zone(raw),
+        prefer: prefer::kind(typed)?,
+        prefer_min_instances: prefer::min_instances(typed, usual.prefer_min_instances)?,
         node_ttl: typed
             .node_ttl
             .as_ref()

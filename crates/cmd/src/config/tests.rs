@@ -140,6 +140,34 @@ fn settings_of_the_dns_zone_are_applied() {
 }
 
 #[test]
+fn dns_prefers_the_zone_of_the_node_if_configured() {
+    use dns::Prefer::{AvailabilityZone, None as Nothing};
+    let read = |c: &Config| {
+        let zone = c.dns.availability_zone.as_deref().unwrap_or_default().to_owned();
+        (c.dns.prefer, c.dns.prefer_min_instances.get(), zone)
+    };
+    let (zone, prefer) =
+        (r#"node_meta { availability_zone = "a" }"#, r#"prefer = "availability_zone""#);
+    check(zone, read, (Nothing, 1, "a".to_owned()));
+    check(r#"dns_config { prefer = "none" }"#, read, (Nothing, 1, String::new()));
+    let both = format!("{zone} dns_config {{ {prefer} prefer_min_instances = 3 }}");
+    check(&both, read, (AvailabilityZone, 3, "a".to_owned()));
+    let warns = |text: &str| {
+        let warnings = resolved(text).expect(text).0.warnings;
+        warnings.iter().any(|warning| warning.contains("set node_meta.availability_zone"))
+    };
+    assert!(warns(&format!("dns_config {{ {prefer} }}")) && !warns(&both) && !warns("{}"));
+    refuse(
+        r#"dns_config { prefer = "zone" }"#,
+        r#""zone" is neither "availability_zone" nor "none""#,
+    );
+    for count in ["0", "-1", "4294967296"] {
+        let reason = format!("dns_config.prefer_min_instances cannot be {count}. Must be from 1");
+        refuse(&format!("dns_config {{ prefer_min_instances = {count} }}"), &reason);
+    }
+}
+
+#[test]
 fn every_key_of_dns_config_is_accepted() {
     let stale = r#"{"dns_config": {"allow_stale": false, "max_stale": "87600h", "use_cache": true,
                                    "cache_max_age": "10s"}}"#;

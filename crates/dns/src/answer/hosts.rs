@@ -228,8 +228,9 @@ impl<'a> Answer<'a, '_, '_> {
         let ttl = service.ttl();
         if selected.wanted == 0 {
             self.scratch.select(service, tag, Want::Host);
+            let hosts = self.prefer_near(service, tag, Want::Host, selected.hosts);
             let Some(place) = self.scratch.pick(service) else { return };
-            if service.has_several_hosts(tag) {
+            if hosts > 1 && service.has_several_hosts(tag) {
                 self.shorten_uncounted(Cut::OneAlias);
             }
             let (chunk, row) = place.find(service);
@@ -238,6 +239,7 @@ impl<'a> Answer<'a, '_, '_> {
             }
             return;
         }
+        self.prefer_near(service, tag, Want::Ip, selected.wanted);
         let (most, mut written) = (self.most_addresses(), 0);
         while let Some(place) = self.scratch.pick(service) {
             let row = place.find(service).1;

@@ -1,5 +1,7 @@
 //! Services: addresses, or SRV records with their glue.
 
+mod near;
+
 use super::reason::{Cut, Why};
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, Row, ServiceRow, Target, above, port_of};
@@ -61,27 +63,20 @@ impl<'a> Answer<'a, '_, '_> {
         }
         match want {
             Want::V4 | Want::V6 | Want::Ip if selected.wanted > 0 => {
+                self.candidates = self.prefer_near(service, tag, want, selected.wanted);
                 self.put_addresses(service, want);
                 self.put_apex_records_for_any();
             }
             // IP addresses take precedence over host names. Only one CNAME is returned, selected at random.
             _ if want.may_be_alias() && selected.hosts > 0 => {
-                self.scratch.select(service, tag, Want::Host);
-                let Some(place) = self.scratch.pick(service) else {
+                if !self.put_one_alias(service, tag) {
                     return Ok(self.no_data(Absence::NoHostName));
-                };
-                if selected.hosts > 1 && service.has_several_hosts(tag) {
-                    self.candidates = selected.hosts;
-                    self.shorten(Cut::OneAlias);
-                }
-                // The records of its target are not counted.
-                self.candidates = 0;
-                let (chunk, row) = place.find(service);
-                if let Some(host) = chunk.host_name(row) {
-                    self.put_service_alias(host, service.ttl().alias);
                 }
             }
-            Want::Srv if selected.wanted > 0 => self.put_targets(service),
+            Want::Srv if selected.wanted > 0 => match encoded.enough_near {
+                None => self.put_targets(service),
+                Some(_) => self.put_targets_near_first(service, tag),
+            },
             // Names in Consul's zone have addresses or nothing.
             Want::Ip if scheme != CONSUL && service.wanted(Want::Srv) > 0 => {
                 self.candidates = self.scratch.select(service, tag, Want::Srv).wanted;
@@ -94,6 +89,24 @@ impl<'a> Answer<'a, '_, '_> {
             }
         }
         Ok(self.finish(rcode::NOERROR, true))
+    }
+
+    /// Writes the CNAME of one of the rows with a host name; returns false if there is none.
+    fn put_one_alias(&mut self, service: &ServiceRow, tag: Option<u64>) -> bool {
+        let hosts = self.scratch.select(service, tag, Want::Host).wanted;
+        let hosts = self.prefer_near(service, tag, Want::Host, hosts);
+        let Some(place) = self.scratch.pick(service) else { return false };
+        if hosts > 1 && service.has_several_hosts(tag) {
+            self.candidates = hosts;
+            self.shorten(Cut::OneAlias);
+        }
+        // The records of its target are not counted.
+        self.candidates = 0;
+        let (chunk, row) = place.find(service);
+        if let Some(host) = chunk.host_name(row) {
+            self.put_service_alias(host, service.ttl().alias);
+        }
+        true
     }
 
     /// Whether a client agent knows that a key has no rows: it has an empty row for it.

@@ -26,6 +26,8 @@ pub(crate) struct Row {
     pub any: Option<Family>,
     pub target: Target,
     pub kinds: RecordKinds,
+    /// Whether it is in the preferred availability zone.
+    pub is_near: bool,
     /// The same for instances with the same SRV record: same node, address and port.
     pub identity: u64,
     /// The instance's folded id, which orders the rows of a node.
@@ -140,6 +142,7 @@ impl Draft {
             any,
             target,
             kinds: RecordKinds::All,
+            is_near: false,
             identity: 0,
             id: Folded::default(),
             srv: (0, 0),
@@ -167,7 +170,9 @@ pub(crate) struct Chunk {
     bytes: Box<[u8]>,
     /// Hash of each tag and the rows that have it, sorted by hash.
     tags: Box<[(u64, u64)]>,
-    /// Rows that are served. Except for `tags`, the masks below contain only these.
+    /// Rows in the preferred availability zone; also withheld ones.
+    pub near: u64,
+    /// Rows that are served. The masks below contain only these.
     pub served: u64,
     pub v4: u64,
     pub v6: u64,
@@ -196,6 +201,7 @@ impl Chunk {
             rows: Box::default(),
             bytes: Box::default(),
             tags: Box::default(),
+            near: 0,
             served: 0,
             v4: 0,
             v6: 0,
@@ -278,6 +284,7 @@ impl Chunk {
 
     /// Sets the row's bit in the masks of the records that it has.
     fn put(&mut self, row: &Row, bit: u64, is_served: bool) {
+        self.near |= if row.is_near { bit } else { 0 };
         if is_served {
             self.served |= bit;
             self.note(row, bit);
@@ -290,9 +297,10 @@ impl Chunk {
 
     /// Clears a row's bit in all masks but those of tags.
     fn clear(&mut self, bit: u64) {
-        let Chunk { served, v4, v6, ip, host, srv, withheld, .. } = self;
+        let Chunk { near, served, v4, v6, ip, host, srv, withheld, .. } = self;
         let withheld = withheld.iter_mut().flat_map(|masks| masks.iter_mut());
-        [served, v4, v6, ip, host, srv].into_iter().chain(withheld).for_each(|mask| *mask &= !bit);
+        let masks = [near, served, v4, v6, ip, host, srv];
+        masks.into_iter().chain(withheld).for_each(|mask| *mask &= !bit);
     }
 
     fn note(&mut self, row: &Row, bit: u64) {
@@ -307,7 +315,7 @@ impl Chunk {
         set(&mut self.host, row.target == Target::Host);
     }
 
-    /// The wanted rows without those that repeat an earlier row's record.
+    /// The wanted rows without those that repeat an earlier row's record. Near and far rows are compared apart.
     fn first_of_each(&self, want: Want) -> u64 {
         let wanted = self.wanted(want);
         let same = |one: &Row, other: &Row| match want {
@@ -320,7 +328,7 @@ impl Chunk {
         for (at, row) in self.rows.iter().enumerate().filter(|(at, _)| wanted >> at & 1 == 1) {
             let before = self.rows[..at].iter().enumerate();
             let mut before = before.filter(|(at, _)| first >> at & 1 == 1);
-            if before.any(|(_, other)| same(row, other)) {
+            if before.any(|(_, other)| same(row, other) && row.is_near == other.is_near) {
                 first &= !(1 << at);
             }
         }
@@ -448,6 +456,7 @@ mod tests {
         draft.is_served = kind > 0;
         draft.tags = (0..kind).collect();
         draft.row.identity = kind;
+        draft.row.is_near = kind.is_multiple_of(2);
         draft.row.id = Folded::new(&format!("i{at}"));
         draft
     }

@@ -17,7 +17,7 @@ use crate::zone::{Zone, Zones};
 use catalog::why::{Judge, Terms};
 use catalog::{Authorizer, Held, InstanceKey, Interest, NodeKey, Offer, Token, View};
 use foldhash::quality::RandomState;
-use model::{Folded, Instance, Node, Row, Tenant};
+use model::{Folded, Instance, Node, Row, Tenant, Text};
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -178,7 +178,15 @@ impl Encoder {
     /// An encoded view without rows.
     pub fn empty(&self) -> EncodedView {
         let rows = (0..self.schemes.len()).map(|at| self.empty_rows(at)).collect();
-        EncodedView::new(&self.datacenter, Arc::clone(&self.zones), rows, &self.hasher)
+        let mut encoded =
+            EncodedView::new(&self.datacenter, Arc::clone(&self.zones), rows, &self.hasher);
+        encoded.enough_near = self.preferred_zone().map(|_| self.config.prefer_min_instances);
+        encoded
+    }
+
+    /// The availability zone whose instances are near, if one is preferred.
+    pub fn preferred_zone(&self) -> Option<&Text> {
+        self.config.preferred_zone(&self.datacenter)
     }
 
     /// Encodes all rows that a view holds.

@@ -4,10 +4,12 @@ use super::chunk::{Chunk, Draft, ROWS, Row};
 use crate::naming::{Selection, Ttl};
 use crate::pick::Want;
 use catalog::InstanceKey;
+use catalog::why::Nearness;
 use model::Folded;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 /// A service's instances, also withheld ones; may be empty.
@@ -133,6 +135,17 @@ impl ServiceRow {
         let mut hosts = self.chunks.iter().flat_map(|chunk| chunk.hosts(tag));
         let first = hosts.next();
         hosts.any(|host| first.is_some_and(|first| !first.eq_ignore_ascii_case(host)))
+    }
+
+    /// Counts the near and the far rows that have the wanted records, with a tag or all.
+    pub fn nearness(&self, tag: Option<u64>, want: Want, enough: NonZeroU32) -> Nearness {
+        let mut nearness = Nearness { near: 0, far: 0, enough: enough.get() };
+        for chunk in &self.chunks {
+            let wanted = chunk.served_with(tag) & chunk.wanted(want);
+            nearness.near += (wanted & chunk.near).count_ones();
+            nearness.far += (wanted & !chunk.near).count_ones();
+        }
+        nearness
     }
 
     fn count(&self, want: Want) -> u32 {

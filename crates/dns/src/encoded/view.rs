@@ -11,6 +11,7 @@ use imbl::shared_ptr::DefaultSharedPtr;
 use model::{Folded, Index, Node, Row};
 use std::hash::{BuildHasher, Hash};
 use std::net::IpAddr;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 type Map<V> = imbl::GenericHashMap<Box<[u8]>, V, RandomState, DefaultSharedPtr>;
@@ -37,6 +38,8 @@ pub(crate) struct EncodedView {
     pub index: Index,
     /// The datacenter of the rows, lower-cased.
     pub datacenter: Box<[u8]>,
+    /// How many near instances of a service are enough; `None` if no availability zone is preferred.
+    pub enough_near: Option<NonZeroU32>,
     /// The prepared query whose result was added for one response; never set in the table.
     pub query: Option<Arc<QueryFacts>>,
     hasher: RandomState,
@@ -139,6 +142,7 @@ impl EncodedView {
             has_all_nodes: false,
             held_address: None,
             index: Index(0),
+            enough_near: None,
             query: None,
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),
@@ -148,6 +152,11 @@ impl EncodedView {
     /// The rows of a scheme.
     pub fn rows(&self, scheme: usize) -> &SchemeRows {
         &self.rows[scheme]
+    }
+
+    /// How many near instances are enough in this response; `None` also for a prepared query that has its own order.
+    pub fn enough_near_now(&self) -> Option<NonZeroU32> {
+        self.enough_near.filter(|_| !self.query.as_ref().is_some_and(|query| query.is_sorted))
     }
 
     /// A node by its name. ASCII letters must be lower-cased.

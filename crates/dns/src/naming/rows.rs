@@ -141,6 +141,7 @@ pub struct Entry<'e> {
     pub(crate) tags: &'e [Text],
     pub(crate) ports: &'e [NamedPort],
     pub(crate) served: Served,
+    pub(crate) is_near: bool,
     pub(crate) missing: Option<Cause>,
 }
 
@@ -205,7 +206,17 @@ impl<'e> Entry<'e> {
 
     fn new(addresses: Addresses, kinds: RecordKinds, target: Target, srv: Vec<u8>) -> Entry<'e> {
         let (served, missing) = (Served::Healthy, None);
-        Entry { addresses, kinds, target, srv, tags: &[], ports: &[], served, missing }
+        Entry {
+            addresses,
+            kinds,
+            target,
+            srv,
+            tags: &[],
+            ports: &[],
+            served,
+            is_near: false,
+            missing,
+        }
     }
 
     /// Sets when the entry is served.
@@ -223,6 +234,7 @@ impl<'e> Entry<'e> {
         let own = identity(&self.srv);
         let mut draft = Draft::new(input.node, &self.addresses, self.target, self.srv);
         (draft.row.kinds, draft.row.identity) = (self.kinds, own);
+        draft.row.is_near = self.is_near;
         draft.tags = tag_hashes(input.hasher, self.tags, !self.ports.is_empty());
         let Some((instance, verdict)) = &input.judged else { return draft };
         draft.row.id = instance.id.fold();

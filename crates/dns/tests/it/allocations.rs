@@ -6,12 +6,11 @@ use crate::message::{packet, query};
 use crate::schemes::ids;
 use crate::world::World;
 use catalog::Touched;
-use dns::{Channel, Config, Outcome, Responder, Scheme};
+use dns::{Channel, Config, Outcome, Prefer, Responder};
 use seams::{Projection, Reader};
 use serde_json::json;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
-use std::sync::Arc;
 
 struct Counting;
 
@@ -54,8 +53,10 @@ static ALLOCATOR: Counting = Counting;
 
 #[test]
 fn answering_does_not_allocate() {
-    for quirks in ["true", "all"] {
-        count_allocations([vec![ids(), mesos::scheme(quirks)], cloud_map::schemes("")].concat());
+    for (quirks, prefer) in [("true", Prefer::None), ("all", Prefer::AvailabilityZone)] {
+        let schemes = [vec![ids(), mesos::scheme(quirks)], cloud_map::schemes("")].concat();
+        let availability_zone = Some("z0".into());
+        count_allocations(Config { schemes, prefer, availability_zone, ..Config::default() });
     }
 }
 
@@ -127,13 +128,14 @@ fn questions() -> Vec<Vec<u8>> {
     questions
 }
 
-fn count_allocations(schemes: Vec<Arc<dyn Scheme>>) {
-    let world = World::new(Config { schemes, ..Config::default() });
+fn count_allocations(config: Config) {
+    let world = World::new(config);
     world.lines("task redis.1 10.2.0.1 discovery=redis port=http:1/tcp port=b:2/tcp ip=fd00::9");
     world.lines("node n1 10.0.0.1 meta=rack:r1 meta=os:linux | consul consul n1:8300");
     for number in 0..200 {
         let node = format!("node m{number} 10.1.0.{number} meta=rack:r{number}");
-        world.lines(&format!("{node} | web w{number} m{number}:80 tags=v{}", number % 3));
+        let (tag, zone) = (number % 3, number % 2);
+        world.lines(&format!("{node} | web w{number} m{number}:80 tags=v{tag} zone=z{zone}"));
     }
     world.lines(
         "ext e1 n1:1 address=web.service.consul | ext e2 n1:2 address=www.example.test

@@ -130,6 +130,11 @@ fn weights_follow_health() {
 }
 
 #[test]
+fn instances_in_the_own_availability_zone_are_preferred() {
+    run("availability-zones");
+}
+
+#[test]
 fn every_golden_file_is_tested() {
     for file in std::fs::read_dir(folder()).expect("a folder") {
         let name = file.expect("a file").file_name().into_string().expect("a name");
@@ -207,6 +212,9 @@ fn set(config: &mut Config, setting: &str) {
         "no_meta_txt" => config.enable_additional_node_meta_txt = false,
         "udp_answer_limit" => config.udp_answer_limit = number() as usize,
         "a_record_limit" => config.a_record_limit = number() as usize,
+        "zone" => config.availability_zone = Some(value.into()),
+        "prefer" => config.prefer = dns::Prefer::AvailabilityZone,
+        "enough" => config.prefer_min_instances = value.parse().expect("a positive number"),
         "node_ttl" => config.node_ttl = seconds(),
         "mesos" => config.schemes = vec![mesos::scheme(value)],
         "cloud_map" => config.schemes.extend(crate::cloud_map::schemes(value)),

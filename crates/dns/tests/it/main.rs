@@ -1,6 +1,7 @@
 //! Tests the DNS face as a whole: dialogues, recorded responses, sockets and memory.
 
 mod allocations;
+mod availability_zones;
 mod changes;
 mod cloud_map;
 mod dialogue;

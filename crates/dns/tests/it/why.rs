@@ -249,6 +249,7 @@ pub fn undo(cause: &Cause, instance: &mut Instance, commands: &mut Vec<Command>)
         }
         Cause::Phase(_) => instance.phase = Phase::Running,
         Cause::Unselected(_) => unreachable!("only prepared queries have it"),
+        Cause::Far(_) => unreachable!("no zone is preferred"),
         Cause::Address(Family::V6) => instance.address = address(true).into(),
         Cause::Address(Family::Host) => {
             instance.address = format!("w{}.example.test", instance.port).into();

@@ -4,8 +4,8 @@ use crate::mesos::cluster;
 use catalog::{Acl, Command};
 use dns::{Config, Table};
 use model::{
-    Check, Instance, InstanceDetails, Mesos, NamedPort, Node, NodeName, ServiceAddress, Status,
-    Text, TextMap, Weights,
+    Check, Instance, InstanceDetails, Locality, Mesos, NamedPort, Node, NodeName, ServiceAddress,
+    Status, Text, TextMap, Weights,
 };
 use seams::Projection;
 use seams::fakes::FakeCatalog;
@@ -138,6 +138,10 @@ fn instance_line(words: &[&str]) -> Vec<Command> {
                 let address = ServiceAddress { address: address.into(), port: instance.port };
                 let tagged = instance.tagged_addresses.get_or_insert_default();
                 tagged.insert(Text::new(tag), address);
+            }
+            Some(("zone", zone)) => {
+                let locality = Locality { region: "r".into(), availability_zone: zone.into() };
+                instance.locality = Some(Box::new(locality));
             }
             Some(("mesos", "task")) => {
                 instance.mesos = Some(Arc::new(Mesos::Task(Box::default())));

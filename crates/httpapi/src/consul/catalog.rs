@@ -209,7 +209,7 @@ fn instances(
         let node = NodeShape(offer.node, datacenter(input));
         search.keeps(&InstanceOnNode { node, instance: InstanceRow::new(offer.instance) })
     })?;
-    near::sort(input, &mut readable, |offer| &offer.node.name)?;
+    near::sort_instances(input, &mut readable)?;
     let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
     let datacenter = datacenter(input).to_owned();
     let render = move |(node, instance): &Located, out: &mut Vec<u8>| {

@@ -59,7 +59,7 @@ fn instances(
         let instance = InstanceRow::new(offer.instance);
         search.keeps(&InstanceWithChecks { node, instance, checks })
     })?;
-    near::sort(input, &mut readable, |offer| &offer.node.name)?;
+    near::sort_instances(input, &mut readable)?;
     let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
     let body = rendered(input, rows.collect());
     Ok(ReadOutput { filtered, body, index, watches })

@@ -19,9 +19,11 @@ use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadInput, ReadOutput};
 use catalog::why::{Absence, Causes, Judge, nearest};
 use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
-use model::{Folded, Index, InstanceId, NodeName, Owner, ServiceName};
+use model::{Folded, Index, InstanceId, NodeName, Owner, ServiceName, Text};
 use options::{Options, Protocol};
-use outcome::{DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, render_instances};
+use outcome::{
+    DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, preferred_zone, render_instances,
+};
 use seams::{NameAnswer, NameQuestion};
 use shapes::{
     CauseShape, ElsewhereShape, Explanation, GoneShape, InstanceShape, ProtocolShape, TraceShape,
@@ -168,6 +170,7 @@ impl Explainer<'_, '_> {
             Some(node) => input.view.service_on(key, &NodeName::new(node))?,
             None => input.view.service(key)?,
         };
+        let preferred_zone = dns.as_ref().and_then(|(_, answer)| preferred_zone(answer.as_ref()));
         let mut dns_outcomes = dns
             .as_mut()
             .map(|(_, answer)| DnsOutcomes::of(answer.as_mut(), self.default_name(query)));
@@ -186,6 +189,7 @@ impl Explainer<'_, '_> {
                 Outcome::Causes(causes)
             }),
             offer,
+            preferred_zone: preferred_zone.clone(),
         });
         let judged: Vec<JudgedInstance<'_>> = judged.collect();
         let count_served = |outcome: for<'j> fn(&'j JudgedInstance<'_>) -> Option<&'j Outcome>| {
@@ -293,7 +297,8 @@ impl Explainer<'_, '_> {
         }
         let listed =
             dns_answer.as_mut().map(|dns_answer| std::mem::take(&mut dns_answer.instances));
-        let judged = self.of_dns(listed.unwrap_or_default())?;
+        let judged =
+            self.of_dns(listed.unwrap_or_default(), preferred_zone(dns_answer.as_ref()).as_ref())?;
         let served = judged.iter().filter(|judged| judged.is_served()).count();
         answer.protocols.push(ProtocolShape::dns(question, dns_answer, served, judged.len()));
         (answer.instances, answer.more_instances) = render_instances(self.input, judged);
@@ -304,6 +309,7 @@ impl Explainer<'_, '_> {
     fn of_dns(
         &self,
         listed: Vec<(NodeName, InstanceId, Causes)>,
+        preferred_zone: Option<&Text>,
     ) -> Result<Vec<JudgedInstance<'_>>, Stop> {
         let (view, tenant) = (self.input.view, self.input.tenant());
         let mut judged = Vec::new();
@@ -318,6 +324,7 @@ impl Explainer<'_, '_> {
                     offer,
                     dns: Some(Outcome::Causes(causes)),
                     http: None,
+                    preferred_zone: preferred_zone.cloned(),
                 });
             }
         }

@@ -487,7 +487,14 @@ impl Names for FixedNames {
             ("n7".into(), (*id).into(), causes)
         });
         let (reason, instances) = (None, instances.collect());
-        Some(NameAnswer { code: "NXDOMAIN", records: 0, reason, absence: self.absence, instances })
+        Some(NameAnswer {
+            code: "NXDOMAIN",
+            records: 0,
+            reason,
+            absence: self.absence,
+            instances,
+            preference: None,
+        })
     }
 
     fn records(&self, _view: &View, _zone: &str) -> Option<Vec<ZoneRecord>> {

@@ -1,5 +1,6 @@
 //! Client agents: processes without a log that hold what is requested from them.
 
+mod availability_zones;
 mod faults;
 mod holding;
 mod lives;

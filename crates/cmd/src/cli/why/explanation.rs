@@ -170,8 +170,12 @@ impl Explanation<'_> {
             write!(f, " ({reason})")?;
         }
         match asked.is_empty() {
-            true => writeln!(f),
-            false => writeln!(f, "  {}", self.colours.faint(asked)),
+            true => writeln!(f)?,
+            false => writeln!(f, "  {}", self.colours.faint(asked))?,
+        }
+        match &protocol["Preference"] {
+            Value::Null => Ok(()),
+            preference => writeln!(f, "        {}", text(preference, "Text")),
         }
     }
 
@@ -190,6 +194,13 @@ impl Explanation<'_> {
         let tags = texts(instance, "Tags");
         if !tags.is_empty() {
             write!(f, ", tags {}", tags.join(" "))?;
+        }
+        if let Some(is_near) = instance["Near"].as_bool() {
+            let distance = if is_near { "near" } else { "far" };
+            match text(instance, "AvailabilityZone").as_ref() {
+                "" => write!(f, ", {distance} (no zone)")?,
+                zone => write!(f, ", {distance} (zone {zone})")?,
+            }
         }
         writeln!(f)?;
         self.registration(f, instance)?;
@@ -348,10 +359,12 @@ mod tests {
         let found = json!({
             "Kind": "service", "Name": evil, "Tag": evil, "Node": evil, "Nearest": evil,
             "Absence": {"Text": evil}, "Elsewhere": {"Nodes": [evil], "Count": 3},
-            "Doors": [{"Door": "dns", "Asked": evil, "Served": 1, "Instances": 2, "Reason": evil}],
+            "Doors": [{"Door": "dns", "Asked": evil, "Served": 1, "Instances": 2, "Reason": evil,
+                       "Preference": {"Text": evil}}],
             "Instances": [{
                 "ID": evil, "Node": evil, "Address": evil, "Port": 80, "Tags": [evil], "Owner": evil,
                 "Registered": {"Index": 9, "Actor": evil, "Door": evil, "Remote": evil},
+                "Near": false, "AvailabilityZone": evil,
                 "Checks": [{"CheckID": evil, "Status": evil}],
                 "Verdicts": [{"Door": evil, "Served": false, "Causes": [
                     {"Text": evil, "Remedy": evil, "Output": format!("{evil}\u{7}"), "Requests": [

@@ -8,7 +8,7 @@ use crate::naming::{Entry, Lookup, RowInput, Rows, Scheme, Served, Subject, Ttl}
 use crate::zone::{Apex, BadDomain};
 use catalog::{Health, Held, Offer, ServiceKey, View};
 use dnswire::Name;
-use model::{Folded, Instance, NodeName, Tenant};
+use model::{Folded, Instance, Node, NodeName, Tenant, Text};
 use std::net::IpAddr;
 
 /// Consul's naming scheme for one datacenter.
@@ -17,6 +17,8 @@ pub(crate) struct Consul {
     config: Config,
     /// The labels `addr.DC`.
     addr: Box<[u8]>,
+    /// The availability zone whose instances are near.
+    preferred_zone: Option<Text>,
 }
 
 /// The domain and, if configured, its second name.
@@ -42,7 +44,8 @@ pub(crate) fn longest_domain(config: &Config) -> usize {
 impl Consul {
     pub fn new(config: &Config, datacenter: &str) -> Consul {
         let addr = labels(&["addr", datacenter], longest_domain(config));
-        Consul { config: config.clone(), addr }
+        let preferred_zone = config.preferred_zone(datacenter).cloned();
+        Consul { config: config.clone(), addr, preferred_zone }
     }
 }
 
@@ -58,8 +61,8 @@ impl Scheme for Consul {
 
     fn rows(&self, of: Subject<'_>, rows: &mut Rows<'_>) {
         // Nodes are found without rows.
-        if let Subject::Instance(_, instance) = of {
-            rows.put(instance.service.fold(), |input| self.entry(input, instance));
+        if let Subject::Instance(node, instance) = of {
+            rows.put(instance.service.fold(), |input| self.entry(input, node, instance));
         }
     }
 
@@ -87,7 +90,7 @@ impl Scheme for Consul {
 }
 
 impl Consul {
-    fn entry<'e>(&self, input: &RowInput<'_>, instance: &'e Instance) -> Entry<'e> {
+    fn entry<'e>(&self, input: &RowInput<'_>, node: &Node, instance: &'e Instance) -> Entry<'e> {
         let (own, is_given) = self.own_addresses(instance);
         let is_own = own.any.is_some();
         let addresses = if is_given { own } else { own.or(&input.node.addresses) };
@@ -100,7 +103,9 @@ impl Consul {
         let srv = self.srv_data(input.node, target, &addresses, weight, instance.port as u16);
         let (tags, ports) = (&instance.tags, &instance.ports);
         let (kinds, served) = (RecordKinds::All, Served::Healthy);
-        Entry { addresses, kinds, target, srv, tags, ports, served, missing: None }
+        let preferred = self.preferred_zone.as_ref();
+        let is_near = preferred.is_some() && preferred == instance.availability_zone(node);
+        Entry { addresses, kinds, target, srv, tags, ports, served, is_near, missing: None }
     }
 
     /// An instance's own addresses, and whether it has a usable one. If not, the node's address is used: also

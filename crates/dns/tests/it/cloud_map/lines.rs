@@ -7,7 +7,7 @@
 //! | `aws namespace KEY NAME [VPC…] [soa=TTL]` | creates it: private if it has a VPC, otherwise public |
 //! | `aws soa KEY TTL`, `aws vpc KEY VPC`, `aws delete KEY` | changes or deletes it |
 //! | `aws service SERVICE [TYPE:TTL…] [weighted] [custom]` | creates it; `update` in place of `service` changes it |
-//! | `aws instance SERVICE ID [KEY=VALUE…]` | registers it; the keys are `v4`, `v6`, `port`, `cname` and `alias` |
+//! | `aws instance SERVICE ID [KEY=VALUE…]` | registers it; keys: `v4`, `v6`, `port`, `cname`, `alias` and `zone` |
 //! | `aws healthy SERVICE ID`, and `unhealthy`, `drain`, `gone` | changes or deregisters it |
 
 use catalog::cloud_map::{Change, service_id};
@@ -118,6 +118,7 @@ fn attribute(word: &str) -> (Text, Text) {
         "port" => attribute::PORT,
         "cname" => attribute::CNAME,
         "alias" => attribute::ALIAS,
+        "zone" => attribute::AVAILABILITY_ZONE,
         other => panic!("unknown key {other}"),
     };
     (key.into(), value.into())

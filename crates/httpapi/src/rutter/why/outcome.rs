@@ -7,7 +7,7 @@ use super::shapes::{CauseShape, InstanceShape, NOT_IN_DNS, Verdict};
 use crate::read::ReadInput;
 use catalog::Offer;
 use catalog::why::{Absence, Causes, MOST_EXPLAINED};
-use model::Folded;
+use model::{Folded, Text};
 use seams::NameAnswer;
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
@@ -27,6 +27,8 @@ pub struct JudgedInstance<'v> {
     pub dns: Option<Outcome>,
     /// The outcome for HTTP, if it is explained.
     pub http: Option<Outcome>,
+    /// The availability zone that the DNS response prefers.
+    pub preferred_zone: Option<Text>,
 }
 
 /// Whether a protocol serves an instance.
@@ -59,6 +61,8 @@ impl JudgedInstance<'_> {
 
     fn shape(self, input: &ReadInput) -> InstanceShape {
         let mut shape = InstanceShape::of(input, &self.offer);
+        let zone = self.offer.instance.availability_zone(self.offer.node);
+        shape.near = self.preferred_zone.map(|preferred| zone == Some(&preferred));
         for (protocol, outcome) in [("dns", self.dns), ("http", self.http)] {
             shape
                 .verdicts
@@ -94,6 +98,11 @@ pub fn render_instances(
     }
     let more = all - rendered.len();
     (rendered, more)
+}
+
+/// The availability zone that a DNS response prefers.
+pub fn preferred_zone(answer: Option<&NameAnswer>) -> Option<Text> {
+    Some(answer?.preference.as_ref()?.availability_zone.clone())
 }
 
 /// The outcomes of instances in DNS.

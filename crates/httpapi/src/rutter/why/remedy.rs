@@ -54,6 +54,7 @@ pub fn text(remedy: &Remedy) -> String {
         }
         Remedy::Resolve(host) => format!("give {host} an address in DNS or /etc/hosts"),
         Remedy::HostName => "register it with an IP address, or query SRV".to_owned(),
+        Remedy::Far => "query SRV, or raise dns_config.prefer_min_instances".to_owned(),
     }
 }
 

@@ -73,7 +73,8 @@ pub fn requests(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Vec<
         | Remedy::Query
         | Remedy::Address(_)
         | Remedy::Resolve(_)
-        | Remedy::HostName => return Vec::new(),
+        | Remedy::HostName
+        | Remedy::Far => return Vec::new(),
     };
     vec![request]
 }

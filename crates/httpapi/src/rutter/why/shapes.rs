@@ -3,7 +3,7 @@
 use super::remedy;
 use super::requests::{RequestShape, requests};
 use crate::read::ReadInput;
-use catalog::why::{Absence, Cause, Causes, Gone, Trace};
+use catalog::why::{Absence, Cause, Causes, Gone, Nearness, Preference, Trace};
 use catalog::{HistoryEntry, Hold, NodeKey, Offer};
 use model::{Check, Index, Instance, NamedPort, Origin, Owner, Row, Status, Timestamp};
 use seams::NameAnswer;
@@ -148,8 +148,38 @@ pub struct ProtocolShape {
     /// Why the response is empty or incomplete.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
+    /// DNS: how the response prefers the agent's availability zone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preference: Option<PreferenceShape>,
     #[serde(skip)]
     pub absence: Option<Absence>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct PreferenceShape {
+    availability_zone: String,
+    near: u32,
+    near_withheld: u32,
+    far: u32,
+    min_instances: u32,
+    spills_over: bool,
+    text: String,
+}
+
+impl PreferenceShape {
+    fn of(preference: &Preference) -> PreferenceShape {
+        let Nearness { near, far, enough } = preference.nearness;
+        PreferenceShape {
+            availability_zone: preference.availability_zone.to_string(),
+            near,
+            near_withheld: preference.near_withheld,
+            far,
+            min_instances: enough,
+            spills_over: preference.nearness.spills_over() && far > 0,
+            text: preference.to_string(),
+        }
+    }
 }
 
 impl ProtocolShape {
@@ -164,6 +194,7 @@ impl ProtocolShape {
             code: "",
             records: None,
             reason: reason.to_owned(),
+            preference: None,
             absence: None,
         }
     }
@@ -185,6 +216,7 @@ impl ProtocolShape {
             code: answer.code,
             records: (!answer.code.is_empty()).then_some(answer.records),
             reason: answer.reason.unwrap_or_default(),
+            preference: answer.preference.as_ref().map(PreferenceShape::of),
             absence: answer.absence,
             ..without_response
         }
@@ -203,6 +235,11 @@ pub struct InstanceShape {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ports: Vec<PortShape>,
     tags: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    availability_zone: Option<String>,
+    /// Whether it is in the zone that DNS prefers, if DNS prefers one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub near: Option<bool>,
     owner: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     registered: Option<TraceShape>,
@@ -224,6 +261,7 @@ impl InstanceShape {
         if shape.address.is_empty() {
             shape.address = offer.node.address.to_string();
         }
+        shape.availability_zone = row.availability_zone(offer.node).map(ToString::to_string);
         shape.registered = Some(TraceShape::of(input.view.trace(row.created)));
         if row.modified != row.created {
             shape.changed = Some(TraceShape::of(input.view.trace(row.modified)));
@@ -257,6 +295,8 @@ impl InstanceShape {
             port: instance.port,
             ports: instance.ports.iter().map(PortShape::of).collect(),
             tags: instance.tags.iter().map(ToString::to_string).collect(),
+            availability_zone: None,
+            near: None,
             owner: owner.to_string(),
             registered: None,
             changed: None,

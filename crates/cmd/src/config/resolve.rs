@@ -2,6 +2,7 @@
 //! this host's name and addresses, which are read if they are not configured.
 
 use super::addresses::{Addresses, addresses, client_addresses};
+use super::http_face::{HttpFace, http_face};
 use super::log::{LogTo, log_to};
 use super::members::{self, Members, members};
 use super::ports::{Ports, check_ports, ports};
@@ -9,7 +10,6 @@ use super::raw::{Raw, RawDns};
 use super::{prefer, recursors};
 use anyhow::{Context, bail, ensure};
 use cluster::Expect;
-use http::header::{HeaderName, HeaderValue};
 use model::{Nanos, Node, NodeName, Text, TextMap};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -113,23 +113,6 @@ pub struct Queries {
     pub max_time: Duration,
     /// How old the data for discovery may be; zero reads from the leader.
     pub discovery_max_stale: Duration,
-}
-
-/// The block `http_config`, and other settings for all requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpFace {
-    /// The networks that may use methods that write; empty for all.
-    pub allow_write_from: Vec<net::Network>,
-    /// Paths with one of these prefixes are rejected.
-    pub block_endpoints: Vec<String>,
-    /// The most bytes of a request's head; `None` for the default.
-    pub max_header_bytes: Option<usize>,
-    /// Headers of all responses.
-    pub response_headers: Vec<(HeaderName, HeaderValue)>,
-    /// Whether `?cached` has an effect.
-    pub use_cache: bool,
-    /// Whether paths with unprintable characters are rejected.
-    pub printable_paths: bool,
 }
 
 /// Consul's minimal session TTL.
@@ -404,30 +387,6 @@ fn positive(name: &str, value: i64) -> anyhow::Result<usize> {
         Ok(value) if value > 0 => Ok(value),
         _ => bail!("{name}={value} must be more than 0"),
     }
-}
-
-fn http_face(raw: &Raw) -> anyhow::Result<HttpFace> {
-    let typed = &raw.http_config;
-    let networks = typed.allow_write_http_from.iter().flatten();
-    let allow_write_from: Result<_, _> = networks.map(|text| text.parse()).collect();
-    let mut response_headers = Vec::new();
-    for (name, value) in typed.response_headers.iter().flatten() {
-        let header = HeaderName::try_from(name.as_str());
-        let header = header.with_context(|| format!("http_config.response_headers.{name}"))?;
-        let value = HeaderValue::try_from(value.as_str());
-        let value = value.with_context(|| format!("http_config.response_headers.{name}"))?;
-        response_headers.push((header, value));
-    }
-    // In Consul, 0 and negative numbers mean the default limit.
-    let given = typed.max_header_bytes.and_then(|bytes| usize::try_from(bytes).ok());
-    Ok(HttpFace {
-        allow_write_from: allow_write_from.context("http_config.allow_write_http_from")?,
-        block_endpoints: typed.block_endpoints.clone().unwrap_or_default(),
-        max_header_bytes: given.filter(|bytes| *bytes > 0),
-        response_headers,
-        use_cache: typed.use_cache.unwrap_or(true),
-        printable_paths: !raw.disable_http_unprintable_char_filter.unwrap_or(false),
-    })
 }
 
 /// Parses a duration as Go does.

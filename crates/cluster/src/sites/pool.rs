@@ -88,11 +88,9 @@ impl ServerWan {
     /// Brings the list of datacenters up to date, and returns the members of the others.
     fn look(&self, wan: &Gossip) -> Vec<Member> {
         let members = Arc::clone(&wan.members().borrow());
-        let order = order::by_distance(
-            &members,
-            self.own_name(),
-            (*wan.coordinate().borrow(), &wan.coordinates()),
-        );
+        // Not borrowed any longer than this: gossip replaces it under the lock that `coordinates` takes.
+        let here = *wan.coordinate().borrow();
+        let order = order::by_distance(&members, self.own_name(), (here, &wan.coordinates()));
         self.sites.update(&members, &order);
         let mut hasher = DefaultHasher::new();
         members.iter().for_each(|it| (it.address, &it.tags, it.status as u8).hash(&mut hasher));

@@ -445,7 +445,7 @@ mod tests {
         let mut output = Output { name, ready: Some(ready), lines, line: Vec::new() };
         output.take(b"==> rutter agent running!\nports: http=127.0.0.2:8500 dns=127.0.0.2:8600 ");
         assert!(ports.try_recv().is_err());
-        output.take(b"server=127.0.0.2:41 gossip=127.0.0.2:42\n");
+        output.take(b"server=127.0.0.2:41 gossip=127.0.0.2:42 wan=127.0.0.2:43\n");
         let line = ports.try_recv().expect("complete");
         let server = Server::read("n2".into(), "7".into(), &line).expect("all ports");
         assert_eq!((server.http.port(), server.dns.port()), (8500, 8600));

@@ -361,6 +361,8 @@ async fn pieces_are_made_only_as_fast_as_the_client_reads() {
     let made = || running.polls.load(Ordering::SeqCst);
     let (mut client, status) = read_status(&running, "/pieces").await;
     assert_eq!(status, "HTTP/1.1 200");
+    // Otherwise the kernel enlarges it for a fast reader, on some machines to 32 MB.
+    socket2::SockRef::from(&client).set_recv_buffer_size(1 << 20).unwrap();
     take(&mut client, 200).await.unwrap();
     // The client stops reading and is disconnected. The sockets' buffers hold a few megabytes.
     let given_up = async {

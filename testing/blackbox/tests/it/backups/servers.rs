@@ -105,7 +105,9 @@ fn refuses_a_restore(cluster: &Cluster) -> Result<()> {
     let id = fs::read_to_string(first.data().join("node-id"))?;
     let archive = save(second)?;
     eventually("a refusal by the first server", || {
-        first.cli().output(&["operator", "raft", "transfer-leader", "-id", id.trim()])?;
+        if first.leader()? != first.server_address() {
+            first.cli().output(&["operator", "raft", "transfer-leader", "-id", id.trim()])?;
+        }
         let response = second.client().put("/v1/snapshot", &archive)?;
         assert_eq!(response.status, 500, "it was restored");
         ensure!(

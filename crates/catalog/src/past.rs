@@ -1,13 +1,16 @@
 //! Past states, which are restored by undoing the recent history.
 
+use crate::entry::HistoryLimits;
 use crate::keys::KvRowKey;
 use crate::state::State;
 use crate::tables::Rows;
 use crate::tables::history::PastRow;
 use crate::tables::kv::Values;
-use model::Index;
+use crate::{Holdings, View};
+use model::{Index, KvEntry, Row, Timestamp};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 /// The digest of a past value of a key. History keeps it instead of the value, to find out whether the value changed.
@@ -26,6 +29,13 @@ impl ValueDigest {
         let mut hash = [0; 16];
         hash.copy_from_slice(&digest[..16]);
         ValueDigest { hash, size: value.len() as u64 }
+    }
+}
+
+impl fmt::Display for ValueDigest {
+    /// The hash in hexadecimal digits, which are the first of those that `sha256sum` prints.
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:032x}", u128::from_be_bytes(self.hash))
     }
 }
 
@@ -75,6 +85,46 @@ impl State {
         }
         past.state.index = index;
         Ok(past)
+    }
+}
+
+impl View {
+    /// The view after the entry at `index`, with the history until then; the error is the available range. It has the
+    /// present tokens and rules, so that no right returns that was withdrawn.
+    pub fn at(&self, index: Index) -> Result<View, Window> {
+        let PastView { mut state, mut digests } = self.state().as_of(index)?;
+        for (later, _) in self.state().history.entries.range(Index(index.0 + 1)..) {
+            state.history.entries.remove(later);
+        }
+        digests.retain(|key, digest| {
+            let present = self.state().kv.get(key).map(|row| &row.value);
+            let known = present.filter(|value| {
+                value.len() as u64 == digest.size && ValueDigest::of(value) == *digest
+            });
+            let Some((value, row)) = known.zip(state.kv.get(key)) else { return digest.size > 0 };
+            let claim = KvEntry { value: Arc::clone(value), ..row.claim.clone() };
+            let row = Row { claim, owner: row.owner.clone(), ..**row };
+            Values::put(&mut state, key, Some(Arc::new(row)));
+            false
+        });
+        state.acl = Arc::clone(&self.state().acl);
+        Ok(self.replaced_by(state).without_values(digests))
+    }
+
+    /// The index of the state that was valid at a time; `None` if that is before the history.
+    pub fn index_at_time(&self, time: Timestamp) -> Option<Index> {
+        let history = &self.state().history;
+        if time >= self.time() {
+            return Some(self.index());
+        }
+        let last = history.entries.iter().rev().find(|(_, entry)| entry.time <= time);
+        // Before the first entry of all, the catalog was empty.
+        last.map(|(index, _)| *index).or((history.dropped == Index(0)).then_some(Index(0)))
+    }
+
+    /// The limits of the history; `None` on a client agent, which does not get them.
+    pub fn history_limits(&self) -> Option<HistoryLimits> {
+        matches!(self.holdings(), Holdings::Everything).then_some(self.state().history.limits)
     }
 }
 

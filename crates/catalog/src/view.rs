@@ -7,6 +7,7 @@
 use crate::acl::Acl;
 use crate::interest::{Held, Holdings, Interest, NotHeld};
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::past::ValueDigest;
 use crate::state::{ServiceMark, State, TableIndexes};
 use crate::tables::owners::Owned;
 use crate::transaction::{Failure, Operation, Shown};
@@ -14,6 +15,7 @@ use model::{
     Check, Folded, Index, Instance, KvEntry, KvKey, Node, NodeId, NodeName, Owner, Row, Session,
     SessionId, Status, Tenant, Timestamp,
 };
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -24,6 +26,8 @@ pub struct View {
     state: State,
     acl: Acl,
     holdings: Holdings,
+    /// In a past view, the keys whose values history has not kept.
+    lost_values: Option<Arc<BTreeMap<KvRowKey, ValueDigest>>>,
 }
 
 /// Keys with their values, in byte order.
@@ -105,7 +109,21 @@ impl View {
 
     /// A view of another state with the same access control and holdings.
     pub fn replaced_by(&self, state: State) -> View {
-        View { state, acl: self.acl, holdings: self.holdings.clone() }
+        View { state, acl: self.acl, holdings: self.holdings.clone(), lost_values: None }
+    }
+
+    pub(crate) fn without_values(self, digests: BTreeMap<KvRowKey, ValueDigest>) -> View {
+        View { lost_values: Some(Arc::new(digests)), ..self }
+    }
+
+    /// Whether it was restored from the history.
+    pub fn is_past(&self) -> bool {
+        self.lost_values.is_some()
+    }
+
+    /// The digest of a key's value, if this is a past view that no longer knows the value itself.
+    pub fn lost_value(&self, key: &KvRowKey) -> Option<ValueDigest> {
+        self.lost_values.as_ref()?.get(key).copied()
     }
 
     /// The tables.

@@ -103,7 +103,7 @@ impl Names for Live {
                 .one_query(view, &current, &request(query))
                 .map_or_else(|_| Arc::clone(&current), Arc::new),
             // The target of a host name is in other rows.
-            Lookup::Rows { key, .. } if asked.passing => encoder
+            Lookup::Rows { key, .. } if asked.passing || view.is_past() => encoder
                 .one_service(view, scheme, &String::from_utf8_lossy(key))
                 .map_or_else(|_| Arc::new(encoder.empty()), Arc::new),
             _ => Arc::clone(&current),

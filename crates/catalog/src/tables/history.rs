@@ -7,7 +7,7 @@ use crate::entry::HistoryLimits;
 use crate::keys::KvRowKey;
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
-use crate::tables::Before;
+use crate::tables::{Before, RowKey};
 use imbl::OrdMap;
 use model::{Author, Index, KvEntry, Row, Timestamp};
 use std::sync::Arc;
@@ -42,6 +42,16 @@ pub(crate) struct History {
     pub bytes: u64,
     /// The last entry that was dropped. The state at this and every later index can be restored.
     pub dropped: Index,
+}
+
+impl PastRow {
+    /// The table and the key.
+    pub fn key(&self) -> RowKey {
+        match self {
+            PastRow::Row(before) => before.key(),
+            PastRow::Kv(key, _) => RowKey::Kv(key.clone()),
+        }
+    }
 }
 
 impl HistoryEntry {
@@ -89,10 +99,12 @@ impl History {
         self.entries.insert(index, Arc::new(entry));
     }
 
-    /// Drops the oldest entries until all limits are met.
+    /// Drops the oldest entries until all limits are met. The newest of those that are too old stays: its time says
+    /// since when the state after it was valid.
     pub fn trim(&mut self, now: Timestamp) {
         while let Some((index, entry)) = self.entries.get_min() {
-            let old = entry.time.0.saturating_add(self.limits.age_ms) <= now.0;
+            let is_old = |it: &HistoryEntry| it.time.0.saturating_add(self.limits.age_ms) <= now.0;
+            let old = is_old(entry) && self.entries.values().nth(1).is_some_and(|it| is_old(it));
             let many = self.entries.len() as u64 > self.limits.entries;
             if !old && !many && self.bytes <= self.limits.bytes {
                 break;
@@ -168,7 +180,7 @@ mod tests {
         check_kept(limits(10_000, 8 << 20, 3_600_000), 10);
         check_kept(limits(4, 8 << 20, 3_600_000), 4);
         check_kept(limits(10_000, 600, 3_600_000), 2);
-        check_kept(limits(10_000, 8 << 20, 5_000), 5);
+        check_kept(limits(10_000, 8 << 20, 5_000), 6);
         check_kept(limits(0, 8 << 20, 3_600_000), 0);
     }
 

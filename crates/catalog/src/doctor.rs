@@ -1,0 +1,262 @@
+//! Finds registrations that are accepted but cannot work as they are meant to.
+//!
+//! Consul accepts almost anything, and so must we. These rules read only the catalog; those about DNS and about clocks
+//! are in the HTTP API, which has both.
+
+use crate::timeline::{Subject, Version};
+use crate::{Authorizer, Held, Interest, Offer, View};
+use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+/// How long a new check may be without a result, besides its interval. Agents delay the first run at random.
+const FIRST_RESULT_MS: u64 = 60_000;
+
+/// The output of a TTL check whose last report had none, or that never had a report.
+const EXPIRED: &str = "TTL expired";
+
+/// Something that is wrong, or may be.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Finding {
+    /// How certain it is that clients are affected.
+    pub severity: Severity,
+    /// The rule, as a word for programs.
+    pub kind: &'static str,
+    /// The service, if it is about one.
+    pub service: String,
+    /// The node, if it is about one.
+    pub node: String,
+    /// The id of the instance, if it is about one.
+    pub instance: String,
+    /// What is wrong.
+    pub text: String,
+    /// What to do.
+    pub advice: &'static str,
+}
+
+/// How certain it is that clients are affected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// They are.
+    Problem,
+    /// It may be intended, or end by itself.
+    Note,
+}
+
+impl Finding {
+    /// A problem that is about nothing in particular yet.
+    pub fn new(kind: &'static str, text: impl Into<String>, advice: &'static str) -> Finding {
+        let [service, node, instance] = Default::default();
+        let (severity, text) = (Severity::Problem, text.into());
+        Finding { severity, kind, service, node, instance, text, advice }
+    }
+
+    /// The same as a note, if the condition holds.
+    pub fn note_if(self, is_note: bool) -> Finding {
+        Finding { severity: if is_note { Severity::Note } else { self.severity }, ..self }
+    }
+
+    fn of(self, row: &Instance) -> Finding {
+        let (service, node) = (row.service.to_string(), row.node.to_string());
+        Finding { service, node, instance: row.id.to_string(), ..self }
+    }
+}
+
+/// Examines the instances and checks that a token may read.
+pub fn examine(view: &View, rights: &Authorizer, now: Timestamp) -> Held<Vec<Finding>> {
+    let tenant = rights.tenant();
+    view.require(Interest::Registry(tenant))?;
+    let nodes = view.nodes(tenant)?.value;
+    let is_one_machine =
+        nodes.iter().all(|node| node.address.is_empty() || is_local(&node.address));
+    let mut findings = Vec::new();
+    for key in view.service_keys(tenant)? {
+        let mut offers = view.service(key)?;
+        offers.retain(|offer| {
+            rights.instance_read(offer.instance)
+                && view.served_instead(tenant, offer.instance).is_none()
+        });
+        for offer in &offers {
+            let found = [address(offer, is_one_machine), port(offer.instance)];
+            findings.extend(found.into_iter().flatten().map(|it| it.of(offer.instance)));
+        }
+        findings.extend(duplicates(&offers));
+    }
+    findings.extend(checks(view, tenant, rights, now)?);
+    Ok(findings)
+}
+
+fn address_of<'v>(offer: &Offer<'v>) -> &'v str {
+    match offer.instance.address.as_str() {
+        "" => offer.node.address.as_str(),
+        own => own,
+    }
+}
+
+/// Whether an address means the machine of the client that uses it.
+fn is_local(address: &str) -> bool {
+    let name = address.trim_end_matches('.').rsplit('.').next().unwrap_or_default();
+    let ip = address.parse::<IpAddr>().map(|ip| ip.to_canonical());
+    ip.is_ok_and(|ip| ip.is_loopback()) || name.eq_ignore_ascii_case("localhost")
+}
+
+fn is_host_name(address: &str) -> bool {
+    let name = address.strip_suffix('.').unwrap_or(address);
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    // `10.0.0.256` is a mistyped IP address.
+    let is_number = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    name.len() <= 253 && name.split('.').all(is_label) && !is_number
+}
+
+fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
+    const ADVICE: &str = "register an IP address or a host name that other machines reach";
+    let (row, address) = (offer.instance, address_of(offer));
+    let ip = address.parse::<IpAddr>().ok();
+    let (kind, text) = match () {
+        () if !row.socket_path.is_empty() => return None,
+        // An instance of Cloud Map may consist of attributes alone.
+        () if address.is_empty() && row.cloud_map.is_some() => return None,
+        () if address.is_empty() => ("address", "neither it nor its node has an address".into()),
+        () if is_local(address) && is_one_machine => {
+            let text = format!(
+                "{address} is a loopback address, which works only while all clients are on this machine"
+            );
+            let note = Finding::new("loopback", text, ADVICE).note_if(true);
+            return Some(note).filter(|_| !row.address.is_empty());
+        }
+        () if is_local(address) => (
+            "loopback",
+            format!("{address} is a loopback address: each client connects to its own machine"),
+        ),
+        () if ip.is_some_and(|ip| ip.is_unspecified()) => {
+            ("address", format!("{address} is an address to listen on, not one to connect to"))
+        }
+        () if ip.is_none() && !is_host_name(address) => {
+            ("address", format!("{address:?} is neither an IP address nor a host name"))
+        }
+        () => return None,
+    };
+    Some(Finding::new(kind, text, ADVICE))
+}
+
+fn port(row: &Row<Instance>) -> Option<Finding> {
+    const ADVICE: &str = "register the port on which it listens";
+    match row.port {
+        1..=65535 => None,
+        0 if !row.socket_path.is_empty() => None,
+        // Tasks without ports and instances of Cloud Map without SRV records are usual.
+        0 => Some(
+            Finding::new("port", "it has port 0, to which no client can connect", ADVICE)
+                .note_if(row.mesos.is_some() || row.cloud_map.is_some()),
+        ),
+        port => {
+            Some(Finding::new("port", format!("port {port} is not between 1 and 65535"), ADVICE))
+        }
+    }
+}
+
+/// The instances of one service that have the endpoint of an earlier one.
+fn duplicates(offers: &[Offer<'_>]) -> Vec<Finding> {
+    let mut first: BTreeMap<_, &Instance> = BTreeMap::new();
+    let mut findings = Vec::new();
+    for offer in offers.iter().filter(|offer| offer.instance.port != 0) {
+        let (row, address): (&Instance, _) = (offer.instance, address_of(offer));
+        let host = address.parse::<IpAddr>().map_err(|_| address.to_ascii_lowercase());
+        let machine = is_local(address).then(|| row.node.fold());
+        let other = *first.entry((host, row.port, machine)).or_insert(row);
+        if !address.is_empty() && !std::ptr::eq(other, row) {
+            let text = format!(
+                "{} on {} has the same address {address} and port {}, so that endpoint gets a larger share",
+                other.id, other.node, row.port
+            );
+            findings.push(Finding::new("duplicate", text, "deregister one of them").of(row));
+        }
+    }
+    findings
+}
+
+fn checks(view: &View, tenant: Tenant, rights: &Authorizer, now: Timestamp) -> Held<Vec<Finding>> {
+    let mut findings = Vec::new();
+    let all = view.checks(tenant)?.value.into_iter();
+    let readable = all.filter(|check| {
+        rights.node_read(check.node.as_str())
+            && (check.instance.is_empty() || rights.service_read(check.service.as_str()))
+    });
+    // The history is read once, and only if an expired check needs it.
+    let mut never_reported = None;
+    for check in readable {
+        let id = check.id.as_str();
+        let is_critical = check.status == Status::Critical;
+        let finding = if check.owner == Owner::http() && has_probe(check) {
+            let text = format!(
+                "check {id:?} never runs: it is registered in the catalog, and stays {}",
+                check.status
+            );
+            Finding::new("check", text, "register it with the agent of its node")
+        } else if is_critical && is_without_result(check) {
+            let text =
+                format!("check {id:?} has had no result since it was registered, and is critical");
+            Finding::new("check", text, "see that its agent runs it, or that its program reports")
+                .note_if(is_new(view, check, now))
+        } else if is_critical && check.output == EXPIRED {
+            if never_reported.is_none() {
+                never_reported = Some(always_critical(view, tenant)?);
+            }
+            let key = (check.node.fold(), check.id.fold());
+            if never_reported.as_ref().and_then(|all| all.get(&key)) != Some(&true) {
+                continue;
+            }
+            let text = format!("check {id:?} has never had a report, and its TTL has expired");
+            Finding::new("check", text, "let its program report to /v1/agent/check/pass/ID")
+        } else {
+            continue;
+        };
+        let (service, instance) = (check.service.to_string(), check.instance.to_string());
+        findings.push(Finding { service, node: check.node.to_string(), instance, ..finding });
+    }
+    Ok(findings)
+}
+
+/// Whether its definition describes something to run.
+fn has_probe(check: &Check) -> bool {
+    check.definition.as_deref().is_some_and(|it| {
+        [&it.http, &it.tcp, &it.udp, &it.grpc, &it.h2ping].iter().any(|target| !target.is_empty())
+            || !it.script_args.is_empty()
+    })
+}
+
+/// Maintenance and draining are checks without results too, whose ids begin with `_`.
+fn is_without_result(check: &Row<Check>) -> bool {
+    check.modified == check.created
+        && check.output.is_empty()
+        && !check.id.as_str().starts_with('_')
+}
+
+fn is_new(view: &View, check: &Row<Check>, now: Timestamp) -> bool {
+    let interval = lang::duration::parse(&check.interval).unwrap_or(0);
+    let entry = view.state().history.entries.get(&check.created);
+    entry.is_some_and(|entry| now.0 < entry.time.after(Nanos(interval)).0 + FIRST_RESULT_MS)
+}
+
+/// For the checks whose registration is in the history: whether they have been critical ever since.
+fn always_critical(view: &View, tenant: Tenant) -> Held<BTreeMap<(Folded, Folded), bool>> {
+    let (mut has_passed, mut found) = (BTreeSet::new(), BTreeMap::new());
+    for change in view.changes_of(&Subject::Registry(tenant), Index(0))? {
+        let Some(Version::Check(check)) = &change.after else { continue };
+        let key = (check.node.fold(), check.id.fold());
+        if check.status != Status::Critical {
+            has_passed.insert(key.clone());
+        }
+        if change.before.is_none() {
+            let is_unreported = !has_passed.contains(&key);
+            found.entry(key).or_insert(is_unreported);
+        }
+    }
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,275 @@
+//! The changes of the recent history, each with the row before and after it.
+//!
+//! History has only the rows before each entry. The row after it is the one before the next entry that changed it, or
+//! the present one, so the history is read from its end.
+
+mod version;
+
+pub use version::Version;
+
+use crate::tables::RowKey;
+use crate::{Held, HistoryEntry, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
+use model::{Folded, Index, Instance, NodeName, Tenant};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The rows whose changes are wanted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Subject {
+    /// Nodes, instances, checks, keys, sessions, prepared queries and config entries.
+    Everything(Tenant),
+    /// Nodes, instances and checks.
+    Registry(Tenant),
+    /// The instances of a service, perhaps only those on one node, with their nodes and all checks that apply to them.
+    Service(ServiceKey, Option<Folded>),
+    /// A node with its instances and checks.
+    Node(NodeKey),
+    /// One key.
+    Key(KvRowKey),
+    /// The keys with a prefix.
+    Prefix(KvRowKey),
+    /// All sessions.
+    Sessions(Tenant),
+}
+
+/// What an entry did to one row. At least one of the versions exists.
+#[derive(Debug, Clone)]
+pub struct Change {
+    /// The index of the entry.
+    pub index: Index,
+    /// Its author and time.
+    pub entry: Arc<HistoryEntry>,
+    /// The row before it; `None` if it created the row.
+    pub before: Option<Version>,
+    /// The row after it; `None` if it removed the row.
+    pub after: Option<Version>,
+    /// The row's identity.
+    pub row: RowId,
+}
+
+/// Identifies a row among those of all tables.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RowId(RowKey);
+
+impl Change {
+    /// The row after the entry, or the removed one.
+    pub fn latest(&self) -> &Version {
+        self.after.as_ref().or(self.before.as_ref()).expect("a change has a version")
+    }
+}
+
+impl Subject {
+    /// The rows that a client agent must hold for it.
+    pub fn interest(&self) -> Interest {
+        match self {
+            Subject::Everything(_) => Interest::Everything,
+            Subject::Registry(tenant) => Interest::Registry(*tenant),
+            // An instance may have moved to another service.
+            Subject::Service(key, _) => Interest::Registry(key.tenant),
+            Subject::Node(key) => Interest::Node(key.clone()),
+            Subject::Key(key) => Interest::Key(key.clone()),
+            Subject::Prefix(prefix) => Interest::Kv(prefix.clone()),
+            Subject::Sessions(tenant) => Interest::Sessions(*tenant),
+        }
+    }
+
+    /// The keys that are touched when it changes.
+    pub fn watches(&self) -> Vec<crate::Watch> {
+        match self {
+            Subject::Service(key, _) => Interest::Service(key.clone()).watches(),
+            other => other.interest().watches(),
+        }
+    }
+
+    /// Whether a row with this key can belong to it.
+    fn may_have(&self, row: &RowKey) -> bool {
+        let on_node = match row {
+            RowKey::Node(key) => Some((key.tenant, &key.node)),
+            RowKey::Instance(key) => Some((key.tenant, &key.node)),
+            RowKey::Check(key) => Some((key.tenant, &key.node)),
+            _ => None,
+        };
+        match (self, row) {
+            (Subject::Service(key, only), _) => on_node.is_some_and(|(tenant, node)| {
+                tenant == key.tenant && only.as_ref().is_none_or(|only| only == node)
+            }),
+            (Subject::Node(key), _) => on_node == Some((key.tenant, &key.node)),
+            (Subject::Key(wanted), RowKey::Kv(key)) => key == wanted,
+            (Subject::Prefix(prefix), RowKey::Kv(key)) => key.is_below(prefix),
+            (Subject::Sessions(wanted), RowKey::Session((tenant, _))) => tenant == wanted,
+            (Subject::Everything(wanted), RowKey::Kv(key)) => key.tenant == *wanted,
+            (Subject::Everything(wanted), RowKey::ConfigEntry(key)) => key.tenant == *wanted,
+            (
+                Subject::Everything(wanted),
+                RowKey::Session((tenant, _)) | RowKey::Query((tenant, _)),
+            ) => tenant == wanted,
+            (Subject::Everything(wanted) | Subject::Registry(wanted), _) => {
+                on_node.is_some_and(|(of, _)| of == *wanted)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl View {
+    /// The changes of a subject after the index `since`, the newest entry first.
+    pub fn changes_of(
+        &self,
+        subject: &Subject,
+        since: Index,
+    ) -> Held<impl Iterator<Item = Change> + use<'_>> {
+        self.require(subject.interest())?;
+        self.require(Interest::History)?;
+        let since = if self.last_change(subject)? > since { since } else { self.index() };
+        let mut walk = Walk::new(self, subject.clone());
+        let entries = self.state().history.entries.range(Index(since.0.saturating_add(1))..).rev();
+        Ok(entries.flat_map(move |(index, entry)| walk.undo(*index, entry)))
+    }
+
+    /// An index after which a subject has not changed.
+    pub fn last_change(&self, subject: &Subject) -> Held<Index> {
+        let tables = self.tables();
+        Ok(match subject {
+            Subject::Service(key, _) => self.service_mark(key)?.health,
+            Subject::Node(key) => self.node(key)?.index.max(tables.checks),
+            Subject::Key(key) => self.kv(key)?.index,
+            Subject::Prefix(_) => tables.kv,
+            Subject::Sessions(_) => tables.sessions,
+            Subject::Registry(_) => tables.nodes.max(tables.services).max(tables.checks),
+            Subject::Everything(_) => self.index(),
+        })
+    }
+
+    /// The rows of a subject that differ from those at the index `since`, each with its last change. `before` is the
+    /// row at that index.
+    pub fn difference(&self, subject: &Subject, since: Index) -> Held<Vec<Change>> {
+        let mut rows: BTreeMap<RowId, Change> = BTreeMap::new();
+        for change in self.changes_of(subject, since)? {
+            match rows.get_mut(&change.row) {
+                Some(later) => later.before = change.before,
+                None => drop(rows.insert(change.row.clone(), change)),
+            }
+        }
+        let differs = |change: &Change| match (&change.before, &change.after) {
+            (Some(before), Some(after)) => !before.has_content_of(after),
+            (before, after) => before.is_some() || after.is_some(),
+        };
+        Ok(rows.into_values().filter(differs).collect())
+    }
+
+    /// The present rows of a subject; none for those that have all instances.
+    pub fn rows_in(&self, subject: &Subject) -> Held<Vec<(RowId, Version)>> {
+        self.require(subject.interest())?;
+        let instance = |tenant, row: &Instance| NodeKey::new(tenant, &row.node).instance(&row.id);
+        let check = |tenant, node: &NodeName, id| NodeKey::new(tenant, node).check(id);
+        let mut keys = Vec::new();
+        match subject {
+            Subject::Service(service, _) => {
+                let tenant = service.tenant;
+                for row in self.state().instances_of_service(service) {
+                    keys.push(RowKey::Node(NodeKey::new(tenant, &row.node)));
+                    keys.push(RowKey::Instance(instance(tenant, row)));
+                    let checks = self.checks_for(tenant, row);
+                    keys.extend(checks.map(|it| RowKey::Check(check(tenant, &it.node, &it.id))));
+                }
+            }
+            Subject::Node(node) => {
+                let (instances, checks) = (self.instances_on(node)?, self.checks_on(node)?.value);
+                keys.push(RowKey::Node(node.clone()));
+                keys.extend(instances.iter().map(|row| RowKey::Instance(node.instance(&row.id))));
+                keys.extend(checks.iter().map(|row| RowKey::Check(node.check(&row.id))));
+            }
+            Subject::Key(key) => keys.push(RowKey::Kv(key.clone())),
+            Subject::Prefix(prefix) => keys.extend(
+                self.kv_below(prefix, None)
+                    .map(|(key, _)| RowKey::Kv(KvRowKey { key: key.clone(), ..*prefix })),
+            ),
+            Subject::Sessions(tenant) => {
+                let sessions = self.sessions(*tenant)?.value;
+                keys.extend(sessions.iter().map(|row| RowKey::Session((*tenant, row.id))));
+            }
+            Subject::Everything(_) | Subject::Registry(_) => {}
+        }
+        let keys: BTreeSet<RowKey> = keys.into_iter().filter(|key| subject.may_have(key)).collect();
+        let with_version = |key| Version::present(self, &key).map(|version| (RowId(key), version));
+        Ok(keys.into_iter().filter_map(with_version).collect())
+    }
+}
+
+/// Reads the history backwards.
+struct Walk<'v> {
+    view: &'v View,
+    subject: Subject,
+    /// The rows as they were before the entries that were read.
+    earlier: BTreeMap<RowKey, Option<Version>>,
+    /// The instances that the subject's service had then; found when the first entry is read.
+    instances: Option<BTreeSet<InstanceKey>>,
+}
+
+impl<'v> Walk<'v> {
+    fn new(view: &'v View, subject: Subject) -> Walk<'v> {
+        Walk { view, subject, earlier: BTreeMap::new(), instances: None }
+    }
+
+    /// The changes of the next older entry.
+    fn undo(&mut self, index: Index, entry: &Arc<HistoryEntry>) -> Vec<Change> {
+        // An entry may write a row several times; its first record is the row before the entry.
+        let mut first = BTreeMap::new();
+        for row in &entry.rows {
+            let key = row.key();
+            if self.subject.may_have(&key) {
+                first.entry(key).or_insert(row);
+            }
+        }
+        let mut changes = Vec::new();
+        for (key, row) in first {
+            let before = Version::past(row);
+            let after = self.earlier.insert(key.clone(), before.clone());
+            let after = after.unwrap_or_else(|| Version::present(self.view, &key));
+            if before.is_some() || after.is_some() {
+                let (entry, row) = (Arc::clone(entry), RowId(key));
+                changes.push(Change { index, entry, before, after, row });
+            }
+        }
+        self.keep_those_of_service(&mut changes);
+        changes
+    }
+
+    /// A node and its own checks belong to a service while it has an instance there.
+    fn keep_those_of_service(&mut self, changes: &mut Vec<Change>) {
+        let Subject::Service(service, _) = &self.subject else { return };
+        let instances = self.instances.get_or_insert_with(|| {
+            let rows = self.view.state().instances_of_service(service);
+            rows.map(|row| NodeKey::new(service.tenant, &row.node).instance(&row.id)).collect()
+        });
+        let is_of_service = |version: &Option<Version>| {
+            let name = version.as_ref().and_then(Version::service);
+            name.is_some_and(|name| Folded::same(name, service.service.as_str()))
+        };
+        let mut created = Vec::new();
+        for change in changes.iter() {
+            match &change.row.0 {
+                RowKey::Instance(key) if is_of_service(&change.before) => {
+                    instances.insert(key.clone());
+                }
+                RowKey::Instance(key) => created.push(key.clone()),
+                _ => {}
+            }
+        }
+        let has_instance = |node: NodeKey| {
+            let first = instances.range(InstanceKey::of_node(&node)..).next();
+            first.is_some_and(|key| key.node_key() == node)
+        };
+        changes.retain(|change| match &change.row.0 {
+            RowKey::Node(node) => has_instance(node.clone()),
+            RowKey::Check(key) if change.latest().service().is_none() => {
+                has_instance(key.node_key())
+            }
+            _ => is_of_service(&change.before) || is_of_service(&change.after),
+        });
+        created.iter().for_each(|key| _ = instances.remove(key));
+    }
+}
+
+#[cfg(test)]
+mod tests;

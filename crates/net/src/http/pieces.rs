@@ -4,7 +4,7 @@
 //! previous ones. So a response of any length needs memory for two or three pieces, and the data that it is
 //! made from is held no longer than [`Limits::answer_time`].
 
-use super::response_budget::ResponseBudget;
+use super::response_budget::{Reservation, ResponseBudget};
 use super::{Limit, Limits, Traffic};
 use bytes::Bytes;
 use hyper::body::{Body as Frames, Frame, SizeHint};
@@ -26,6 +26,12 @@ pub trait PieceSource: Send {
 
     /// Whether the rest cannot be made. The connection is then closed, so that the client sees an incomplete response.
     fn has_failed(&self) -> bool {
+        false
+    }
+
+    /// Whether the next piece is small and may take any time. No space is reserved for such a piece, because thousands
+    /// of clients may wait for one.
+    fn waits(&self) -> bool {
         false
     }
 }
@@ -162,6 +168,13 @@ impl SendLimits {
         self.longest.min(self.grace + earned)
     }
 
+    /// Waits for space for a piece.
+    async fn reserve(&self) -> Result<Reservation> {
+        // By then, a client that does not read at all has been disconnected.
+        let room = timeout(2 * self.grace, self.answers.reserve(self.client, PIECE)).await;
+        room.map_err(|_| self.disconnect(Limit::Answers, "too many responses are being sent"))
+    }
+
     fn disconnect(&self, limit: Limit, reason: &str) -> Error {
         self.traffic.refuse(limit);
         Error::new(ErrorKind::TimedOut, reason)
@@ -187,16 +200,19 @@ impl Transfer {
                 limits.disconnect(Limit::WriteTime, "the client reads the response too slowly")
             );
         }
-        let room = limits.answers.reserve(limits.client, PIECE);
-        // By then, a client that does not read at all has been disconnected.
-        let Ok(room) = timeout(2 * limits.grace, room).await else {
-            return Err(limits.disconnect(Limit::Answers, "too many responses are being sent"));
+        let room = match self.source.waits() {
+            true => None,
+            // Boxed, so that clients that wait need no memory for it.
+            false => Some(Box::pin(limits.reserve()).await?),
         };
         let Some((bytes, source)) = self.source.next().await else { return Ok(None) };
         if source.has_failed() {
             return Err(Error::other("the rest of the response cannot be made"));
         }
-        let bytes = room.fill(bytes);
+        let bytes = match room {
+            Some(room) => room.fill(bytes),
+            None => bytes,
+        };
         self.sent += bytes.len() as u64;
         self.since = Some(Instant::now());
         Ok(Some((bytes, Transfer { source, ..self })))

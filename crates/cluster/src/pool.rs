@@ -40,6 +40,12 @@ impl GossipPool for Pool {
         }))
     }
 
+    fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, String>)>> {
+        Box::pin(async move {
+            self.0.clocks().await.into_iter().map(|(member, ahead)| (member.name, ahead)).collect()
+        })
+    }
+
     fn coordinate(&self) -> model::Coordinate {
         convert(self.0.coordinate().borrow().unwrap_or_default())
     }

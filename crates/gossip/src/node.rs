@@ -141,7 +141,13 @@ impl Gossip {
         self.shell.send_to_all(request).await
     }
 
-    /// Sets what answers such requests; only the first call counts.
+    /// By how many milliseconds the clock of each member that is alive is at least ahead of this node's; negative if it
+    /// is behind.
+    pub async fn clocks(&self) -> Vec<(Member, Result<i64, String>)> {
+        self.shell.read_clocks().await
+    }
+
+    /// Sets what answers the requests of [`Gossip::request_all`]; only the first call counts.
     pub fn answer_with(&self, answerer: Answerer) {
         self.shell.answerer.get_or_init(|| answerer);
     }

@@ -63,6 +63,10 @@ pub trait GossipPool: Send + Sync {
     /// a wrong length.
     fn keys(&self, change: Option<(KeyAction, &[u8])>) -> Option<BoxFuture<'_, KeyReport>>;
 
+    /// By how many milliseconds the clock of each member that is alive is at least ahead of this node's, or why that is
+    /// not known.
+    fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, String>)>>;
+
     /// The network coordinate of this node; the origin before it has measured anything.
     fn coordinate(&self) -> Coordinate;
 

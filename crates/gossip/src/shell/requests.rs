@@ -1,4 +1,4 @@
-//! Requests of the node's user to all members, over TCP. This crate does not interpret them.
+//! Requests of the node's user to all members, over TCP. This crate interprets only that for the time.
 
 use super::Shell;
 use crate::member::Member;
@@ -8,11 +8,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::timeout;
 
 /// How long a member may take.
 const MEMBER_TIME: Duration = Duration::from_secs(10);
+
+/// The request for the time of a member, which this crate answers itself.
+const CLOCK: &[u8] = b"clock";
 
 /// A member's response, or why there is none.
 pub type Answered = Result<Vec<u8>, String>;
@@ -23,26 +26,34 @@ pub type Answerer =
 
 impl Shell {
     pub(crate) async fn send_to_all(self: &Arc<Self>, body: Vec<u8>) -> Vec<(Member, Answered)> {
-        let send = move |node: Arc<Shell>, member: Member| {
-            let body = body.clone();
-            async move {
-                if member.id == node.id {
-                    return node.execute_for_user(body).await;
-                }
-                match timeout(MEMBER_TIME, node.send_request(member.address, body)).await {
-                    Ok(Ok(answered)) => answered,
-                    Ok(Err(ReadError::Io(error)))
-                        if error.kind() == io::ErrorKind::UnexpectedEof =>
-                    {
-                        Err("it closed the connection; if its version is older, upgrade it"
-                            .to_owned())
-                    }
-                    Ok(Err(error)) => Err(format!("no response from {}: {error}", member.address)),
-                    Err(_) => Err("no response in time".to_owned()),
-                }
-            }
+        self.for_each(self.alive(), move |node, member| node.send_to(member, body.clone())).await
+    }
+
+    pub(crate) async fn read_clocks(self: &Arc<Self>) -> Vec<(Member, Result<i64, String>)> {
+        let read = async |node: Arc<Shell>, member| {
+            let sent = wall_clock_ms();
+            let response = node.send_to(member, CLOCK.to_vec()).await;
+            let time =
+                response.ok().and_then(|bytes| bytes.try_into().ok()).map(i64::from_be_bytes);
+            let time = time.ok_or("it does not respond, or its version is older")?;
+            // The member has read its clock at some moment during the exchange.
+            Ok(time.saturating_sub(time.max(sent).min(wall_clock_ms())))
         };
-        self.for_each(self.alive(), send).await
+        self.for_each(self.alive(), read).await
+    }
+
+    async fn send_to(self: Arc<Self>, member: Member, body: Vec<u8>) -> Answered {
+        if member.id == self.id {
+            return self.execute_for_user(body).await;
+        }
+        match timeout(MEMBER_TIME, self.send_request(member.address, body)).await {
+            Ok(Ok(answered)) => answered,
+            Ok(Err(ReadError::Io(error))) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Err("it closed the connection; if its version is older, upgrade it".to_owned())
+            }
+            Ok(Err(error)) => Err(format!("no response from {}: {error}", member.address)),
+            Err(_) => Err("no response in time".to_owned()),
+        }
     }
 
     async fn send_request(&self, to: SocketAddr, body: Vec<u8>) -> Result<Answered, ReadError> {
@@ -68,6 +79,14 @@ impl Shell {
     }
 
     async fn execute_for_user(&self, body: Vec<u8>) -> Answered {
+        if body == CLOCK {
+            return Ok(wall_clock_ms().to_be_bytes().to_vec());
+        }
         self.answerer.get().ok_or("it is still starting")?(body).await
     }
+}
+
+fn wall_clock_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

@@ -101,7 +101,8 @@ impl Caller {
     }
 }
 
-fn now() -> model::Timestamp {
+/// The time on this machine's clock.
+pub fn now() -> model::Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     model::Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

@@ -41,6 +41,8 @@ pub enum Content {
     Text(Bytes),
     /// Content with this `Content-Type`.
     Typed(&'static str, Bytes),
+    /// JSON that is sent as it is, because many clients get the same; with whether it is compressed.
+    Encoded(Bytes, bool),
     /// Content without a known end, which is sent as it comes. It is plain text unless a header has its type.
     Stream(Stream),
     /// No content and no `Content-Type`.
@@ -134,13 +136,13 @@ impl Answer {
         match &self.content {
             Content::Json(body) | Content::Text(body) | Content::Typed(_, body) => body.len(),
             Content::Long(list) => list.size(),
-            Content::Stream(_) | Content::Nothing => 0,
+            Content::Encoded(..) | Content::Stream(_) | Content::Nothing => 0,
         }
     }
 
     /// Whether the content can be sent as it is, or in pieces, without indenting or compressing all of it.
     pub fn is_ready_to_send(&self, encoding: Encoding) -> bool {
-        if matches!(self.content, Content::Long(_)) {
+        if matches!(self.content, Content::Long(_) | Content::Encoded(..)) {
             return true;
         }
         let indents = encoding.pretty && matches!(self.content, Content::Json(_));
@@ -149,12 +151,14 @@ impl Answer {
 
     /// Encodes the response. Small ones are not compressed.
     pub fn finish(self, encoding: Encoding, cache: &ResponseCache) -> Response {
+        let has_own_type = matches!(self.content, Content::Stream(_))
+            && self.headers.iter().any(|(name, _)| name == header::CONTENT_TYPE);
         let (kind, body, is_compressed) = self.content.finish(encoding, cache);
         let mut response = Response::new(body);
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.reserve(self.headers.len() + 4);
-        if let Some(kind) = kind {
+        if let Some(kind) = kind.filter(|_| !has_own_type) {
             headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
         }
         headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
@@ -178,6 +182,9 @@ impl Content {
             Content::Json(text) => (JSON, text, encoding),
             Content::Long(list) => {
                 return (Some(JSON), Body::pieces(list.send(encoding)), encoding.gzip);
+            }
+            Content::Encoded(text, is_compressed) => {
+                return (Some(JSON), Body::whole(text), is_compressed);
             }
             Content::Stream(stream) => return (Some(TEXT), stream.take(), false),
             Content::Text(text) => (TEXT, text, plain),
@@ -230,7 +237,8 @@ pub fn accepts_gzip(request: &HeaderMap) -> bool {
     })
 }
 
-fn compressed(body: &[u8]) -> Bytes {
+/// A text in gzip.
+pub fn compressed(body: &[u8]) -> Bytes {
     let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
     let written = encoder.write_all(body).and_then(|()| encoder.finish());
     Bytes::from(written.expect("writing to memory does not fail"))

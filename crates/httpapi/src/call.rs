@@ -7,13 +7,14 @@ use crate::dialect::{Dialect, Hints};
 use crate::events::Events;
 use crate::face::Mounted;
 use crate::jwt::KeySets;
-use crate::problem::Problem;
+use crate::problem::{Problem, Stop};
+use crate::read::ReadOutput;
 use crate::recent::Recent;
 use crate::routes::Endpoint;
-use crate::scheduler::{RequestInfo, Scheduler};
+use crate::scheduler::{OnOverload, RequestInfo, Scheduler, Work};
 use crate::target::Query;
 use bytes::Bytes;
-use catalog::{Authorizer, Command, Outcome, Reply, Token};
+use catalog::{Authorizer, Command, Outcome, Reply, Token, View};
 use http::HeaderValue;
 use jiff::Timestamp;
 use lang::filter::Filter;
@@ -43,6 +44,8 @@ pub struct Shared {
     pub issuer_keys: KeySets,
     /// The cache of rendered responses and rows.
     pub cache: ResponseCache,
+    /// The lists that open web pages got in this second.
+    pub overviews: crate::overviews::Overviews,
     /// What the quotas of tokens use.
     pub quotas: crate::access::quotas::Quotas,
     /// Cancelled at shutdown, so that waiting requests end.
@@ -160,6 +163,30 @@ impl Call {
             origin: self.dialect().origin(),
             remote: Text::from(self.request.peer.to_string()),
             request: Text::new(self.id.to_str().unwrap_or_default()),
+        }
+    }
+
+    /// Evaluates a function that examines much of a view, with a permit, and obtains the rows that it lacks. While it
+    /// waits for the permit, `find_made` may find the result of another request.
+    pub async fn search(
+        &self,
+        mut view: Arc<View>,
+        find_made: impl Fn() -> Option<ReadOutput>,
+        function: impl Fn(&View) -> Result<ReadOutput, Stop>,
+    ) -> Result<ReadOutput, Problem> {
+        let work =
+            Work { request_info: self.request_info(), auth: None, is_list: false, is_search: true };
+        let mut fetches = 0;
+        loop {
+            let found =
+                self.scheduler.evaluate(work, OnOverload::Reject, &find_made, |_| function(&view));
+            let missing = match found.await {
+                Ok(found) => return Ok(found),
+                Err(Stop::Problem(problem)) => return Err(problem),
+                Err(Stop::NotHeld(missing)) => seams::next_fetch(missing, fetches)?,
+            };
+            view = self.here().reader.hold(missing, self.context.settings.hold_limit).await?;
+            fetches += 1;
         }
     }
 

@@ -173,6 +173,8 @@ pub struct Settings {
     /// How far behind the leader reads of the catalog and of health may be by default. Zero means that the
     /// leader is contacted.
     pub discovery_max_stale: Duration,
+    /// The path of the web page, with a slash at each end; `None` if it is disabled.
+    pub ui_path: Option<String>,
     /// The agent's own tokens, and what else it decides about access.
     pub access: crate::AccessSettings,
 }
@@ -210,6 +212,7 @@ impl Default for Settings {
             block_endpoints: Vec::new(),
             allow_write_from: Vec::new(),
             discovery_max_stale: Duration::ZERO,
+            ui_path: None,
             access: crate::AccessSettings::default(),
         }
     }

@@ -148,7 +148,10 @@ mod tests {
         let patterns: Vec<_> = ROUTES.iter().filter(searches).map(|route| route.pattern).collect();
         assert_eq!(
             patterns,
-            ["audit", "quotas", "digest", "why/"].map(|it| format!("/v1/rutter/{it}"))
+            "audit blame blame/ diff diff/ history history/ quotas digest why/"
+                .split(' ')
+                .map(|it| format!("/v1/rutter/{it}"))
+                .collect::<Vec<_>>()
         );
     }
 

@@ -75,6 +75,7 @@ pub fn serve(
         dialects: mounted,
         scheduler: Scheduler::default(),
         recent: Recent::default(),
+        overviews: Default::default(),
         quotas: Default::default(),
         issuer_keys: KeySets::default(),
         since: Timestamp::now(),

@@ -5,7 +5,7 @@
 //! query evaluates the same function again. Consul's API is in `consul`, with a file for each family of
 //! endpoints, and our own endpoints are in `rutter`.
 //!
-//! Decisions 0005, 0011, 0012, 0020.
+//! Decisions 0005, 0011, 0012, 0020, 0032.
 
 mod access;
 mod admission;
@@ -25,6 +25,7 @@ mod long;
 pub mod mesos_dns;
 mod meters;
 mod metrics;
+mod overviews;
 mod problem;
 mod read;
 mod recent;
@@ -34,6 +35,7 @@ mod rutter;
 mod scheduler;
 mod target;
 mod templates;
+mod ui;
 
 pub use access::audit::AuditLog;
 pub use access::{AccessSettings, DownPolicy};
@@ -46,3 +48,4 @@ pub use face::{Listener, Server};
 pub use jwt::parse_all as parse_jwt;
 pub use meters::Meters;
 pub use metrics::Metrics;
+pub use read::At;

@@ -137,6 +137,11 @@ impl Problem {
         Problem::Invalid(text.into())
     }
 
+    /// The request is about a past that is no longer known.
+    pub fn gone(text: impl Into<String>) -> Problem {
+        Problem::Own { status: StatusCode::GONE, code: "", text: text.into() }
+    }
+
     /// The token lacks a right.
     pub fn denied(right: &'static str, name: &str) -> Problem {
         Problem::Denied { right, name: name.to_owned(), denial: None }

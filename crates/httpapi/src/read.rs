@@ -6,6 +6,14 @@
 //! consistency. An unchanged result keeps its index, so that changes of unrelated rows do not affect it. The
 //! exception is an empty list of keys, see [`Body::NothingBelow`].
 
+mod follow;
+mod options;
+mod past;
+
+pub use follow::Follower;
+pub use options::ReadOptions;
+pub use past::{At, time_text};
+
 use crate::answer::{Answer, Content};
 use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache, WaiterGroup};
 use crate::call::Call;
@@ -105,75 +113,6 @@ impl Read {
     }
 }
 
-/// How a read is evaluated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReadOptions {
-    /// The required consistency; `None` for the view that this node has.
-    pub consistency: Option<Consistency>,
-    /// How far this node may be behind the leader if `consistency` is `None`. If it is further behind, the
-    /// leader is contacted. `None` for no limit.
-    pub most_behind: Option<Duration>,
-    /// Waits for a result with a newer index than this; 0 does not wait.
-    pub index: u64,
-    /// The longest time to wait.
-    pub wait: Duration,
-    /// Whether the client accepts a cached response. Without a leader it gets this node's view.
-    pub cached: bool,
-}
-
-impl Default for ReadOptions {
-    /// Consistent with the leader, without waiting.
-    fn default() -> ReadOptions {
-        ReadOptions {
-            consistency: Some(Consistency::Default),
-            most_behind: None,
-            index: 0,
-            wait: Duration::ZERO,
-            cached: false,
-        }
-    }
-}
-
-impl ReadOptions {
-    /// A view that is as up to date as required.
-    pub async fn view(&mut self, reader: &dyn Reader) -> Result<Arc<View>, ReadError> {
-        if self.cached && self.consistency.is_some() && reader.is_complete() {
-            if let Some(view) = confirmed(reader).await {
-                return Ok(view);
-            }
-            self.consistency = None;
-        }
-        if self.consistency.is_none() && !self.accepts_view_of(reader) {
-            // From now on this is a default read, as in Consul, and the response says so.
-            self.consistency = Some(Consistency::Default);
-        }
-        match self.consistency {
-            None => Ok(reader.view()),
-            Some(consistency) => reader.current(consistency).await,
-        }
-    }
-
-    /// Whether this node's own view is sufficient for a stale read.
-    fn accepts_view_of(&self, reader: &dyn Reader) -> bool {
-        reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().1 <= most)
-    }
-
-    /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
-    pub fn contact(&self, reader: &dyn Reader) -> (bool, Duration) {
-        match self.consistency {
-            None => reader.contact(),
-            // The leader has just confirmed it.
-            Some(_) => (true, Duration::ZERO),
-        }
-    }
-}
-
-/// The current view; `None` without a leader, at once if that is known.
-async fn confirmed(reader: &dyn Reader) -> Option<Arc<View>> {
-    let (has_leader, _) = reader.contact();
-    if has_leader { reader.current(Consistency::Default).await.ok() } else { None }
-}
-
 /// How requests for a read are parsed, and how its result is sent. The defaults are for an API without
 /// blocking queries that reads this node's own datacenter.
 pub trait ReadFormat: Send + Sync {
@@ -220,16 +159,21 @@ pub trait ReadFormat: Send + Sync {
 }
 
 /// Responds to a read, and waits for a change if the request has an index.
-pub async fn answer(call: Box<Call>, read: &Read) -> Answer {
+pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
     let options = match read.format.options(&call) {
         Ok(options) => options,
         Err(problem) => return call.dialect().refuse(&problem),
     };
-    let mut request = ReadRequest { call, read, options, on_overload: OnOverload::Reject };
+    call.hints.searches |= options.at.is_some();
+    let mut request = ReadRequest::new(call, read, options);
     let access = match read.format.access(&request.call).cloned() {
         Ok(access) => access,
         Err(problem) => return request.failed(&problem),
     };
+    if let Some(at) = options.at {
+        // Boxed, so that the futures of blocking queries stay small.
+        return Box::pin(request.answer_at(at, &*access.reader)).await;
+    }
     match request.wait(&*access.reader).await {
         Ok(found) => {
             let better = match read.format.elsewhere(&request.call) {
@@ -246,10 +190,10 @@ pub async fn answer(call: Box<Call>, read: &Read) -> Answer {
 /// lease is valid, and the response is cached or was small the last time. Returns all other requests.
 pub fn answer_at_once(call: Box<Call>, read: &Read) -> Result<Answer, Box<Call>> {
     let Ok(options) = read.format.options(&call) else { return Err(call) };
-    if options.index > 0 || read.format.elsewhere(&call).is_some() {
+    if options.index > 0 || options.at.is_some() || read.format.elsewhere(&call).is_some() {
         return Err(call);
     }
-    let request = ReadRequest { call, read, options, on_overload: OnOverload::Reject };
+    let request = ReadRequest::new(call, read, options);
     request.answer_at_once().ok_or(request.call)
 }
 
@@ -292,9 +236,15 @@ struct ReadRequest<'d> {
     /// What happens if there is no permit. A request that has waited for a change is not rejected because of a
     /// full queue.
     on_overload: OnOverload,
+    /// The index of the view of the last evaluation.
+    evaluated_at: Index,
 }
 
-impl ReadRequest<'_> {
+impl<'d> ReadRequest<'d> {
+    fn new(call: Box<Call>, read: &'d Read, options: ReadOptions) -> ReadRequest<'d> {
+        ReadRequest { call, read, options, on_overload: OnOverload::Reject, evaluated_at: Index(0) }
+    }
+
     fn answer_at_once(&self) -> Option<Answer> {
         let call = &self.call;
         let reader = &*self.read.format.access(call).ok()?.reader;
@@ -441,7 +391,9 @@ impl ReadRequest<'_> {
     ) -> Result<(ReadOutput, Index), Problem> {
         let since = reader.marks().map_or(0, Marks::shown);
         let view = self.options.view(reader).await?;
-        self.evaluate_at(view, since, reader).await
+        let (found, at) = self.evaluate_at(view, since, reader).await?;
+        self.evaluated_at = at;
+        Ok((found, at))
     }
 
     /// Takes the result from the cache or evaluates the read, and obtains data that this node does not have.
@@ -516,7 +468,9 @@ impl ReadRequest<'_> {
         since: u64,
         reader: &dyn Reader,
     ) -> ReadOutput {
-        let Some(marks) = reader.marks() else { return found };
+        let Some(marks) = reader.marks().filter(|_| self.options.at.is_none()) else {
+            return found;
+        };
         if !matches!(found.body, Body::Json(_) | Body::Long(_)) {
             return found;
         }
@@ -561,8 +515,12 @@ impl ReadRequest<'_> {
         if auth.is_unknown() && !self.call.dialect().is_open(self.call.endpoint) {
             return Err(Problem::Unverified(Unverified::Unknown).into());
         }
-        let input = ReadInput { view, auth: &auth, call: &self.call };
-        (self.read.evaluate)(&input)
+        let evaluate =
+            |view| (self.read.evaluate)(&ReadInput { view, auth: &auth, call: &self.call });
+        match self.options.at {
+            None => evaluate(view),
+            Some(at) => evaluate(&at.view(view)?),
+        }
     }
 
     fn found(&self, found: ReadOutput, reader: &dyn Reader) -> Answer {

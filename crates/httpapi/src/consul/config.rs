@@ -83,7 +83,7 @@ fn to_read(kind: &str) -> Option<(Resource, &'static str)> {
 }
 
 /// Whether a token may read an entry.
-pub(super) fn may_read(auth: &Authorizer, kind: &str, name: &str) -> bool {
+pub fn may_read(auth: &Authorizer, kind: &str, name: &str) -> bool {
     to_read(kind).is_none_or(|(resource, _)| allows(auth, resource, name, Access::Read))
 }
 

@@ -5,7 +5,7 @@
 mod below;
 
 use super::names::check_key;
-use super::shapes::{KvPair, to_text};
+use super::shapes::{KvPair, KvPairIn, to_text};
 use crate::answer::{Answer, json};
 use crate::call::Call;
 use crate::long::{self, List};
@@ -45,8 +45,14 @@ pub fn get(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let found = input.view.kv(&row)?;
     let body = match found.value {
         None => Body::Absent,
+        Some(_) if query.has("raw") && input.view.lost_value(&row).is_some() => {
+            let text = "the value has changed since, and history keeps only its size and hash; read them without ?raw";
+            return Err(Problem::gone(text).into());
+        }
         Some(entry) if query.has("raw") => Body::Raw(Bytes::copy_from_slice(&entry.value)),
-        Some(entry) => Body::Json(json(&[KvPair(&row.key, entry)])),
+        Some(entry) => {
+            Body::Json(json(&[KvPairIn(KvPair(&row.key, entry), input.view, row.tenant)]))
+        }
     };
     Ok(ReadOutput { body, index: found.index, watches: vec![Watch::Kv(row)], filtered: false })
 }

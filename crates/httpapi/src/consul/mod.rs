@@ -101,7 +101,7 @@ impl Dialect for Consul {
     }
 
     fn takes_datacenter(&self, endpoint: crate::routes::Endpoint) -> bool {
-        const OF_A_DATACENTER: [&str; 18] = [
+        const OF_A_DATACENTER: [&str; 24] = [
             "acl/",
             "catalog/",
             "config",
@@ -120,6 +120,12 @@ impl Dialect for Consul {
             "rutter/why/",
             "rutter/digest",
             "rutter/audit",
+            "rutter/blame",
+            "rutter/diff",
+            "rutter/doctor",
+            "rutter/history",
+            "rutter/overview/",
+            "rutter/stream/",
         ];
         const OF_ALL: [&str; 2] = ["operator/keyring", "coordinate/datacenters"];
         let path = endpoint.pattern.trim_start_matches("/v1/");

@@ -55,4 +55,8 @@ impl PieceSource for Monitor {
             Some((Bytes::from(lines), self as Box<dyn PieceSource>))
         })
     }
+
+    fn waits(&self) -> bool {
+        true
+    }
 }

@@ -4,7 +4,7 @@
 
 use crate::call::Call;
 use crate::problem::Problem;
-use crate::read::ReadOptions;
+use crate::read::{At, ReadOptions};
 use crate::routes::Guard;
 use crate::target::Query;
 use catalog::why::Terms;
@@ -127,7 +127,29 @@ pub fn read_options(call: &Call) -> Result<ReadOptions, Problem> {
         (false, false) => Some(Consistency::Default),
     };
     let wait = limit_wait(call, wait);
-    Ok(ReadOptions { consistency, most_behind, index, wait, cached })
+    Ok(ReadOptions { consistency, most_behind, index, wait, cached, at: at(call)? })
+}
+
+/// `at`, for the endpoints that read only rows of which history is kept.
+fn at(call: &Call) -> Result<Option<At>, Problem> {
+    const WITH_HISTORY: [&str; 12] = [
+        "catalog/",
+        "config/",
+        "connect/intentions",
+        "health/",
+        "internal/ui/",
+        "kv/",
+        "query",
+        "session/",
+        "rutter/blame",
+        "rutter/diff",
+        "rutter/history",
+        "rutter/why/",
+    ];
+    let Some(text) = call.query.given("at") else { return Ok(None) };
+    let path = call.endpoint.pattern.trim_start_matches("/v1/");
+    let has_history = WITH_HISTORY.iter().any(|prefix| path.starts_with(prefix));
+    has_history.then(|| At::of_parameter("at", text)).transpose()
 }
 
 /// Consul's name for the consistency.

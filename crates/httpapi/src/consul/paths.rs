@@ -58,7 +58,21 @@ pub fn route(routes: &Routes, context: &Context, request: &Request) -> Routing {
     }
     match routes.find(path) {
         PathMatch::MissingSlash => Routing::Bare(redirect(method, &format!("{path}/"), query)),
-        PathMatch::None => Routing::Refused(not_found(path, method)),
+        PathMatch::None => match settings.ui_path.as_deref() {
+            Some(page) if page.strip_suffix('/') == Some(path) => {
+                Routing::Bare(redirect(method, page, query))
+            }
+            Some(page) if path == "/" && page != "/" => {
+                Routing::Refused(redirect_with(StatusCode::MOVED_PERMANENTLY, method, page, ""))
+            }
+            Some(page) if path.starts_with(page) && !path.starts_with("/v1/") => {
+                Routing::Refused(match settings.blocks(&decoded) {
+                    true => error::answer(&Problem::Blocked),
+                    false => crate::ui::file(page, &request.head),
+                })
+            }
+            _ => Routing::Refused(not_found(path, method)),
+        },
         PathMatch::Endpoint(endpoint, rest) => {
             let matched = parse_query(settings, &decoded, query)
                 .and_then(|query| match_endpoint(settings, endpoint, rest, request, query));
@@ -148,8 +162,12 @@ fn not_allowed(route: &Route, method: &Method) -> Answer {
     answer.with(ALLOW, allow)
 }
 
-/// A redirect as Go writes it: with an HTML page for GET, and without a body for other methods.
 fn redirect(method: &Method, path: &str, query: &str) -> Answer {
+    redirect_with(StatusCode::TEMPORARY_REDIRECT, method, path, query)
+}
+
+/// A redirect as Go writes it: with an HTML page for GET, and without a body for other methods.
+fn redirect_with(status: StatusCode, method: &Method, path: &str, query: &str) -> Answer {
     let target = match query {
         "" => path.to_owned(),
         query => format!("{path}?{query}"),
@@ -157,10 +175,10 @@ fn redirect(method: &Method, path: &str, query: &str) -> Answer {
     let Ok(location) = HeaderValue::from_str(&target) else {
         return Answer::new(StatusCode::BAD_REQUEST, Content::Nothing);
     };
-    let status = StatusCode::TEMPORARY_REDIRECT;
+    let reason = status.canonical_reason().unwrap_or_default();
     let answer = match *method == Method::GET {
         true => {
-            let page = format!("<a href=\"{}\">Temporary Redirect</a>.\n\n", escaped(&target));
+            let page = format!("<a href=\"{}\">{reason}</a>.\n\n", escaped(&target));
             Answer::new(status, Content::Typed("text/html; charset=utf-8", page.into()))
         }
         false => Answer::new(status, Content::Nothing),

@@ -6,6 +6,8 @@
 use super::proxy::Block;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use catalog::{KvRowKey, View};
+use model::Tenant;
 use model::{
     Behavior, Check, CheckDefinition, Instance, KvEntry, KvKey, Locality, NamedPort, Nanos, Node,
     Opaque, Row, ServiceAddress, Session, Text, TextMap, Weights,
@@ -421,6 +423,30 @@ impl Serialize for KvPair<'_> {
         }
         indexes(&mut map, row)?;
         map.end()
+    }
+}
+
+/// A key as a view has it. A past view may have only the digest of its value.
+pub struct KvPairIn<'v>(pub KvPair<'v>, pub &'v View, pub Tenant);
+
+impl Serialize for KvPairIn<'_> {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Lost<'a> {
+            #[serde(flatten)]
+            pair: &'a KvPair<'a>,
+            value_size: u64,
+            value_hash: String,
+        }
+        let KvPairIn(pair, view, tenant) = self;
+        let key = || KvRowKey { tenant: *tenant, key: pair.0.clone() };
+        match view.is_past().then(|| view.lost_value(&key())).flatten() {
+            None => pair.serialize(to),
+            Some(lost) => {
+                Lost { pair, value_size: lost.size, value_hash: lost.to_string() }.serialize(to)
+            }
+        }
     }
 }
 

@@ -5,13 +5,17 @@ pub mod allow_join;
 mod complaints;
 pub mod converge;
 pub mod digest;
+mod doctor;
 pub mod drain;
 pub mod ecs_events;
 mod health;
+mod history;
+mod overview;
 mod rows;
 mod secure;
 pub mod sinks;
 pub mod sources;
+mod stream;
 pub mod vips;
 pub mod why;
 
@@ -34,6 +38,11 @@ const DIGEST: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, digest
 const AUDIT: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access::audit) };
 const QUOTAS: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access::quotas) };
 
+/// They read the history.
+const HISTORY: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::history) };
+const DIFF: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::diff) };
+const BLAME: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::blame) };
+
 const SINK_PAGE: Handler = Handler::Act(|call| Box::pin(sinks::page(call)));
 
 /// Our own endpoints.
@@ -44,6 +53,35 @@ pub static ROUTES: &[Route] = &[
         &[(Put, Handler::Act(|call| Box::pin(allow_join::allow_join(call))))],
     ),
     Route::new("/v1/rutter/audit", Class::Bulk, &[(Get, Handler::Read(AUDIT))]),
+    Route::new("/v1/rutter/blame", Class::Bulk, &[(Get, Handler::Read(BLAME))]),
+    Route::new("/v1/rutter/blame/", Class::Bulk, &[(Get, Handler::Read(BLAME))]),
+    Route::new("/v1/rutter/diff", Class::Bulk, &[(Get, Handler::Read(DIFF))]),
+    Route::new("/v1/rutter/diff/", Class::Bulk, &[(Get, Handler::Read(DIFF))]),
+    Route::new("/v1/rutter/history", Class::Bulk, &[(Get, Handler::Read(HISTORY))]),
+    Route::new("/v1/rutter/history/", Class::Bulk, &[(Get, Handler::Read(HISTORY))]),
+    Route::new(
+        "/v1/rutter/history-limits",
+        Class::Read,
+        &[
+            (Get, Handler::Act(|call| Box::pin(history::limits::get(call)))),
+            (Put, Handler::Act(|call| Box::pin(history::limits::put(call)))),
+        ],
+    ),
+    Route::new(
+        "/v1/rutter/doctor",
+        Class::Bulk,
+        &[(Get, Handler::Wait(|call| Box::pin(doctor::doctor(call))))],
+    ),
+    Route::new(
+        "/v1/rutter/overview/",
+        Class::Bulk,
+        &[(Get, Handler::Wait(|call| Box::pin(overview::overview(call))))],
+    ),
+    Route::new(
+        "/v1/rutter/stream/",
+        Class::Read,
+        &[(Get, Handler::Wait(|call| Box::pin(stream::stream(call))))],
+    ),
     Route::new("/v1/rutter/quotas", Class::Bulk, &[(Get, Handler::Read(QUOTAS))]),
     Route::new(
         "/v1/rutter/converge",

@@ -10,7 +10,7 @@ mod outcome;
 mod quoting;
 mod remedy;
 mod requests;
-mod shapes;
+pub(super) mod shapes;
 mod subject;
 
 use crate::consul::catalog::{datacenter, may_read};
@@ -247,7 +247,8 @@ impl Explainer<'_, '_> {
         answer.node = node.to_owned();
         answer.tag = self.options.tag.clone().unwrap_or_default();
         let key = NodeKey::new(tenant, &NodeName::new(node));
-        if self.options.includes(Protocol::Dns) {
+        // DNS has the addresses of nodes only as they are now.
+        if self.options.includes(Protocol::Dns) && !input.view.is_past() {
             let own = input.call.context.names.as_ref().and_then(|names| names.of_node(node));
             let (question, dns_answer) = name
                 .map(str::to_owned)
@@ -267,7 +268,9 @@ impl Explainer<'_, '_> {
             return Ok(answer);
         }
         answer.registered = Some(TraceShape::of(input.view.trace(row.created)));
-        answer.owner = row.owner.to_string();
+        (answer.owner, answer.address) = (row.owner.to_string(), row.address.to_string());
+        let checks = input.view.node_checks(&key).take(shapes::MOST_CHECKS);
+        answer.checks = checks.map(|check| shapes::CheckShape::of(check)).collect();
         // Names that differ only in case are the same service.
         let mut services: BTreeMap<ServiceKey, &ServiceName> = BTreeMap::new();
         for instance in input.view.instances_on(&key)? {
@@ -335,7 +338,7 @@ impl Explainer<'_, '_> {
     fn unsynced(&self, key: &ServiceKey) -> (Vec<InstanceShape>, usize) {
         let ReadInput { view, call, auth } = self.input;
         let datacenters = &call.context.datacenters;
-        if !datacenter(self.input).eq_ignore_ascii_case(datacenters.own()) {
+        if view.is_past() || !datacenter(self.input).eq_ignore_ascii_case(datacenters.own()) {
             return (Vec::new(), 0);
         }
         let node = &call.context.identity.node_name;

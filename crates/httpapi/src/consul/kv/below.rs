@@ -2,7 +2,7 @@
 //! key.
 
 use crate::answer::append;
-use crate::consul::shapes::{KvPair, to_text};
+use crate::consul::shapes::{KvPair, KvPairIn, to_text};
 use crate::long::{List, Position};
 use crate::read::ReadInput;
 use catalog::{Authorizer, KvRowKey, View};
@@ -101,7 +101,9 @@ impl List for Below {
                 out.push(b',');
             }
             match self.returns {
-                Return::Pairs => append(out, &KvPair(key, row)),
+                Return::Pairs => {
+                    append(out, &KvPairIn(KvPair(key, row), &self.view, self.prefix.tenant))
+                }
                 Return::Names { .. } => append(out, &name),
             }
             let rows = before + 1;

@@ -18,7 +18,7 @@ pub enum Protocol {
 /// The parameters.
 #[derive(Debug)]
 pub struct Options {
-    /// The name.
+    /// The name in the path, or `service`, which has no other meaning.
     pub name: String,
     /// `node`: only instances on this node.
     pub node: Option<String>,
@@ -92,7 +92,9 @@ impl Options {
             return Err(Problem::bad("Invalid tag: one at a time"));
         }
         Ok(Options {
-            name: input.name("name")?,
+            name: query
+                .given("service")
+                .map_or_else(|| input.name("name"), |name| Ok(name.to_owned()))?,
             node: query.given("node").map(str::to_owned),
             tag: tag.map(str::to_owned),
             passing: params::passing(query)?,

@@ -2,10 +2,10 @@
 
 use super::remedy;
 use super::requests::{RequestShape, requests};
-use crate::read::ReadInput;
+use crate::read::{ReadInput, time_text};
 use catalog::why::{Absence, Cause, Causes, Gone, Nearness, Preference, Trace};
 use catalog::{HistoryEntry, Hold, NodeKey, Offer};
-use model::{Check, Index, Instance, NamedPort, Origin, Owner, Row, Status, Timestamp};
+use model::{Check, Index, Instance, NamedPort, Origin, Owner, Row, Status};
 use seams::NameAnswer;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub const NOT_IN_DNS: &str = "DNS cannot carry this name";
 
 /// The most checks of an instance that are listed. Those that do not pass come first.
-const MOST_CHECKS: usize = 50;
+pub const MOST_CHECKS: usize = 50;
 
 /// The longest output of a check. Longer ones are cut off, because checks of a node are repeated for each of
 /// its instances.
@@ -44,6 +44,9 @@ pub struct Explanation {
     pub node: String,
     /// The index of the view.
     pub index: u64,
+    /// The node of the agent that responds, if it is in this datacenter and the caller may read it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    agent: String,
     /// Why there are no instances.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub absence: Option<AbsenceShape>,
@@ -59,6 +62,12 @@ pub struct Explanation {
     /// For a node: its owner.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub owner: String,
+    /// For a node: its address.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub address: String,
+    /// For a node: its own checks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckShape>,
     /// The rights that tokens lack for its instances.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<super::denied::DeniedShape>,
@@ -82,7 +91,12 @@ pub struct Explanation {
 
 impl Explanation {
     pub fn new(kind: &'static str, name: &str, input: &ReadInput) -> Explanation {
+        let own = input.call.context.identity.node_name.as_str();
+        let is_named = input.call.site.is_none() && input.auth.node_read(own);
         Explanation {
+            agent: if is_named { own.to_owned() } else { String::new() },
+            address: String::new(),
+            checks: Vec::new(),
             kind,
             name: name.to_owned(),
             tag: String::new(),
@@ -319,7 +333,7 @@ struct HoldShape {
 
 impl HoldShape {
     fn of(hold: &Hold) -> HoldShape {
-        let (since, until) = (written(hold.since), written(hold.until));
+        let (since, until) = (time_text(hold.since), time_text(hold.until));
         let text = format!(
             "{} no longer lists it and many other instances; it is kept until {until}, or until two more \
              reads confirm the loss",
@@ -344,7 +358,7 @@ impl PortShape {
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct CheckShape {
+pub struct CheckShape {
     #[serde(rename = "CheckID")]
     id: String,
     /// Whether it is a check of the node.
@@ -352,6 +366,7 @@ struct CheckShape {
     status: String,
     output: String,
     since: TraceIndex,
+    owner: String,
 }
 
 /// The index of a check's last change.
@@ -359,13 +374,14 @@ struct CheckShape {
 struct TraceIndex(u64);
 
 impl CheckShape {
-    fn of(row: &Row<Check>) -> CheckShape {
+    pub fn of(row: &Row<Check>) -> CheckShape {
         CheckShape {
             id: row.id.to_string(),
             of_node: row.instance.is_empty(),
             status: row.status.to_string(),
             output: shortened(&row.output),
             since: TraceIndex(row.modified.0),
+            owner: row.owner.to_string(),
         }
     }
 }
@@ -460,16 +476,10 @@ struct EntryShape {
     request: String,
 }
 
-/// A time in the log, in RFC 3339.
-fn written(time: Timestamp) -> String {
-    let ms = i64::try_from(time.0).unwrap_or(i64::MAX);
-    jiff::Timestamp::from_millisecond(ms).unwrap_or_default().to_string()
-}
-
 impl EntryShape {
     fn of(entry: &HistoryEntry) -> EntryShape {
         EntryShape {
-            time: written(entry.time),
+            time: time_text(entry.time),
             actor: entry.author.actor.to_string(),
             protocol: match entry.author.origin {
                 Origin::Http => "http",
@@ -492,7 +502,7 @@ impl TraceShape {
         }
     }
 
-    fn known(index: Index, entry: &Arc<HistoryEntry>) -> TraceShape {
+    pub fn known(index: Index, entry: &Arc<HistoryEntry>) -> TraceShape {
         TraceShape { index: index.0, entry: Some(EntryShape::of(entry)), beyond: None }
     }
 }

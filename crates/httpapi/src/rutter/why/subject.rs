@@ -36,6 +36,11 @@ pub enum Subject {
 /// The meaning of a DNS name depends on the record type. The default is SRV, for which most names have a
 /// meaning.
 pub fn of(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
+    if input.call.query.given("service").is_some() {
+        let Options { name, tag, node, .. } = options;
+        let (service, tag, node) = (name.clone(), tag.clone(), node.clone());
+        return Ok(Subject::Service(ServiceQuery { service, tag, node, name: None }));
+    }
     let qtype = options.qtype("SRV").1;
     let names = input.call.context.names.as_deref();
     let meant = names.and_then(|names| Some((names, names.meaning(&options.name, qtype)?)));

@@ -1,0 +1,76 @@
+//! Follows a read: its result now, and each different one after it.
+//!
+//! It is a series of blocking queries. Results between two calls are skipped, so a slow client needs no queue.
+
+use super::{PreviousResult, Read, ReadOptions, ReadOutput, ReadRequest};
+use crate::answer::Answer;
+use crate::call::Call;
+use crate::long::Recipients;
+use crate::problem::Problem;
+use crate::scheduler::OnOverload;
+use model::Index;
+use seams::{Consistency, Reader};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A read that is followed.
+pub struct Follower {
+    request: ReadRequest<'static>,
+    reader: Arc<dyn Reader>,
+    previous: Option<PreviousResult>,
+}
+
+impl Follower {
+    /// Evaluates the read. `seen` is an index that the client has got before, perhaps from another node. Without a
+    /// leader the result is the last known one, unless the request is `consistent`.
+    pub async fn start(
+        call: Box<Call>,
+        read: &'static Read,
+        seen: Index,
+    ) -> Result<(Follower, ReadOutput), Problem> {
+        let options = read.format.options(&call)?;
+        let reader = Arc::clone(&read.format.access(&call)?.reader);
+        let is_consistent = options.consistency == Some(Consistency::Consistent);
+        let options = ReadOptions { index: 0, cached: !is_consistent, ..options };
+        let mut request = ReadRequest::new(call, read, options);
+        reader.reached(seen).await;
+        let (found, _) = request.evaluate_current(&*reader).await?;
+        request.on_overload = OnOverload::Wait;
+        if !is_consistent {
+            // The views of this node only move forward from here.
+            (request.options.consistency, request.options.cached) = (None, false);
+        }
+        let mut follower = Follower { request, reader, previous: None };
+        follower.remember(&found).await;
+        Ok((follower, found))
+    }
+
+    /// Waits for a different result; `None` if there is none in this time. After an error it must not be called again.
+    pub async fn next(&mut self, wait: Duration) -> Result<Option<ReadOutput>, Problem> {
+        // The token may have expired, or the leader may be gone for too long.
+        self.request.call.check_token().transpose()?;
+        let previous = self.previous.take().expect("each result is remembered");
+        let known = previous.fingerprint;
+        self.request.options.wait = wait;
+        let found = self.request.wait_on(&*self.reader, previous).await?;
+        Ok((self.remember(&found).await != known).then_some(found))
+    }
+
+    /// Returns the result's fingerprint.
+    async fn remember(&mut self, found: &ReadOutput) -> u64 {
+        let fingerprint = self.request.fingerprint(&found.body, Recipients::One).await;
+        let at = self.request.evaluated_at;
+        self.previous = Some(PreviousResult::of(found.clone(), fingerprint, at));
+        fingerprint
+    }
+
+    /// The catalog that it reads.
+    pub fn reader(&self) -> &dyn Reader {
+        &*self.reader
+    }
+
+    /// The response that a blocking query would get for this error.
+    pub fn failed(&self, problem: &Problem) -> Answer {
+        self.request.failed(problem)
+    }
+}

@@ -1,0 +1,79 @@
+//! The options of a read: how current its view must be, how long it waits, and whether it reads the past.
+
+use super::At;
+use catalog::View;
+use seams::{Consistency, ReadError, Reader};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How a read is evaluated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadOptions {
+    /// The required consistency; `None` for the view that this node has.
+    pub consistency: Option<Consistency>,
+    /// How far this node may be behind the leader if `consistency` is `None`. If it is further behind, the
+    /// leader is contacted. `None` for no limit.
+    pub most_behind: Option<Duration>,
+    /// Waits for a result with a newer index than this; 0 does not wait.
+    pub index: u64,
+    /// The longest time to wait.
+    pub wait: Duration,
+    /// Whether the client accepts a cached response. Without a leader it gets this node's view.
+    pub cached: bool,
+    /// The past state to read instead of the present one.
+    pub at: Option<At>,
+}
+
+impl Default for ReadOptions {
+    /// Consistent with the leader, without waiting.
+    fn default() -> ReadOptions {
+        ReadOptions {
+            consistency: Some(Consistency::Default),
+            most_behind: None,
+            index: 0,
+            wait: Duration::ZERO,
+            cached: false,
+            at: None,
+        }
+    }
+}
+
+impl ReadOptions {
+    /// A view that is as up to date as required.
+    pub async fn view(&mut self, reader: &dyn Reader) -> Result<Arc<View>, ReadError> {
+        if self.cached && self.consistency.is_some() && reader.is_complete() {
+            if let Some(view) = confirmed(reader).await {
+                return Ok(view);
+            }
+            self.consistency = None;
+        }
+        if self.consistency.is_none() && !self.accepts_view_of(reader) {
+            // From now on this is a default read, as in Consul, and the response says so.
+            self.consistency = Some(Consistency::Default);
+        }
+        match self.consistency {
+            None => Ok(reader.view()),
+            Some(consistency) => reader.current(consistency).await,
+        }
+    }
+
+    /// Whether this node's own view is sufficient for a stale read.
+    pub(super) fn accepts_view_of(&self, reader: &dyn Reader) -> bool {
+        reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().1 <= most)
+    }
+
+    /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
+    pub fn contact(&self, reader: &dyn Reader) -> (bool, Duration) {
+        match self.consistency {
+            None => reader.contact(),
+            // The leader has just confirmed it.
+            Some(_) => (true, Duration::ZERO),
+        }
+    }
+}
+
+/// The current view; `None` without a leader, at once if that is known.
+async fn confirmed(reader: &dyn Reader) -> Option<Arc<View>> {
+    let (has_leader, _) = reader.contact();
+    if has_leader { reader.current(Consistency::Default).await.ok() } else { None }
+}

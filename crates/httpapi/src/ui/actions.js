@@ -1,0 +1,100 @@
+// Dialogs: each change is shown with its effects and its requests before it is sent.
+
+import { Failure, send, tab } from "./api.js";
+import { button, h, notice, short, update } from "./dom.js";
+
+/**
+ * @typedef {object} Request
+ * @property {string} method
+ * @property {string} target
+ * @property {any} [json] The body as JSON.
+ * @property {Uint8Array<ArrayBuffer>} [bytes] The body as it is.
+ */
+
+/**
+ * @typedef {object} Plan
+ * @property {string} title
+ * @property {import("./dom.js").Children} effects
+ * @property {string} verb The label of the button that sends it.
+ * @property {(reason: string) => Request[]} requests None if this agent cannot make the change.
+ * @property {boolean} [hasReason]
+ * @property {import("./dom.js").Child} [details]
+ * @property {(response: string) => void} [done]
+ */
+
+/** Makes the page read its view anew. */
+const changed = () => dispatchEvent(new Event("rutter:changed"));
+
+/** @type {(title: string, onsubmit: () => void, ...children: import("./dom.js").Children) => HTMLDialogElement} */
+function open(title, onsubmit, ...children) {
+  const form = h("form", { onsubmit: (/** @type {Event} */ event) => { event.preventDefault(); onsubmit(); } }, h("h2", {}, title), children);
+  const dialog = h("dialog", { "aria-label": title, onclose: () => dialog.remove() }, form);
+  document.body.append(dialog);
+  dialog.showModal();
+  return dialog;
+}
+
+/** Lets the user enter the token for all requests of this tab. */
+export function enterToken() {
+  const secret = h("input", { type: "password", autocomplete: "off", pattern: "\\s*[!-~]*\\s*", title: "The SecretID of a token" });
+  const use = (/** @type {string} */ token) => {
+    tab.set("token", token || null);
+    dialog.close();
+    changed();
+  };
+  const dialog = open("Token", () => use(secret.value.trim()),
+    h("label", { class: "field" }, "SecretID", secret),
+    h("p", { class: "muted" }, "It is kept until this tab is closed, and sent only to this agent."),
+    h("div", { class: "row" }, h("button", { class: "primary" }, "Use token"), button("Cancel", () => dialog.close()),
+      tab.get("token") && button("Forget the token", () => { tab.set("token", null); location.reload(); }, "end")));
+}
+
+/** @type {(request: Request) => string} */
+function written({ method, target, json, bytes }) {
+  return `${method} ${short(target)}${json ? `\n${JSON.stringify(json)}` : ""}${bytes ? `\n(${bytes.length} bytes)` : ""}`;
+}
+
+/** @type {(failure: Failure) => HTMLElement} */
+function refusal({ status, message }) {
+  // After these, the write may have been applied.
+  const isUnknown = status === 0 || status === 502 || status === 504 || /unknown/i.test(message);
+  const outcome = isUnknown ? "It is not known whether the change was made; check before you repeat it." : "Nothing was changed.";
+  return notice("critical", `${short(message)}. ${outcome} `, status === 403 && button("Enter a token", enterToken));
+}
+
+/**
+ * Shows a change, and makes it if the user confirms. After an error the dialog stays open with all that was typed.
+ * @type {(plan: Plan) => void}
+ */
+export function propose(plan) {
+  const [requests, error] = [h("pre"), h("div", { role: "alert" })];
+  const show = () => update(requests, plan.requests(reason.value).map(written).join("\n"));
+  const reason = h("input", { oninput: show, autofocus: true });
+  const confirm = h("button", { class: "primary" }, plan.verb);
+  const submit = async () => {
+    confirm.disabled = true;
+    try {
+      let response = "";
+      for (const { method, target, json, bytes } of plan.requests(reason.value)) {
+        response = (await send(method, target, json ? JSON.stringify(json) : bytes)).text;
+      }
+      dialog.close();
+      plan.done?.(response.trim());
+      changed();
+    } catch (failure) {
+      update(error, refusal(failure instanceof Failure ? failure : new Failure(-1, String(failure))));
+      confirm.disabled = false;
+      confirm.focus();
+    }
+  };
+  const isPossible = plan.requests("").length > 0;
+  const cancel = h("button", { type: "button", autofocus: !plan.hasReason, onclick: () => dialog.close() }, isPossible ? "Cancel" : "Close");
+  const dialog = open(plan.title, submit,
+    h("ul", {}, plan.effects.filter(Boolean).map((effect) => h("li", {}, effect))),
+    plan.details,
+    plan.hasReason && h("label", { class: "field" }, "Reason", reason),
+    isPossible && [h("p", { class: "muted" }, "This is sent:"), requests],
+    error,
+    h("div", { class: "row" }, isPossible && confirm, cancel));
+  show();
+}

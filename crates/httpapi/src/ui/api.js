@@ -1,0 +1,123 @@
+// Requests to the agent that served the page, and the addresses within the page.
+
+/**
+ * A part of the page. `update` is called again and again, and may wait for a change unless `isFirst`, which is also true
+ * after an error. Without it, nothing is live.
+ * @typedef {object} View
+ * @property {string} title
+ * @property {import("./dom.js").Child} content
+ * @property {(isFirst: boolean, signal: AbortSignal) => Promise<void>} [update]
+ * @property {number} [pause] The milliseconds between two updates; 1,000 by default.
+ */
+
+/** @typedef {Record<string, string | number | boolean | null | undefined>} Parameters */
+
+/** How long a request waits for a change, and how much longer for its response. */
+export const WAIT = "15s";
+const TIME_LIMIT_MS = 40_000;
+
+/** A response with an error status; the status is 0 if there was no response. */
+export class Failure extends Error {
+  constructor(/** @type {number} */ status, /** @type {string} */ text) {
+    super(text);
+    this.status = status;
+  }
+}
+
+/** @type {Map<string, string | null>} */
+const unsaved = new Map();
+
+/** What lasts until the tab is closed. If the browser stores nothing, it lasts until a reload. */
+export const tab = {
+  /** @type {(name: string) => string | null} */
+  get(name) {
+    try {
+      return unsaved.has(name) ? (unsaved.get(name) ?? null) : sessionStorage.getItem(name);
+    } catch {
+      return null;
+    }
+  },
+  /** @type {(name: string, value: string | null) => void} */
+  set(name, value) {
+    unsaved.delete(name);
+    try {
+      sessionStorage.removeItem(name);
+      if (value !== null) sessionStorage.setItem(name, value);
+    } catch {
+      unsaved.set(name, value);
+    }
+  },
+};
+
+/** What the last read has said about the cluster. */
+export const contact = { hasLeader: true, ageSeconds: 0 };
+
+/** The datacenter in the address; empty for that of the agent. */
+export const datacenter = () => new URLSearchParams(location.hash.split("?")[1]).get("dc") ?? "";
+
+/** @type {(parameters: Parameters) => string} */
+function query(parameters) {
+  /** @type {Parameters} */
+  const all = { dc: datacenter() || null, ...parameters };
+  const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== null && value !== false);
+  const pairs = given.map(([name, value]) => (value === true ? name : `${name}=${encodeURIComponent(String(value))}`));
+  return pairs.length ? `?${pairs.join("&")}` : "";
+}
+
+/** @type {(section: string, name?: string, parameters?: Parameters) => string} */
+export const place = (section, name = "", parameters = {}) =>
+  `#/${section}${name && "/"}${encodeURIComponent(name).replaceAll("%2F", "/")}${query(parameters)}`;
+
+/**
+ * The URL of an endpoint. The slashes of the name are escaped too, so that nothing changes its `//` or `/../`.
+ * @type {(path: string, name?: string, parameters?: Parameters) => string}
+ */
+export const url = (path, name = "", parameters = {}) => `/v1/${path}${encodeURIComponent(name)}${query(parameters)}`;
+
+/**
+ * Sends a request. Throws a `Failure` unless the status is 200, or 404 for a read.
+ * @type {(method: string, target: string, body?: BodyInit, signal?: AbortSignal) => Promise<{ text: string, headers: Headers }>}
+ */
+export async function send(method, target, body, signal) {
+  const token = tab.get("token");
+  const limit = AbortSignal.timeout(TIME_LIMIT_MS);
+  /** @type {RequestInit} */
+  const options = { method, body, cache: "no-store", headers: token ? { "X-Consul-Token": token } : {} };
+  let response, text;
+  try {
+    response = await fetch(target, { ...options, signal: signal ? AbortSignal.any([signal, limit]) : limit });
+    text = await response.text();
+  } catch {
+    throw new Failure(0, "The agent does not respond");
+  }
+  const { ok, status, headers } = response;
+  if (status === 404 && method === "GET") return { text: "null", headers };
+  if (!ok) throw new Failure(status, headers.get("X-Rutter-Reason") ?? (text || `The agent rejects the request with status ${status}`));
+  return { text, headers };
+}
+
+/**
+ * Reads what the agent has, also without a leader. The result is `null` if there is no such thing.
+ * @type {(path: string, name: string, parameters: Parameters, signal?: AbortSignal) => Promise<{ data: any, text: string, index: number }>}
+ */
+export async function read(path, name, parameters, signal) {
+  const { text, headers } = await send("GET", url(path, name, { stale: true, ...parameters }), undefined, signal);
+  if (headers.has("X-Consul-KnownLeader")) {
+    contact.hasLeader = headers.get("X-Consul-KnownLeader") === "true";
+    contact.ageSeconds = Number(headers.get("X-Rutter-Age"));
+  }
+  return { data: JSON.parse(text), text, index: Number(headers.get("X-Consul-Index")) };
+}
+
+/**
+ * The update of a view that shows one read, as a blocking query.
+ * @type {(path: string, name: string, parameters: Parameters, show: (data: any) => void) => View["update"]}
+ */
+export function following(path, name, parameters, show) {
+  let index = 0;
+  return async (isFirst, signal) => {
+    const found = await read(path, name, isFirst ? parameters : { ...parameters, index, wait: WAIT }, signal);
+    index = found.index;
+    show(found.data);
+  };
+}

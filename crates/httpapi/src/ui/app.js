@@ -1,0 +1,156 @@
+// Shows the view that the address names, keeps it up to date, and says when it is not.
+//
+// A page has one request open at a time, and none while its tab is hidden.
+
+import { enterToken } from "./actions.js";
+import { Failure, contact, datacenter, place, read, tab } from "./api.js";
+import { cluster, doctor } from "./cluster.js";
+import { button, duration, h, notice, short, update } from "./dom.js";
+import { folder, key } from "./keys.js";
+import { nodes, services, sessions } from "./lists.js";
+import { node, service } from "./service.js";
+import { everything } from "./timeline.js";
+
+/** @typedef {import("./api.js").View} View */
+
+/** @type {Record<string, (name: string, parameters: URLSearchParams) => View>} */
+const SECTIONS = {
+  services: (name, parameters) => (name ? service(name, parameters) : services(parameters)),
+  nodes: (name, parameters) => (name ? node(name, parameters) : nodes(parameters)),
+  keys: (name, parameters) => (parameters.has("edit") || (name && !name.endsWith("/")) ? key(name) : folder(name, parameters)),
+  sessions: (_, parameters) => sessions(parameters),
+  history: () => everything(),
+  doctor: () => doctor(),
+  cluster: () => cluster(),
+};
+
+const find = (/** @type {string} */ selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
+const choice = /** @type {HTMLSelectElement} */ (find("#datacenter"));
+
+/** @type {View} */
+let view;
+let running = new AbortController();
+
+/** When the view was last updated; 0 if it never was. */
+let updatedAt = 0;
+
+/** The section and the name in the address. Consul's page has `DATACENTER/services/NAME/TAB` and `DATACENTER/kv/KEY/edit`. */
+function located() {
+  const decoded = (/** @type {string} */ part) => {
+    try {
+      return decodeURIComponent(part);
+    } catch {
+      return part;
+    }
+  };
+  const [first, ...rest] = location.hash.slice(2).split("?")[0].split("/").map(decoded);
+  if (Object.hasOwn(SECTIONS, first)) return [first, rest.join("/")];
+  if (rest[0] === "kv") return ["keys", rest.slice(1).join("/").replace(/\/edit$/, "")];
+  return rest[0] === "services" || rest[0] === "nodes" ? [rest[0], rest[1] ?? ""] : ["services", ""];
+}
+
+function navigate() {
+  const [section, name] = located();
+  view = SECTIONS[section](name, new URLSearchParams(location.hash.split("?")[1]));
+  document.title = `${short(view.title)} · rutter`;
+  const link = (/** @type {string} */ it) => h("a", { href: place(it), "aria-current": it === section && "page" }, it[0].toUpperCase() + it.slice(1));
+  update(find("nav"), Object.keys(SECTIONS).map(link));
+  find("#view").replaceChildren(h("div", {}, view.content));
+  choice.value = datacenter();
+  updatedAt = 0;
+  report();
+  restart();
+}
+
+/** Reads the view anew. What was typed into it stays. */
+function restart() {
+  running.abort();
+  running = new AbortController();
+  update(find("#token"), tab.get("token") ? "Change token" : "Token");
+  if (!document.hidden) void follow(running.signal);
+}
+
+/** @type {(signal: AbortSignal) => Promise<void>} */
+async function follow(signal) {
+  let isFirst = true;
+  while (!signal.aborted) {
+    let failure;
+    try {
+      await view.update?.(isFirst, signal);
+    } catch (error) {
+      failure = error instanceof Failure ? error : new Failure(-1, String(error));
+    }
+    if (signal.aborted) return;
+    if (!failure) updatedAt = Date.now();
+    report(failure);
+    if (!failure && !choice.options.length) await listDatacenters(signal);
+    isFirst = Boolean(failure);
+    // A request that the agent rejects is rejected again, until the token or its rights change.
+    const pause = failure ? (failure.status >= 400 && failure.status < 500 ? 5000 : 1000) : (view.pause ?? 1000);
+    if (pause === Infinity) return;
+    if (pause) await new Promise((resolve) => setTimeout(resolve, pause));
+  }
+}
+
+/** @type {(failure?: Failure) => void} */
+function report(failure) {
+  const kept = updatedAt ? ` What you see is from ${new Date(updatedAt).toLocaleTimeString()}; nothing that you typed is lost.` : "";
+  let message;
+  if (failure?.status === 403) {
+    const what = tab.get("token") ? "The token is not accepted for this" : "This needs a token";
+    message = notice("critical", `${what}: ${short(failure.message)}.${kept} `, button("Enter a token", enterToken));
+  } else if (failure) {
+    message = notice("critical", `${short(failure.message)}.${kept} The page keeps trying.`);
+  } else if (updatedAt && !contact.hasLeader) {
+    message = notice("warning", `There is no leader. This is the last known state, ${duration(contact.ageSeconds)} old, and changes will fail.`);
+  }
+  document.body.classList.toggle("is-old", Boolean(message && updatedAt));
+  update(find("#state"), message);
+}
+
+/** @type {(signal: AbortSignal) => Promise<void>} */
+async function listDatacenters(signal) {
+  const names = await read("catalog/datacenters", "", { dc: null }, signal).then((found) => found.data, () => null);
+  // The agent's own is the first.
+  update(choice, (names ?? [""]).map((/** @type {string} */ name, /** @type {number} */ at) => h("option", { value: at ? name : "" }, name)));
+  choice.options[0].value = "";
+  choice.value = datacenter();
+  choice.hidden = choice.options.length < 2;
+}
+
+/** @type {(chosen?: string) => void} */
+function applyTheme(chosen) {
+  let theme = chosen ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
+  try {
+    if (chosen) localStorage.setItem("theme", chosen);
+    theme = localStorage.getItem("theme") ?? theme;
+  } catch {
+    // The browser stores nothing.
+  }
+  document.documentElement.dataset.theme = theme;
+  update(find("#theme"), theme === "dark" ? "Light" : "Dark");
+}
+
+addEventListener("hashchange", () => {
+  navigate();
+  find("main").focus({ preventScroll: true });
+});
+addEventListener("keydown", (event) => {
+  const isTyping = event.target instanceof Element && event.target.matches("input:not([type=checkbox]), textarea, select");
+  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey || document.querySelector("dialog")) return;
+  event.preventDefault();
+  if (!document.querySelector("input[type=search]")) {
+    history.pushState(null, "", place("services"));
+    navigate();
+  }
+  find("input[type=search]").focus();
+});
+addEventListener("rutter:changed", restart);
+document.addEventListener("visibilitychange", restart);
+matchMedia("(prefers-color-scheme: dark)").onchange = () => applyTheme();
+find("#theme").onclick = () => applyTheme(document.documentElement.dataset.theme === "dark" ? "light" : "dark");
+find("#token").onclick = enterToken;
+find("#skip").onclick = () => find("main").focus();
+choice.onchange = () => void (location.hash = place(located()[0], "", { dc: choice.value || null }));
+applyTheme();
+navigate();

@@ -1,0 +1,77 @@
+// What changed, when and by whom. Its blocking query also wakes the views that show one name.
+
+import { WAIT, place, read } from "./api.js";
+import { button, grouped, h, muted, short, time, update } from "./dom.js";
+
+/** The changes that are shown at first, and added with each click. */
+const STEP = 30;
+
+/** @type {(entry: any) => string} */
+export function author(entry) {
+  const through = entry.Door === "http" && entry.Remote ? " through HTTP" : "";
+  return `by ${short(entry.Actor) || "its agent"}${through}${entry.Remote && ` from ${entry.Remote}`}`;
+}
+
+/** @type {(change: any) => import("./dom.js").Child} */
+function subject({ Kind, Name, Service, Node }) {
+  const link = (/** @type {string} */ section, /** @type {string} */ name) => h("a", { href: place(section, name) }, short(name));
+  const own = Kind === "node" || Kind === "key" ? link(`${Kind}s`, Name) : h("b", {}, short(Name));
+  return [`${Kind} `, own, Service && [" of ", link("services", Service)], Node && [" on ", link("nodes", Node)]];
+}
+
+/** @type {(change: any) => HTMLElement} */
+function row(change) {
+  /** @type {(field: any) => HTMLElement} */
+  const field = ({ Name, Before, After }) =>
+    h("li", {}, muted(`${short(Name)}: `), Before !== null && h("del", {}, short(Before)), Before !== null && After !== null && " → ", After !== null && h("ins", {}, short(After)));
+  const fields = h("ul", {}, change.Fields.map(field));
+  const title = [subject(change), ` ${change.Action}`];
+  // A summary must not contain links.
+  return h("div", {}, title, change.Action === "changed" ? fields : change.Fields.length > 0 && h("details", {}, h("summary", { class: "muted" }, "Fields"), fields));
+}
+
+/**
+ * The changes of the subject that these parameters name. `next` waits for one unless `isFirst`, and returns whether the
+ * subject may have changed. `past` is the address of the subject at an index.
+ * @param {import("./api.js").Parameters} parameters
+ * @param {(index: number) => string} [past]
+ */
+export function timeline(parameters, past) {
+  const element = h("div");
+  /** @type {any[]} */
+  let changes = [];
+  let [index, most, hasMore, oldest] = [0, STEP, false, ""];
+  const older = () => {
+    most += STEP;
+    dispatchEvent(new Event("rutter:changed"));
+  };
+  const show = () => {
+    const items = [...grouped(changes, (change) => change.Index)].map(([at, rows]) => {
+      const number = past ? h("a", { href: past(at), title: "Show the state after this change" }, `index ${at}`) : `index ${at}`;
+      return h("li", { key: at }, h("div", {}, h("b", {}, time(rows[0].Time)), muted(` ${author(rows[0])} · `, number)), rows.map(row));
+    });
+    const end = hasMore ? button("Show older changes", older) : muted(changes.length ? "No older changes" : "No changes", oldest && [" since ", time(oldest), ", where the history begins"]);
+    update(element, items.length > 0 && h("ol", { class: "timeline" }, items), h("p", {}, end));
+  };
+  /** @type {(isFirst: boolean, signal: AbortSignal) => Promise<boolean>} */
+  const next = async (isFirst, signal) => {
+    const waiting = isFirst ? {} : { since: index, index, wait: WAIT };
+    const { data } = await read("rutter/history", "", { ...parameters, ...waiting, limit: most }, signal);
+    const isWhole = isFirst || data.More || data.OldestIndex > index;
+    if (data.More || isWhole) [changes, hasMore] = [[], data.More];
+    changes = [...data.Rows, ...changes];
+    hasMore ||= changes.length > most;
+    changes = changes.slice(0, most);
+    [index, oldest] = [Math.max(data.Index, 1), data.OldestIndex > 0 ? data.OldestTime : ""];
+    show();
+    return isWhole || data.Rows.length > 0;
+  };
+  return { element, next };
+}
+
+/** @type {() => import("./api.js").View} */
+export function everything() {
+  const all = timeline({});
+  const content = [h("h1", {}, "History"), all.element];
+  return { title: "History", content, update: async (isFirst, signal) => void (await all.next(isFirst, signal)) };
+}

@@ -14,6 +14,7 @@ mod config;
 mod connect;
 mod converge;
 mod dev;
+mod doctor;
 mod drain;
 mod drop_in;
 mod entrypoint;
@@ -23,6 +24,7 @@ mod flags;
 mod force_leave;
 mod go_flags;
 mod haproxy;
+mod history;
 mod import;
 mod info;
 mod join;
@@ -86,6 +88,8 @@ enum Command {
     Acl(Box<acl::Acl>),
     /// Run an agent, which serves HTTP and DNS
     Agent(Box<agent::AgentFlags>),
+    /// Show who gave each field of a service, node or key its value
+    Blame(history::Blame),
     /// List the datacenters, nodes and services of the catalog
     Catalog(catalog::Catalog),
     /// Print a shell completion script
@@ -98,6 +102,10 @@ enum Command {
     Converge(converge::Converge),
     /// Run one or more servers with a sample service, without configuration
     Dev(dev::DevFlags),
+    /// Show how the catalog differs from an earlier state
+    Diff(history::Diff),
+    /// Find registrations and clocks that are wrong
+    Doctor(doctor::Doctor),
     /// Take the instances of a service on a node out of use in order
     Drain(drain::Drain),
     /// Fire an event
@@ -106,6 +114,8 @@ enum Command {
     ForceLeave(force_leave::ForceLeave),
     /// Show a HAProxy that the agent controls
     Haproxy(haproxy::Haproxy),
+    /// List what changed, when and by whom
+    History(history::History),
     /// Convert the configuration of another program
     Import(import::Import),
     /// Print statistics of the agent
@@ -173,15 +183,19 @@ impl Command {
             Command::Agent(flags) => agent::run(*flags, invoked_as).map_err(Into::into),
             Command::Dev(flags) => dev::run(flags).map_err(Into::into),
             Command::Acl(command) => command.run(),
+            Command::Blame(command) => command.run(),
             Command::Catalog(command) => command.run(),
             Command::Completion(command) => command.run(tree(invoked_as), invoked_as),
             Command::Config(command) => command.run(),
             Command::Connect(command) => command.run(),
             Command::Converge(command) => command.run(),
+            Command::Diff(command) => command.run(),
+            Command::Doctor(command) => command.run(),
             Command::Drain(command) => command.run(),
             Command::Event(command) => command.run(),
             Command::ForceLeave(command) => command.run(),
             Command::Haproxy(command) => command.run(),
+            Command::History(command) => command.run(),
             Command::Import(command) => command.run(),
             Command::Info(command) => command.run(),
             Command::Join(command) => command.run(),

@@ -3,6 +3,7 @@
 mod allow_join;
 mod autopilot;
 mod health;
+mod history;
 mod raft;
 mod recover;
 mod secure;
@@ -25,6 +26,8 @@ enum Command {
     Autopilot(autopilot::Autopilot),
     /// Show what in the cluster needs attention
     Health(health::Health),
+    /// Show or change how much history the cluster keeps
+    History(history::History),
     /// Inspect and change the servers of the replicated log
     Raft(raft::Raft),
     /// Give a running cluster TLS, a gossip key and ACLs
@@ -38,6 +41,7 @@ impl Operator {
             Command::AllowJoin(command) => command.run(),
             Command::Autopilot(command) => command.run(),
             Command::Health(command) => command.run(),
+            Command::History(command) => command.run(),
             Command::Raft(command) => command.run(),
             Command::Secure(command) => command.run(),
         }

@@ -42,6 +42,9 @@ pub struct Why {
     /// Explain a DNS query from this address; default: from a client that sees all private zones
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
+    /// Explain the state at this index, duration such as 10m, or time such as 14:05
+    #[arg(long, value_name = "WHEN", value_parser = super::history::when, allow_hyphen_values = true)]
+    at: Option<httpapi::At>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -86,6 +89,7 @@ impl Why {
             .with_flag("tcp", self.tcp)
             .with_some("tag", self.tag.as_deref())
             .with_some("as", protocol)
+            .with_some("at", self.at.map(|at| at.to_string()).as_deref())
             .with_some("from", self.from.as_deref())
             .with_some("type", self.qtype.as_deref())
             .with_some("edns", edns.as_deref());

@@ -1,0 +1,86 @@
+//! `rutter doctor`: lists registrations and clocks that are wrong.
+
+use super::client;
+use super::failure::{Failure, Outcome};
+use super::flags::{ClientFlags, ServerFlags};
+use super::output::{self, Format, cell};
+use super::status;
+use clap::Args;
+use serde_json::Value;
+
+/// The most findings of one kind in the text; `-format=json` has more.
+const MOST_OF_A_KIND: usize = 20;
+
+/// Finds registrations that are accepted but cannot work.
+#[derive(Args)]
+#[command(
+    long_about = "Finds registrations that are accepted but cannot work: loopback addresses, port 0, names that DNS cannot \
+                  carry, checks that never ran, duplicates, DNS responses that are too large, and hosts whose clocks differ. \
+                  It changes nothing. Exits with 2 if it finds a problem; notes do not count.",
+    after_help = "Examples:\n  $ rutter doctor\n  $ rutter doctor -format=json"
+)]
+pub struct Doctor {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+    #[command(flatten)]
+    server: ServerFlags,
+}
+
+impl Doctor {
+    /// Prints the findings by kind, each kind with its advice.
+    pub fn run(self) -> Outcome {
+        let client = self.client.client()?;
+        let found = client::run(async {
+            let found = client.get("/v1/rutter/doctor", &self.server.query()).await;
+            let found = found.and_then(|response| response.json());
+            Ok(found
+                .map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?)
+        })?;
+        match self.format {
+            Format::Json => output::print_json(&found, "    ")?,
+            Format::Pretty => output::print(&text(&found)),
+        }
+        if found["Problems"] == 0 { Ok(()) } else { Err(Failure::silent(status::HAS_COMPLAINTS)) }
+    }
+}
+
+fn text(found: &Value) -> String {
+    let mut findings: Vec<&Value> = found["Findings"].as_array().into_iter().flatten().collect();
+    let group = |it: &Value| (it["Severity"] == "note", cell(&it["Kind"]), cell(&it["Advice"]));
+    findings.sort_by_cached_key(|it| group(it));
+    let mut text = String::new();
+    for findings in findings.chunk_by(|one, other| group(one) == group(other)) {
+        let first = findings[0];
+        text += &format!("{}: {}\n", cell(&first["Severity"]), cell(&first["Kind"]));
+        for finding in findings.iter().take(MOST_OF_A_KIND) {
+            text += &format!("  {}: {}\n", subject(finding), cell(&finding["Text"]));
+        }
+        if findings.len() > MOST_OF_A_KIND {
+            text += "  and more, which -format=json lists\n";
+        }
+        text += &format!("  remedy: {}\n\n", cell(&first["Advice"]));
+    }
+    for skipped in found["Skipped"].as_array().into_iter().flatten() {
+        text += match skipped.as_str() {
+            Some("clocks") => {
+                "Clocks were not compared; that needs operator:read and an agent of the datacenter\n"
+            }
+            _ => "Names were not examined; that needs an agent of the datacenter that serves DNS\n",
+        };
+    }
+    let count = |name: &str, word: &str| {
+        format!("{} {word}{}", found[name], if found[name] == 1 { "" } else { "s" })
+    };
+    text + &format!("{}, {}", count("Problems", "problem"), count("Notes", "note"))
+}
+
+fn subject(finding: &Value) -> String {
+    match ["Service", "Instance", "Node"].map(|name| cell(&finding[name])) {
+        [service, _, node] if service.is_empty() => format!("node {node}"),
+        [service, _, node] if node.is_empty() => format!("service {service}"),
+        [service, instance, node] => format!("{instance} of {service} on {node}"),
+    }
+}

@@ -1,0 +1,172 @@
+//! `rutter history`, `rutter diff` and `rutter blame`: what changed, when and by whom.
+//!
+//! The agent finds the changes; these commands convert times from and to the zone of this machine.
+
+mod text;
+
+use super::client::{self, Query, path};
+use super::failure::{Failure, Outcome};
+use super::flags::{ClientFlags, ServerFlags};
+use super::output::{self, Format};
+use super::status;
+use clap::Args;
+use httpapi::At;
+use jiff::Zoned;
+use jiff::tz::TimeZone;
+use serde_json::Value;
+
+/// The exit code of `diff -exit-code` if something differs.
+const DIFFERS: u8 = 2;
+
+/// What the three commands have in common.
+#[derive(Args)]
+struct Common {
+    /// A service, SERVICE@NODE, a node, a key or a prefix of keys
+    #[arg(value_name = "NAME", conflicts_with_all = ["service", "node", "key", "prefix"])]
+    name: Option<String>,
+    /// This service, if a name has several meanings
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    /// This node; with -service, only the instances there
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    /// This key
+    #[arg(long, value_name = "KEY")]
+    key: Option<String>,
+    /// The keys that begin with this
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+    #[command(flatten)]
+    server: ServerFlags,
+}
+
+/// Lists the changes of the catalog, the newest first.
+#[derive(Args)]
+#[command(
+    long_about = "Lists the changes of a service, a node or keys, or all changes, with their time and author, the newest \
+                  first. WHEN is an index, a duration such as 10m, or a time such as 14:05 or 2026-01-31T14:05:00Z.",
+    after_help = "Examples:\n  $ rutter history\n  $ rutter history -since=10m web\n  \
+                  $ rutter history -since=14:00 -until=14:10 -prefix=config/"
+)]
+pub struct History {
+    /// Only changes after this
+    #[arg(long, value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    since: Option<At>,
+    /// Only changes until this
+    #[arg(long, value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    until: Option<At>,
+    /// Number of changes; the last entry of the log is completed
+    #[arg(long, value_name = "N", default_value_t = 50)]
+    limit: usize,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Shows how two states of the catalog differ.
+#[derive(Args)]
+#[command(
+    long_about = "Shows how a service, a node, keys or the whole catalog differ between two points of the history. WHEN is \
+                  an index, a duration such as 10m, or a time such as 14:05 or 2026-01-31T14:05:00Z.",
+    after_help = "Examples:\n  $ rutter diff -since=1h\n  $ rutter diff -since=14:00 -until=14:10 web"
+)]
+pub struct Diff {
+    /// The earlier state
+    #[arg(long, alias = "from", value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    since: At,
+    /// The later state; default: now
+    #[arg(long, alias = "to", value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    until: Option<At>,
+    /// Exit with 2 if something differs
+    #[arg(long)]
+    exit_code: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Shows who gave each field its value.
+#[derive(Args)]
+#[command(
+    long_about = "Shows each field of a service, a node or keys with the time and the author of its last change. WHEN is an \
+                  index, a duration such as 10m, or a time such as 14:05 or 2026-01-31T14:05:00Z.",
+    after_help = "Examples:\n  $ rutter blame web\n  $ rutter blame -at=14:05 web@n1\n  $ rutter blame -key=config/db"
+)]
+pub struct Blame {
+    /// Use this state instead of the present one
+    #[arg(long, value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    at: Option<At>,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// A duration stays relative to the clock of this machine, which is the one that the user looks at.
+pub fn when(text: &str) -> Result<At, String> {
+    At::parse(text, &Zoned::now())
+}
+
+impl History {
+    /// Prints the changes.
+    pub fn run(self) -> Outcome {
+        let query = self.common.query(self.since, self.until).with("limit", self.limit);
+        self.common.show("history", &query, text::history).map(drop)
+    }
+}
+
+impl Diff {
+    /// Prints the rows that differ.
+    pub fn run(self) -> Outcome {
+        let query = self.common.query(Some(self.since), self.until);
+        let rows = self.common.show("diff", &query, text::diff)?;
+        if self.exit_code && rows > 0 { Err(Failure::silent(DIFFERS)) } else { Ok(()) }
+    }
+}
+
+impl Blame {
+    /// Prints the rows with their authors.
+    pub fn run(self) -> Outcome {
+        match self.common.show("blame", &self.common.query(None, self.at), text::blame)? {
+            0 => Err(Failure::silent(status::HAS_COMPLAINTS)),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Common {
+    fn query(&self, since: Option<At>, at: Option<At>) -> Query {
+        let [since, at] = [since, at].map(|point| point.map(|point| point.to_string()));
+        let query = self.server.query();
+        let query = self.prefix.iter().fold(query, |query, prefix| query.with("prefix", prefix));
+        query
+            .with_some("service", self.service.as_deref())
+            .with_some("node", self.node.as_deref())
+            .with_some("key", self.key.as_deref())
+            .with_some("since", since.as_deref())
+            .with_some("at", at.as_deref())
+    }
+
+    /// Prints the response of an endpoint, and returns the number of its rows.
+    fn show(
+        &self,
+        endpoint: &str,
+        query: &Query,
+        text: fn(&Value, &TimeZone) -> String,
+    ) -> Result<usize, Failure> {
+        let client = self.client.client()?;
+        let path =
+            path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
+        let found = client::run(async {
+            let found = client.get(&path, query).await.and_then(|response| response.json());
+            Ok(found
+                .map_err(|why| format!("Error reading the history: {}", status::reason(why)))?)
+        })?;
+        match self.format {
+            Format::Json => output::print_json(&found, "    ")?,
+            Format::Pretty => output::print(text(&found, &TimeZone::system()).trim_end()),
+        }
+        Ok(text::items(&found["Rows"]).len())
+    }
+}

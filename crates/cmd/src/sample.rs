@@ -116,7 +116,9 @@ pub async fn show(http: Option<SocketAddr>, dns: Option<SocketAddr>) {
         lines.push(format!("{at} {NAME}.service.consul SRV"));
     }
     let lines: String = lines.iter().map(|line| format!("  {line}\n")).collect();
-    banner::say(&format!("\nThe sample service '{NAME}' is up. Try:\n\n{lines}\n"));
+    let page =
+        http.map(|http| format!("The web page is at http://{http}/ui/\n")).unwrap_or_default();
+    banner::say(&format!("\n{page}The sample service '{NAME}' is up. Try:\n\n{lines}\n"));
 }
 
 /// The program's path as it was invoked, so that the printed commands work in the same shell.

@@ -77,6 +77,7 @@ const HELP: &[(&str, &str, &str)] = &[
         "PORT",
         "Port for gossip over UDP and TCP; 0 for any free port; default: 8301",
     ),
+    ("ui", "BOOL", "Serve the web page at /ui/; default: only with -dev"),
 ];
 
 /// The flags that were given, as the members of a configuration file.

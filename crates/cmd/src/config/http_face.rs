@@ -19,9 +19,36 @@ pub struct HttpFace {
     pub use_cache: bool,
     /// Whether paths with unprintable characters are rejected.
     pub printable_paths: bool,
+    /// The path of the web page, with a slash at each end; `None` if it is disabled.
+    pub ui_path: Option<String>,
 }
 
-pub(super) fn http_face(raw: &Raw) -> anyhow::Result<HttpFace> {
+/// The path of the web page unless another is configured.
+const UI_PATH: &str = "/ui/";
+
+/// The configured path of the web page; `None` if it cannot be one. Source: Consul, "ui_config.content_path".
+fn ui_path(raw: &Raw) -> Option<String> {
+    let given = raw.ui_config.content_path.as_deref().filter(|path| !path.is_empty());
+    let parts: Vec<&str> =
+        given.unwrap_or(UI_PATH).split('/').filter(|it| !it.is_empty()).collect();
+    let is_plain =
+        |part: &&str| part.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+    let is_free = !matches!(parts.first(), Some(&"v1" | &"metrics"));
+    (is_free && parts.iter().all(is_plain))
+        .then(|| parts.iter().fold("/".to_owned(), |path, it| path + it + "/"))
+}
+
+/// The warning about a path that cannot be that of the web page.
+pub(super) fn warning(raw: &Raw) -> Option<String> {
+    ui_path(raw).is_none().then(|| {
+        format!(
+            "ui_config.content_path must consist of letters, digits, `-`, `_` and `/`, and not be a path of the API; \
+             {UI_PATH} is used"
+        )
+    })
+}
+
+pub(super) fn http_face(raw: &Raw, dev: bool) -> anyhow::Result<HttpFace> {
     let typed = &raw.http_config;
     let networks = typed.allow_write_http_from.iter().flatten();
     let allow_write_from: Result<_, _> = networks.map(|text| text.parse()).collect();
@@ -42,5 +69,10 @@ pub(super) fn http_face(raw: &Raw) -> anyhow::Result<HttpFace> {
         response_headers,
         use_cache: typed.use_cache.unwrap_or(true),
         printable_paths: !raw.disable_http_unprintable_char_filter.unwrap_or(false),
+        ui_path: raw
+            .ui_config
+            .enabled
+            .unwrap_or(dev)
+            .then(|| ui_path(raw).unwrap_or(UI_PATH.to_owned())),
     })
 }

@@ -85,7 +85,6 @@ pub(super) const LATER: &[&str] = &[
     "enable_central_service_config",
     "enable_debug",
     "enable_syslog",
-    "enable_ui",
     "experiments",
     "license_path",
     "locality",
@@ -114,9 +113,6 @@ pub(super) const LATER: &[&str] = &[
     "telemetry",
     "tls_prefer_server_cipher_suites",
     "translate_wan_addrs",
-    "ui",
-    "ui_config",
-    "ui_content_path",
     "ui_dir",
     "unix_sockets",
     "use_streaming_backend",
@@ -125,6 +121,9 @@ pub(super) const LATER: &[&str] = &[
     "version_prerelease",
     "xds",
 ];
+
+/// The keys that `ui` reads.
+pub(super) const UI: &[&str] = &["enable_ui", "ui", "ui_config", "ui_content_path"];
 
 /// The keys that `acl`, `connect` and `tls` read.
 pub(super) const ACCESS: &[&str] = &[

@@ -75,6 +75,15 @@ pub struct Raw {
     pub session_ttl_min: Option<String>,
     pub skip_leave_on_interrupt: Option<bool>,
     pub tagged_addresses: Option<BTreeMap<String, String>>,
+    pub ui_config: RawUi,
+}
+
+/// The block `ui_config`.
+#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RawUi {
+    pub content_path: Option<String>,
+    pub enabled: Option<bool>,
 }
 
 /// The block `addresses`: addresses for HTTP and DNS that replace `client_addr`.
@@ -251,6 +260,7 @@ impl Raw {
         self.autopilot.extend(over.autopilot);
         self.dns_config.merge(over.dns_config);
         self.http_config.merge(over.http_config);
+        self.ui_config.merge(over.ui_config);
         take(&mut self.limits.http_max_conns_per_client, over.limits.http_max_conns_per_client);
         take(&mut self.limits.kv_max_value_size, over.limits.kv_max_value_size);
         take(&mut self.limits.txn_max_req_len, over.limits.txn_max_req_len);
@@ -310,6 +320,13 @@ impl RawHttp {
         take(&mut self.max_header_bytes, over.max_header_bytes);
         take_all(&mut self.response_headers, over.response_headers);
         take(&mut self.use_cache, over.use_cache);
+    }
+}
+
+impl RawUi {
+    fn merge(&mut self, over: RawUi) {
+        take(&mut self.content_path, over.content_path);
+        take(&mut self.enabled, over.enabled);
     }
 }
 

@@ -177,7 +177,7 @@ fn faults(raw: &Raw, wanted: Use) -> Vec<anyhow::Result<()>> {
         dns_config(raw, &datacenter).map(drop),
         checks(raw).map(drop),
         queries(raw).map(drop),
-        http_face(raw).map(drop),
+        http_face(raw, false).map(drop),
         limits(raw).map(drop),
         session_ttl_min(raw).map(drop),
         log_to(raw).map(drop),
@@ -225,7 +225,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         kv_max_value_size: limits.kv_max_value_size,
         txn_max_req_len: limits.txn_max_req_len,
         http_max_conns_per_client: limits.http_max_conns_per_client,
-        http_face: http_face(&raw)?,
+        http_face: http_face(&raw, dev)?,
         coordinates: !raw.disable_coordinates.unwrap_or(false),
         checks: checks(&raw)?,
         ports,
@@ -307,6 +307,7 @@ fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
     }
     warnings.extend(members::warnings(raw));
     warnings.extend(prefer::warning(raw));
+    warnings.extend(super::http_face::warning(raw));
     warnings
 }
 

@@ -6,7 +6,7 @@
 use super::complaints::MOST_COMPLAINTS;
 use super::definitions::{self, Definition, is_key_of_service, same};
 use super::keys::{
-    ACCESS, APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LATER, LISTS, PROTECTION, RENAMED,
+    ACCESS, APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LATER, LISTS, PROTECTION, RENAMED, UI,
 };
 use super::kind;
 use super::own;
@@ -105,6 +105,7 @@ impl Sorted {
         let all = APPLIED
             .iter()
             .chain(LATER)
+            .chain(UI)
             .chain(PROTECTION)
             .chain(ACCESS)
             .chain(DEFINITIONS)
@@ -125,7 +126,10 @@ impl Sorted {
             self.definitions.extend(definitions::read(key, tree, &mut self.complaints));
         } else {
             self.look_into(key, place, &tree, PROTECTION.contains(&key) || ACCESS.contains(&key));
-            if ACCESS.contains(&key) {
+            if UI.contains(&key) {
+                self.take_ui(key, &tree);
+            }
+            if ACCESS.contains(&key) || UI.contains(&key) {
                 let instead = DEPRECATED.iter().filter(|(old, _)| *old == key);
                 self.warnings.extend(instead.map(|(_, new)| {
                     format!("The '{key}' field is deprecated. Use the '{new}' field instead.")
@@ -133,6 +137,33 @@ impl Sorted {
             } else if !is_nothing(&tree) {
                 self.warn(key);
             }
+        }
+    }
+
+    /// Takes the settings of the web page. Other values, also those of a wrong type, get only a warning.
+    fn take_ui(&mut self, key: &str, tree: &Tree) {
+        let inner = members(tree.clone()).filter(|_| key == "ui_config");
+        let inner = inner.map(|members| {
+            let path = |member: Member| {
+                (format!("{key}.{}", member.key.to_ascii_lowercase()), member.tree)
+            };
+            members.into_iter().map(path).collect()
+        });
+        for (path, tree) in inner.unwrap_or_else(|| vec![(key.to_owned(), tree.clone())]) {
+            let (name, value) = match (path.as_str(), &tree.value) {
+                ("ui" | "enable_ui" | "ui_config.enabled", Value::Bool(is)) => {
+                    ("enabled", Json::from(*is))
+                }
+                ("ui_content_path" | "ui_config.content_path", Value::Text(path)) => {
+                    ("content_path", Json::from(path.as_str()))
+                }
+                _ if is_nothing(&tree) => continue,
+                _ => {
+                    self.warn(&path);
+                    continue;
+                }
+            };
+            self.known.entry("ui_config").or_insert(Json::Null)[name] = value;
         }
     }
 

@@ -208,10 +208,29 @@ fn every_key_of_dns_config_is_accepted() {
 }
 
 #[test]
+fn the_web_page_is_enabled_by_old_and_new_keys() {
+    for (text, path, warnings) in [
+        ("", None, 0),
+        ("ui_config { enabled = true }", Some("/ui/"), 0),
+        ("UI_Config { Enabled = true, content_path = \"a//b\" }", Some("/a/b/"), 0),
+        ("ui_config { enabled = true, content_path = \"/\" }", Some("/"), 0),
+        ("ui_config { enabled = true, content_path = \"/v1/ui\" }", Some("/ui/"), 1),
+        ("ui_config { enabled = \"yes\" }", None, 1),
+        ("ui = true\nui_content_path = \"/consul/\"", Some("/consul/"), 2),
+    ] {
+        let (config, found) = resolved(text).expect(text);
+        let found =
+            found.iter().chain(&config.warnings).filter(|warning| warning.contains("ui_config"));
+        assert_eq!(found.collect::<std::collections::BTreeSet<_>>().len(), warnings, "{text}");
+        assert_eq!(config.http_face.ui_path.as_deref(), path, "{text}");
+    }
+}
+
+#[test]
 fn a_key_of_a_missing_feature_is_accepted_with_a_warning() {
     for (text, key) in [
         (r#"{"primary_gateways": ["a"]}"#, "primary_gateways"),
-        (r#"{"ui_config": {"enabled": true}}"#, "ui_config"),
+        (r#"{"ui_config": {"enabled": true, "dir": "/srv/ui"}}"#, "ui_config.dir"),
         (r#"{"ports": {"grpc": 8502}}"#, "ports.grpc"),
         (r#"{"auto_config": {"enabled": false}}"#, "auto_config"),
     ] {
@@ -658,13 +677,10 @@ fn a_deprecated_key_is_accepted_with_its_replacement() {
             "start_join = [\"a\"]",
             "The 'start_join' field is deprecated. Use the 'retry_join' field instead.",
         ),
-        (
-            "ui = true",
-            "The 'ui' field is deprecated. Use the 'ui_config.enabled' field instead; ui is accepted but has no effect in this version",
-        ),
+        ("ui = true", "The 'ui' field is deprecated. Use the 'ui_config.enabled' field instead."),
         (
             "enable_ui = true",
-            "The 'enable_ui' field is deprecated. Use the 'ui_config.enabled' field instead; enable_ui is accepted but has no effect in this version",
+            "The 'enable_ui' field is deprecated. Use the 'ui_config.enabled' field instead.",
         ),
         ("ports { rpc = 8400 }", "ports.rpc is accepted but has no effect in this version"),
     ] {

@@ -62,6 +62,7 @@ pub(super) fn http_settings(config: &Config) -> Settings {
         response_headers: config.http_face.response_headers.clone(),
         block_endpoints: config.http_face.block_endpoints.clone(),
         allow_write_from: config.http_face.allow_write_from.clone(),
+        ui_path: config.http_face.ui_path.clone(),
         ..Settings::default()
     }
 }

@@ -265,7 +265,7 @@ fn a_file_in_hcl_is_accepted() -> Result<()> {
 
 #[test]
 fn keys_without_effect_are_accepted_with_a_warning() -> Result<()> {
-    let config = json!({ "ports": { "grpc": 8502, "https": 8501 }, "primary_gateways": ["a"], "ui_config": { "enabled": true } });
+    let config = json!({ "ports": { "grpc": 8502, "https": 8501 }, "primary_gateways": ["a"], "ui_config": { "dir": "/srv/ui" } });
     let server = Launch::dev().config(&config).start()?;
     until("the warnings", SOON, || {
         let output = server.process.output();

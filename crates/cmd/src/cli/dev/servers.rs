@@ -172,6 +172,7 @@ fn command(flags: &DevFlags, directory: &Path, n: u8, join: Option<&str>) -> (St
         program,
         "agent".to_owned(),
         "-server".to_owned(),
+        "-ui".to_owned(),
         format!("-bootstrap-expect={}", flags.servers),
         format!("-node={name}"),
         format!("-datacenter=dc{}", (n - 1) / flags.servers + 1),

@@ -7,6 +7,8 @@ TOOLS = dig=bind9-dnsutils curl=curl python3=python3 pip3=python3-pip node=nodej
 TOOLS += haproxy=haproxy dnsmasq=dnsmasq-base named=bind9 unbound=unbound uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3
 TOOLS += nginx=nginx redis-server=redis-server wrk=wrk setcap=libcap2-bin sysctl=procps
 TOOLS += javac=default-jdk-headless mvn=maven pg_ctlcluster=postgresql prometheus=prometheus dh=debhelper openssl=openssl
+# The browser for the web page.
+TOOLS += chromium=chromium
 # For container images. Docker itself is only unpacked, into target/clients.
 TOOLS += strip=binutils /usr/bin/python3=python3
 

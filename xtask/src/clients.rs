@@ -14,6 +14,7 @@ const SETS: &[Set] = &[
     Set { name: "aws", pins: &["requirements.txt"], install: pip },
     Set { name: "patroni", pins: &["requirements.txt"], install: pip },
     Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },
+    Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "java", pins: &["pom.xml"], install: maven },
     Set { name: "docker", pins: &["packages.txt"], install: debian },
     Set { name: "resolved", pins: &["packages.txt"], install: debian },

@@ -1,0 +1,293 @@
+// Uses the web page as a person does, in the Chromium that `CHROMIUM` names.
+//
+//     node page.js CHAPTER HOST:PORT [PICTURE]
+//
+// The first failure ends the program. A line `stop` or `start` on its output requests that of the server, and a line on
+// its input confirms it.
+"use strict";
+
+const assert = require("assert");
+const readline = require("readline");
+// @ts-ignore: the packages are not installed for the type check.
+const { chromium } = require("playwright-core");
+// @ts-ignore
+const axe = require("axe-core");
+
+/** @typedef {any} Page */
+
+const [chapter, address, picture] = process.argv.slice(2);
+const origin = `http://${address}`;
+const input = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+
+/** @type {(method: string, path: string, body?: any) => Promise<string>} */
+async function api(method, path, body) {
+  const sent = body === undefined || typeof body === "string" || body instanceof Buffer ? body : JSON.stringify(body);
+  /** @type {Record<string, string>} */
+  const headers = { "X-Consul-Token": process.env.ROOT_TOKEN ?? "", Connection: "close" };
+  const response = await fetch(`${origin}/v1/${path}`, { method, body: sent, headers });
+  const text = Buffer.from(await response.arrayBuffer()).toString("latin1");
+  assert.ok(response.ok || response.status === 404, `${method} ${path}: ${text}`);
+  return text;
+}
+
+/** @type {(what: string) => Promise<void>} */
+async function server(what) {
+  console.log(what);
+  await input.next();
+}
+
+/** @type {(service: string, node: number, status: string, output?: string) => Promise<string>} */
+const register = (service, node, status, output = "") => api("PUT", "catalog/register", {
+  Node: `host-${node}`,
+  Address: `10.0.0.${node}`,
+  Service: { ID: `${service}-${node}`, Service: service, Port: 8080, Tags: ["v1"] },
+  Check: { CheckID: `${service}-ready`, ServiceID: `${service}-${node}`, Status: status, Output: output },
+});
+
+/** @type {(service: string) => Promise<number>} */
+const passing = async (service) => JSON.parse(await api("GET", `health/service/${service}?passing`)).length;
+
+/** @type {(within: Page, text: string | RegExp) => Promise<void>} */
+const sees = (within, text) => within.getByText(text).filter({ visible: true }).first().waitFor();
+
+/** @type {(within: Page, name: string) => Promise<void>} */
+const press = (within, name) => within.getByRole("button", { name, exact: true }).first().click();
+
+/** Opens a dialog, which must announce an effect, and confirms it. @type {(page: Page, within: Page, opens: string, effect: string | RegExp, verb: string) => Promise<void>} */
+async function act(page, within, opens, effect, verb) {
+  await press(within, opens);
+  const dialog = page.getByRole("dialog");
+  await sees(dialog, effect);
+  await press(dialog, verb);
+  await dialog.waitFor({ state: "detached" });
+}
+
+/** @type {(page: Page, what: string) => Promise<void>} */
+async function isAccessible(page, what) {
+  await page.evaluate(axe.source);
+  const { violations } = await page.evaluate(`axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21aa"] })`);
+  assert.deepEqual(violations.map((/** @type {any} */ it) => `${it.id}: ${it.nodes[0].html}`), [], what);
+  assert.ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), `${what} is wider than the screen`);
+}
+
+/** @type {Record<string, (page: Page) => Promise<void>>} */
+const CHAPTERS = {
+  // With the keyboard alone.
+  async mend(page) {
+    for (const service of ["cart", "search"]) await register(service, 1, "passing");
+    await api("PUT", "agent/service/register", { Name: "billing", Address: "10.0.0.7", Port: 443 });
+    await api("PUT", "agent/service/maintenance/billing?enable=true&reason=forgotten+after+the+upgrade");
+    await page.goto(origin);
+    await sees(page, "1 critical");
+    await page.keyboard.type("/bil");
+    await sees(page, "1 of 4 services");
+    await page.keyboard.press("Enter");
+    for (const text of ["serves 0 of 1", "it is in maintenance", "forgotten after the upgrade"]) await sees(page, text);
+    for (let tabs = 0; (await page.evaluate("document.activeElement.textContent")) !== "Apply the remedy…"; tabs++) {
+      assert.ok(tabs < 20, "the remedy is not reached by Tab");
+      await page.keyboard.press("Tab");
+    }
+    await page.keyboard.press("Enter");
+    await sees(page.getByRole("dialog"), "billing is served again at once");
+    assert.equal(await passing("billing"), 0, "nothing changes before the confirmation");
+    await page.keyboard.press("Shift+Tab");
+    await page.keyboard.press("Enter");
+    await page.getByText("served", { exact: true }).waitFor();
+    assert.equal(await passing("billing"), 1);
+    await sees(page, /_service_maintenance:billing.* removed/);
+    await page.getByRole("link", { name: /^index/ }).nth(1).click();
+    for (const text of ["This is the state at index", "serves 0 of 1"]) await sees(page, text);
+  },
+
+  async actions(page) {
+    for (const node of [1, 2]) await register("web", node, "passing");
+    await page.goto(`${origin}/ui/dc1/services/web/instances`);
+    const [one, two] = [1, 2].map((node) => page.getByRole("article", { name: `web-${node} on host-${node}` }));
+    await act(page, one, "Drain…", "1 instance of web will still be served", "Drain");
+    await sees(one, "it is draining");
+    await act(page, two, "Maintenance…", "No instance of web will be served any more", "Begin maintenance");
+    await sees(two, "it is in maintenance");
+    assert.equal(await passing("web"), 0);
+    await act(page, one, "End draining…", "served again", "End draining");
+    await act(page, two, "End maintenance…", "served again", "End maintenance");
+    assert.equal(await passing("web"), 2);
+    await register("web", 1, "critical", "disk is full");
+    await act(page, one, "Apply the remedy…", 'check "web-ready" is critical', "Apply");
+    await act(page, two, "Deregister…", "cannot be undone", "Deregister");
+    await two.waitFor({ state: "detached" });
+    await one.getByRole("link", { name: "host-1" }).click();
+    await act(page, page, "Maintenance of the node…", "web-1 will no longer be returned", "Begin maintenance");
+    assert.equal(await passing("web"), 0);
+    await act(page, page, "End maintenance of the node…", "served again", "End maintenance");
+    assert.equal(await passing("web"), 1);
+    await page.getByRole("link", { name: "Sessions" }).click();
+    await api("PUT", "session/create", { Name: "election" });
+    await act(page, page, "Destroy…", "locks that it holds are released", "Destroy");
+    assert.equal(JSON.parse(await api("GET", "session/list")).length, 0);
+  },
+
+  async keys(page) {
+    const value = page.getByRole("textbox", { name: "Value" });
+    await page.goto(`${origin}/ui/#/keys`);
+    await page.getByRole("textbox", { name: "Name of a new key" }).fill("app/a b?c#d%");
+    await page.keyboard.press("Enter");
+    await sees(page, "This key does not exist");
+    await value.fill("größe = 1");
+    await act(page, page, "Save…", "+ größe = 1", "Save");
+    await sees(page, "Saved.");
+    const key = `kv/${encodeURIComponent("app/a b?c#d%")}`;
+    assert.equal(await api("GET", `${key}?raw`), Buffer.from("größe = 1").toString("latin1"));
+
+    // Another person saves while the dialog is open.
+    await value.fill("mine");
+    await press(page, "Save…");
+    await api("PUT", `${key}?flags=18446744073709551615`, "theirs");
+    await press(page.getByRole("dialog"), "Save");
+    for (const text of ["Someone else has changed this key", "+ theirs"]) await sees(page, text);
+    assert.equal(await api("GET", `${key}?raw`), "theirs");
+    await page.reload();
+    await sees(page, "Someone else has changed this key");
+    assert.equal(await value.inputValue(), "mine");
+    await act(page, page, "Overwrite their change…", "- theirs", "Save");
+    assert.match(await api("GET", key), /"Flags":\s*18446744073709551615,\s*"Value":\s*"bWluZQ=="/);
+
+    for (const [name, before, typed, after] of [["crlf", "a\r\nb", "a\nc", "a\r\nc"], ["binary", "\xff\x00", "/wE=", "\xff\x01"]]) {
+      await api("PUT", `kv/app/${name}`, Buffer.from(before, "latin1"));
+      await page.getByRole("link", { name: "app/", exact: true }).click();
+      await page.getByRole("link", { name, exact: true }).click();
+      await value.fill(typed);
+      await act(page, page, "Save…", "The value will have", "Save");
+      assert.equal(await api("GET", `kv/app/${name}?raw`), after);
+    }
+    await sees(page, "Saved.");
+    await sees(page, /key app\/binary changed/);
+    await act(page, page, "Delete…", "cannot be restored", "Delete");
+    await sees(page, "This key does not exist");
+  },
+
+  async faults(page) {
+    const value = page.getByRole("textbox", { name: "Value" });
+    await api("PUT", "kv/motd", "old");
+    await api("PUT", "acl/policy", { Name: "keys", Rules: 'key_prefix "" { policy = "write" }' });
+    const issue = async () => JSON.parse(await api("PUT", "acl/token", { Policies: [{ Name: "keys" }] }));
+    /** @type {(within: Page, secret: string) => Promise<void>} */
+    const enter = async (within, secret) => {
+      await press(within, "Enter a token");
+      await page.getByLabel("SecretID").fill(secret);
+      await page.keyboard.press("Enter");
+    };
+    await page.goto(`${origin}/ui/#/keys/motd`);
+    await sees(page, "This needs a token");
+    const first = await issue();
+    await enter(page, first.SecretID);
+    await value.fill("typed before the restart");
+    await server("stop");
+    await sees(page, "The agent does not respond. What you see is from");
+    await server("start");
+    await page.getByText("The agent does not respond").waitFor({ state: "detached" });
+    await api("DELETE", `acl/token/${first.AccessorID}`);
+    await sees(page, /The token is not accepted.*has expired/);
+    await press(page, "Save…");
+    const dialog = page.getByRole("dialog", { name: "Change motd" });
+    await press(dialog, "Save");
+    await sees(dialog, "Nothing was changed");
+    await enter(dialog, (await issue()).SecretID);
+    await press(dialog, "Save");
+    await sees(page, "Saved.");
+    assert.equal(await api("GET", "kv/motd?raw"), "typed before the restart");
+    await register("secret", 1, "passing");
+    for (const [section, text] of [["Services", "No service to show"], ["History", "motd"]]) {
+      await page.getByRole("link", { name: section }).click();
+      await sees(page, text);
+      assert.doesNotMatch(await page.content(), /secret/);
+    }
+  },
+
+  async texts(page) {
+    const markup = `<img src=x onerror="document.title='ran'">`;
+    const Service = { ID: markup, Service: markup, Tags: [markup], Address: markup, Meta: { a: markup } };
+    const Check = { CheckID: markup, ServiceID: markup, Status: "critical", Output: `</pre>${markup}` };
+    await api("PUT", "catalog/register", { Node: markup, Address: markup, Service, Check });
+    await api("PUT", `kv/${encodeURIComponent(markup)}`, `</textarea>${markup}`);
+    await api("PUT", "session/create", { Name: markup });
+    const name = encodeURIComponent(markup);
+    for (const path of ["services", `services/${name}`, "nodes", `nodes/${name}`, "keys", `keys/${name}`, "sessions", "history", "doctor"]) {
+      await page.goto(`${origin}/ui/#/${path}`);
+      await sees(page.getByRole("main"), markup);
+      await page.locator("main :is(td, li):visible").first().waitFor();
+      assert.equal(await page.locator("main img").count(), 0, path);
+    }
+    const long = "n".repeat(10_000);
+    await page.setViewportSize({ width: 320, height: 640 });
+    await page.goto(`${origin}/ui/#/services?q=${long}`);
+    await page.getByRole("link", { name: /^Why is there no service/ }).click();
+    for (const text of ["(10,000 characters)", "DNS cannot carry this name"]) await sees(page, text);
+    await isAccessible(page, "a long name");
+  },
+
+  async looks(page) {
+    for (const [node, status] of [[1, "passing"], [2, "warning"], [3, "passing"]]) await register("checkout", Number(node), String(status), "HTTP GET /ready: 200 OK");
+    await register("checkout", 3, "critical", "HTTP GET /ready: 503, no connection to the database");
+    await api("PUT", "kv/a/b", "c");
+    const places = { services: "1 critical", "services/checkout": "Remedy", "keys/a/b": "flags 0", cluster: "This agent has no sinks" };
+    for (const [colorScheme, width] of [["light", 1360], ["dark", 320]]) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 800 });
+      for (const [path, text] of Object.entries(places)) {
+        await page.goto(`${origin}/ui/#/${path}`);
+        await sees(page, text);
+        assert.equal(await page.evaluate("document.documentElement.dataset.theme"), colorScheme);
+        await isAccessible(page, `${path}, ${colorScheme}`);
+        if (picture) await page.screenshot({ path: `${picture}-${path.replaceAll("/", "-")}-${colorScheme}.png` });
+      }
+    }
+  },
+
+  // The server has 5,000 services with names that begin with `svc-`.
+  async many(page) {
+    /** @type {Promise<any>[]} */
+    const sizes = [];
+    page.on("requestfinished", (/** @type {any} */ request) => sizes.push(request.sizes()));
+    await page.goto(`${origin}/ui/`);
+    await sees(page, "5,001 services");
+    const bytes = (await Promise.all(sizes)).reduce((sum, it) => sum + it.responseBodySize + it.responseHeadersSize, 0);
+    assert.ok(bytes <= 150_000, `the first view has ${bytes} bytes`);
+    await page.keyboard.type("/live");
+    let [began, updates] = [Date.now(), 0];
+    page.on("response", (/** @type {any} */ it) => (updates += Number(it.url().includes("/rutter/"))));
+    for (let round = 0; round < 3; round++) {
+      const status = round % 2 ? "passing" : "critical";
+      for (let node = 1; node <= 40; node++) await register("live", node, status);
+      await sees(page, `40 ${status}`);
+    }
+    assert.ok(updates <= (Date.now() - began) / 1000 + 2, `${updates} updates are more than one a second`);
+    assert.equal(await page.evaluate("document.activeElement.value"), "live", "the search keeps its text and the focus");
+    console.log(`first view: ${bytes} bytes`);
+  },
+};
+
+async function main() {
+  // Playwright turns off the background traffic of the browser itself.
+  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
+  const page = await browser.newPage();
+  page.setDefaultTimeout(60_000);
+  /** @type {string[]} */
+  const faults = [];
+  page.on("pageerror", (/** @type {Error} */ error) => faults.push(String(error)));
+  page.on("request", (/** @type {any} */ it) => it.url().startsWith(origin) || faults.push(it.url()));
+  page.on("dialog", (/** @type {any} */ dialog) => dialog.accept());
+  try {
+    await CHAPTERS[chapter](page);
+    assert.deepEqual(faults, []);
+  } catch (error) {
+    console.error(faults, (await page.locator("body").innerText()).slice(0, 3000));
+    throw error;
+  } finally {
+    await browser.close();
+  }
+}
+
+main().then(() => process.exit(0), (error) => {
+  console.error(error);
+  process.exit(1);
+});

@@ -31,12 +31,14 @@ mod mesos;
 mod mesos_dns;
 mod metrics;
 mod packets;
+mod pages;
 mod process;
 mod queries;
 mod register;
 mod shared;
 mod sources;
 mod storm;
+mod streams;
 mod templates;
 mod tls;
 mod turns;
@@ -76,6 +78,8 @@ const BENCHES: &[Bench] = &[
     Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 120, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },
+    Bench { name: "streams", run: streams::run, seconds: 30, needs: &[] },
+    Bench { name: "pages", run: pages::run, seconds: 130, needs: &[] },
     Bench { name: "shared", run: shared::run, seconds: 60, needs: &[] },
     Bench { name: "checks", run: checks::run, seconds: 60, needs: &[] },
     Bench { name: "storm", run: storm::run, seconds: 60, needs: &[] },

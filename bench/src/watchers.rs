@@ -146,15 +146,18 @@ async fn watch(
     }
 }
 
-struct Answer {
-    status: u16,
-    index: u64,
+/// A response without its body.
+pub struct Answer {
+    /// Its status.
+    pub status: u16,
+    /// Its index; 0 without one.
+    pub index: u64,
     length: usize,
     hash: u64,
 }
 
 /// Reads one response. While nothing arrives, no buffer is kept.
-async fn receive(stream: &mut TcpStream) -> Result<Answer> {
+pub async fn receive(stream: &mut TcpStream) -> Result<Answer> {
     stream.readable().await?;
     let mut chunk = vec![0; 64 << 10];
     let mut head = Vec::new();

@@ -36,7 +36,10 @@ pub(super) fn decisions_in_the_index(checkout: &Checkout) -> Vec<Complaint> {
 fn exists(checkout: &Checkout, path: &str) -> bool {
     let path = normal(path);
     let inside = format!("{path}/");
-    checkout.texts.contains_key(&path)
+    // The checkout has only the files with text.
+    let is_picture = path.ends_with(".png") && std::path::Path::new(&path).is_file();
+    is_picture
+        || checkout.texts.contains_key(&path)
         || checkout.texts.keys().any(|file| file.starts_with(&inside))
 }
 

@@ -1,7 +1,7 @@
 // What changed, when and by whom. Its blocking query also wakes the views that show one name.
 
 import { WAIT, place, read } from "./api.js";
-import { button, grouped, h, muted, short, time, update } from "./dom.js";
+import { badge, button, grouped, h, muted, severity, short, time, update } from "./dom.js";
 
 /** The changes that are shown at first, and added with each click. */
 const STEP = 30;
@@ -21,13 +21,14 @@ function subject({ Kind, Name, Service, Node }) {
 
 /** @type {(change: any) => HTMLElement} */
 function row(change) {
+  /** @type {(name: string, text: string | null) => import("./dom.js").Child} */
+  const value = (name, text) => (text === null ? muted("none") : name === "Status" ? badge(severity(text), short(text)) : short(text));
   /** @type {(field: any) => HTMLElement} */
   const field = ({ Name, Before, After }) =>
-    h("li", {}, muted(`${short(Name)}: `), Before !== null && h("del", {}, short(Before)), Before !== null && After !== null && " → ", After !== null && h("ins", {}, short(After)));
+    h("li", {}, muted(`${short(Name)}: `), change.Action === "changed" ? [value(Name, Before), " → ", value(Name, After)] : value(Name, Before ?? After));
   const fields = h("ul", {}, change.Fields.map(field));
-  const title = [subject(change), ` ${change.Action}`];
-  // A summary must not contain links.
-  return h("div", {}, title, change.Action === "changed" ? fields : change.Fields.length > 0 && h("details", {}, h("summary", { class: "muted" }, "Fields"), fields));
+  const title = [subject(change), ` ${change.Action} `];
+  return h("div", {}, title, change.Action === "changed" ? fields : change.Fields.length > 0 && h("details", {}, h("summary", { class: "muted" }, "fields"), fields));
 }
 
 /**

@@ -59,6 +59,7 @@ impl ServerRow {
         if self.is_renamed(view) {
             commands.push(Command::RemoveCheck(self.node.name.clone(), check.id.clone()));
         }
+        commands.extend(release_name(&self.node, view).ok().flatten());
         commands.push(Command::PutNode(self.node.clone()));
         commands.push(Command::PutInstance(Box::new(service)));
         commands.push(Command::PutCheck(Box::new(check)));
@@ -99,6 +100,7 @@ pub(super) fn agent_rows(node: &Node, view: &View) -> Held<Vec<Command>> {
     let check = liveness(&node.name, Status::Passing);
     let mut commands = Vec::new();
     if view.node(&key)?.value.is_none_or(|row| row.claim != *node) {
+        commands.extend(release_name(node, view)?);
         commands.push(Command::PutNode(node.clone()));
     }
     // A server had this name before.
@@ -111,6 +113,17 @@ pub(super) fn agent_rows(node: &Node, view: &View) -> Held<Vec<Command>> {
         commands.push(Command::PutCheck(Box::new(check)));
     }
     Ok(commands)
+}
+
+/// The command that frees the name of a member, if a node with another id and a client's liveness check has it, as after
+/// an import from Consul. The same entry must write the member's node and its passing check.
+fn release_name(node: &Node, view: &View) -> Held<Option<Command>> {
+    let key = NodeKey::new(Tenant::DEFAULT, &node.name);
+    let has_other_id =
+        view.node_row(&key)?.is_some_and(|row| row.id.is_some() && row.id != node.id);
+    let alive = view.check(&key.check(&CheckId::from(LIVENESS)))?;
+    let is_reserved = has_other_id && alive.is_some_and(|row| !row.owner.reconciles());
+    Ok(is_reserved.then(|| Command::PutCheck(Box::new(liveness(&node.name, Status::Critical)))))
 }
 
 /// Whether the leader has registered a node as a member.

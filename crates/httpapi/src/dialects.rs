@@ -148,7 +148,7 @@ mod tests {
         let patterns: Vec<_> = ROUTES.iter().filter(searches).map(|route| route.pattern).collect();
         assert_eq!(
             patterns,
-            "audit blame blame/ diff diff/ history history/ quotas digest why/"
+            "audit blame blame/ diff diff/ history history/ quotas digest import/managed why/"
                 .split(' ')
                 .map(|it| format!("/v1/rutter/{it}"))
                 .collect::<Vec<_>>()

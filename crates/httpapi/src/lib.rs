@@ -20,6 +20,7 @@ pub mod dialect;
 mod dialects;
 mod events;
 mod face;
+mod imported;
 mod jwt;
 mod long;
 pub mod mesos_dns;

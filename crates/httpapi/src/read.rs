@@ -17,6 +17,7 @@ pub use past::{At, time_text};
 use crate::answer::{Answer, Content};
 use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache, WaiterGroup};
 use crate::call::Call;
+use crate::imported::{FOREIGN_WAIT, catch_up, is_imported};
 use crate::long::{LongList, Recipients};
 use crate::meters::Wake;
 use crate::problem::{Problem, Stop, Unverified};
@@ -28,7 +29,7 @@ use model::{Index, Tenant};
 use seams::{CatalogAccess, Consistency, Marks, ReadError, Reader};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
 /// The input of a read.
@@ -268,8 +269,7 @@ impl<'d> ReadRequest<'d> {
     async fn wait(&mut self, reader: &dyn Reader) -> Result<ReadOutput, Problem> {
         if self.options.consistency.is_none() && self.options.index > reader.view().index().0 {
             // The client got this index from another server, so an older result would go back in time.
-            let reached = reader.reached(Index(self.options.index));
-            let _still_behind = timeout(self.options.wait, reached).await;
+            Box::pin(catch_up(reader, Index(self.options.index), self.options.wait)).await;
         }
         let (found, at) = self.evaluate_current(reader).await?;
         if self.options.index == 0 || found.index.0 > self.options.index {
@@ -279,6 +279,10 @@ impl<'d> ReadRequest<'d> {
         self.call.request.waits();
         let fingerprint = self.fingerprint(&found.body, Recipients::None).await;
         let previous = PreviousResult::of(found, fingerprint, at);
+        // The client may have its index from the system that was imported. It would miss all changes while it waits.
+        if previous.index.0 < self.options.index && Box::pin(is_imported(reader)).await {
+            self.options.wait = self.options.wait.min(FOREIGN_WAIT);
+        }
         self.wait_on(reader, previous).await
     }
 

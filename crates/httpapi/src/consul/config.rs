@@ -132,7 +132,8 @@ fn list(input: &ReadInput, kind: &str, watches: Vec<Watch>) -> Result<ReadOutput
         return Err(Problem::Invalid(text).into());
     }
     let search = filter::of(input.call, &filter::SERVICE_DEFAULTS)?;
-    let all = input.view.config_entries(input.tenant(), kind)?;
+    let mut all = input.view.config_entries(input.tenant(), kind)?;
+    all.value.retain(|row| row.kind != crate::imported::KIND);
     let readable = all.value.iter().filter(|row| may_read(input.auth, &row.kind, &row.name));
     let mut rows: Vec<_> = readable.map(|row| Arc::clone(row)).collect();
     let filtered = rows.len() < all.value.len();

@@ -10,6 +10,7 @@ pub mod drain;
 pub mod ecs_events;
 mod health;
 mod history;
+mod import;
 mod overview;
 mod rows;
 mod secure;
@@ -42,6 +43,11 @@ const QUOTAS: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access
 const HISTORY: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::history) };
 const DIFF: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::diff) };
 const BLAME: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::blame) };
+
+const IMPORT: Read = Read::new(&ReadKind::Plain, import::record);
+
+/// It examines the whole registry.
+const MANAGED: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, import::managed) };
 
 const SINK_PAGE: Handler = Handler::Act(|call| Box::pin(sinks::page(call)));
 
@@ -103,6 +109,16 @@ pub static ROUTES: &[Route] = &[
         Class::Read,
         &[(Get, Handler::Act(|call| Box::pin(health::health(call))))],
     ),
+    Route::new("/v1/rutter/import", Class::Bulk, &[(Get, Handler::Read(IMPORT))]),
+    Route::new(
+        "/v1/rutter/import/record",
+        Class::Write,
+        &[
+            (Put, Handler::Act(|call| Box::pin(import::write(call)))),
+            (Delete, Handler::Act(|call| Box::pin(import::forget(call)))),
+        ],
+    ),
+    Route::new("/v1/rutter/import/managed", Class::Bulk, &[(Get, Handler::Read(MANAGED))]),
     Route::new(
         "/v1/rutter/rows",
         Class::Bulk,

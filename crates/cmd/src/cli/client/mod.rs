@@ -1,9 +1,10 @@
-//! The HTTP client of all commands. Each request has its own connection and a timeout; redirects are followed.
+//! The HTTP client of all commands. Each request has a timeout and, by default, its own connection; redirects are followed.
 //!
 //! Scripts match on its error messages, so they are those of Go's HTTP client: `Get "URL": dial tcp
 //! 127.0.0.1:8500: connect: connection refused`, `Unexpected response code: 500 (BODY)`.
 
 mod connect;
+mod idle;
 mod query;
 mod redirect;
 mod response;
@@ -25,6 +26,7 @@ use http::{Method, Request, StatusCode};
 use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use idle::{Connection, Idle};
 use redirect::{MAX_REDIRECTS, Target};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -55,6 +57,7 @@ pub struct Settings {
 pub struct Client {
     settings: Settings,
     config: Option<tls::Config>,
+    idle: Option<Idle>,
 }
 
 /// Why a request failed; the messages are those of Consul's client.
@@ -86,7 +89,12 @@ impl Client {
             true => Some(tls::Config::read(&settings.tls)?),
             false => None,
         };
-        Ok(Client { settings, config })
+        Ok(Client { settings, config, idle: None })
+    }
+
+    /// Makes the client reuse connections. Thousands of requests would otherwise use up the local ports.
+    pub fn reusing_connections(self) -> Client {
+        Client { idle: Some(Idle::default()), ..self }
     }
 
     /// Sends a request; a status other than 2xx is an error.
@@ -150,7 +158,12 @@ impl Client {
         query: &Query,
         body: Bytes,
     ) -> Result<Response, ClientError> {
-        self.begin(method, path, query, body).await?.read_all().await
+        let mut stream = self.begin(method, path, query, body).await?;
+        let response = stream.read_to_end().await?;
+        if let Some(idle) = &self.idle {
+            idle.keep(stream.connection);
+        }
+        Ok(response)
     }
 
     /// Sends a request and returns once the response's headers have come, whatever its status.
@@ -166,7 +179,9 @@ impl Client {
         let Settings { namespace, partition, .. } = &self.settings;
         query.add_some("ns", namespace.as_deref());
         query.add_some("partition", partition.as_deref());
-        let mut target = self.settings.transport.target(&format!("{path}{}", query.text()));
+        // The path may have parameters already.
+        let text = query.text().replacen('?', if path.contains('?') { "&" } else { "?" }, 1);
+        let mut target = self.settings.transport.target(&format!("{path}{text}"));
         let mut is_sent = false;
         let sending = self.follow(method.clone(), &mut target, &mut is_sent, body);
         let result = match timeout(limit, sending).await {
@@ -199,13 +214,7 @@ impl Client {
         Err(format!("stopped after {MAX_REDIRECTS} redirects"))
     }
 
-    async fn exchange(
-        &self,
-        method: Method,
-        to: &Target,
-        is_sent: &mut bool,
-        body: Bytes,
-    ) -> Result<ResponseStream, String> {
+    async fn connect(&self, to: &Target) -> Result<Connection, String> {
         let read;
         let config = match &self.config {
             Some(config) => Some(config),
@@ -220,18 +229,32 @@ impl Client {
         let stream =
             stream.await.map_err(|_| format!("{}: i/o timeout", to.transport.dial_text()))??;
         let opened = http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
-        let (mut sender, connection) = opened.await.map_err(|error| connect::go_message(&error))?;
+        let (sender, connection) = opened.await.map_err(|error| connect::go_message(&error))?;
+        let task = AbortOnDropHandle::new(tokio::spawn(connection));
+        Ok(Connection { to: to.transport.clone(), sender, task })
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        to: &Target,
+        is_sent: &mut bool,
+        body: Bytes,
+    ) -> Result<ResponseStream, String> {
+        let mut connection = match self.idle.as_ref().and_then(|idle| idle.take(&to.transport)) {
+            Some(connection) => connection,
+            None => self.connect(to).await?,
+        };
         let request = self.build_request(method, to, body)?;
-        let connection = AbortOnDropHandle::new(tokio::spawn(connection));
         *is_sent = true;
-        match sender.send_request(request).await {
+        match connection.sender.send_request(request).await {
             Ok(response) => {
                 let (head, body) = response.into_parts();
                 let (status, headers) = (head.status, head.headers);
-                Ok(ResponseStream { status, headers, body, _connection: (sender, connection) })
+                Ok(ResponseStream { status, headers, body, connection })
             }
             // The connection's error is more specific than the request's.
-            Err(error) => match connection.await {
+            Err(error) => match connection.task.await {
                 Ok(Err(cause)) => Err(connect::go_message(&cause)),
                 _ => Err(connect::go_message(&error)),
             },

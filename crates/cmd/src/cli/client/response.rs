@@ -1,14 +1,13 @@
 //! HTTP responses: streamed in chunks, or read completely.
 
 use super::ClientError;
+use super::idle::Connection;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
-use http_body_util::{BodyExt, Full};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
 use serde_json::Value;
 use std::time::Duration;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The maximum length of a body that is read into memory.
 const MAX_BODY_LENGTH: usize = 1 << 30;
@@ -25,7 +24,7 @@ pub struct ResponseStream {
     /// The rest of the body.
     pub(super) body: Incoming,
     /// Drives the connection, and closes it when the response is dropped.
-    pub(super) _connection: (SendRequest<Full<Bytes>>, AbortOnDropHandle<hyper::Result<()>>),
+    pub(super) connection: Connection,
 }
 
 /// A complete response.
@@ -62,6 +61,11 @@ impl ResponseStream {
 
     /// Reads the whole body; an error if it is too long.
     pub async fn read_all(mut self) -> Result<Response, ClientError> {
+        self.read_to_end().await
+    }
+
+    /// The same, without closing the connection.
+    pub(super) async fn read_to_end(&mut self) -> Result<Response, ClientError> {
         let mut body = Vec::new();
         while let Some(chunk) = self.next().await? {
             if body.len() + chunk.len() > MAX_BODY_LENGTH {
@@ -69,7 +73,8 @@ impl ResponseStream {
             }
             body.extend_from_slice(&chunk);
         }
-        Ok(Response { status: self.status, headers: self.headers, body: body.into() })
+        let headers = std::mem::take(&mut self.headers);
+        Ok(Response { status: self.status, headers, body: body.into() })
     }
 }
 

@@ -113,9 +113,13 @@ impl Reply {
 /// Responds to a request. It must not block.
 pub type Handler = dyn Fn(&Request) -> Reply + Send + Sync;
 
+/// Returns a future that must complete before a request is handled.
+pub type Delay = dyn Fn(&Request) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync;
+
 /// What a server shares with its connections.
 struct Shared {
     handler: Box<Handler>,
+    delay: OnceLock<Box<Delay>>,
     faults: Faults,
     seed: u64,
     authorization: Mutex<Option<String>>,
@@ -144,6 +148,7 @@ impl Server {
         let addr = listener.local_addr()?;
         let shared = Arc::new(Shared {
             handler,
+            delay: OnceLock::new(),
             faults: Faults::default(),
             seed,
             authorization: Mutex::default(),
@@ -153,6 +158,11 @@ impl Server {
         let listener = TcpListener::from_std(listener)?;
         let accepting = runtime().spawn(accept(listener, shared.clone())).abort_handle();
         Ok(Server { addr, shared, accepting })
+    }
+
+    /// Makes requests wait, as blocking queries do. Only the first call has an effect.
+    pub fn delay(&self, delay: Box<Delay>) {
+        let _set_before = self.shared.delay.set(delay);
     }
 
     /// Injects a fault into the responses of all paths with this prefix.
@@ -223,7 +233,12 @@ async fn respond(
         _ if !shared.admits(&request) => Reply::message(401, "Invalid username or password.")
             .header("www-authenticate", "Basic realm=\"Mesosphere\""),
         _ => match read(request).await {
-            Ok(request) => (shared.handler)(&request),
+            Ok(request) => {
+                if let Some(delay) = shared.delay.get() {
+                    delay(&request).await;
+                }
+                (shared.handler)(&request)
+            }
             Err(error) => Reply::message(400, &format!("{error:#}")),
         },
     };

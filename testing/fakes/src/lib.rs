@@ -1,4 +1,4 @@
-//! Fakes of Marathon, a Mesos master and [ECS](ecs), which speak the real protocols over real sockets.
+//! Fakes of Marathon, a Mesos master, [ECS](ecs) and [Consul](consul), which speak the real protocols over real sockets.
 //!
 //! | mode of the first two | what is served |
 //! |---|---|
@@ -10,6 +10,7 @@
 //! their own.
 
 pub mod cluster;
+pub mod consul;
 pub mod ecs;
 pub mod faults;
 pub mod fixtures;
@@ -19,6 +20,7 @@ pub mod mesos;
 pub mod stream;
 
 pub use cluster::{Agent, Cluster};
+pub use consul::Consul;
 pub use ecs::Ecs;
 pub use faults::Fault;
 pub use marathon::Marathon;

@@ -156,7 +156,7 @@ fn connect(settings: Result<Settings, String>) -> Result<Client, Failure> {
 }
 
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.
-fn read_token(file: &Path) -> Result<String, String> {
+pub fn read_token(file: &Path) -> Result<String, String> {
     let shown = file.display();
     let read = std::fs::read_to_string(file).map_err(|error| {
         format!("Error loading token file {shown}: {}", output::file_error(&error))

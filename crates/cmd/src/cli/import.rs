@@ -1,11 +1,12 @@
-//! `rutter import`: converts the configuration of other programs.
+//! `rutter import`: takes over the data or the configuration of other programs.
 
+mod consul;
 mod mesos_dns;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
 
-/// Converts the configuration of other programs.
+/// Takes over the data or the configuration of other programs.
 #[derive(Args)]
 pub struct Import {
     #[command(subcommand)]
@@ -14,6 +15,8 @@ pub struct Import {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Copy a running Consul, follow it, compare, switch, and go back
+    Consul(Box<consul::Consul>),
     /// Convert the configuration file of Mesos-DNS
     MesosDnsConfig(mesos_dns::MesosDnsConfig),
 }
@@ -22,6 +25,7 @@ impl Import {
     /// Runs the subcommand.
     pub fn run(self) -> Outcome {
         match self.command {
+            Command::Consul(command) => command.run(),
             Command::MesosDnsConfig(command) => command.run(),
         }
     }

@@ -116,7 +116,7 @@ enum Command {
     Haproxy(haproxy::Haproxy),
     /// List what changed, when and by whom
     History(history::History),
-    /// Convert the configuration of another program
+    /// Take over the data or the configuration of another program
     Import(import::Import),
     /// Print statistics of the agent
     Info(info::Info),

@@ -71,6 +71,7 @@ mod full_disk;
 mod go_api;
 mod haproxy;
 mod history;
+mod import_consul;
 mod kv_and_sessions;
 mod large_writes;
 mod logs;

@@ -1,0 +1,185 @@
+//! Finds the differences between two responses. Pure.
+//!
+//! Not compared: indexes, the order of lists, locks, and rows that describe a system itself or that the target maintains.
+
+use super::inventory::{
+    Direction, FAILED_IN_RUTTER, Inventory, LIVENESS, NEWER_FIELDS, is_check, items,
+};
+use super::record::Marks;
+use super::report::Difference;
+use super::row::{Id, is_empty_field, is_user_map};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// Fields whose values may be secrets, and are not printed.
+const SECRET: [&str; 6] = ["Value", "Token", "PrivateKey", "Header", "Body", "JWKS"];
+
+/// How a missing field is printed.
+const EMPTY: &str = "empty";
+
+/// The longest value that is printed.
+const LONGEST_VALUE: usize = 120;
+
+/// Compares the responses about one part.
+pub struct Judge {
+    /// Which system is the source.
+    pub direction: Direction,
+    /// Rows that are not compared.
+    ignored: BTreeSet<Id>,
+}
+
+impl Judge {
+    /// A judge that ignores no row.
+    pub fn new(direction: Direction) -> Judge {
+        Judge { direction, ignored: BTreeSet::new() }
+    }
+
+    /// Ignores the rows of these inventories that are not copied, and returns the services that have such instances.
+    pub fn ignore_uncopied(&mut self, source: &Inventory, target: &Inventory) -> BTreeSet<String> {
+        let ignored = &mut self.ignored;
+        ignored.extend(source.left_out().into_keys());
+        ignored.extend(target.left_out().into_keys().filter(|id| !source.rows.contains_key(id)));
+        ignored.extend(target.managed.iter().filter(|id| !matches!(id, Id::Key(_))).cloned());
+        let instances = source.instances().chain(target.instances());
+        instances.filter(|(id, ..)| ignored.contains(id)).map(|(.., service)| service).collect()
+    }
+
+    /// Whether a row is not compared.
+    fn ignores(&self, id: &Id) -> bool {
+        self.ignored.contains(id)
+            || is_check(id, FAILED_IN_RUTTER)
+            || (self.direction == Direction::Back && is_check(id, LIVENESS))
+    }
+
+    /// Removes from an inventory what is not compared.
+    pub fn select(&self, inventory: &mut Inventory) {
+        inventory.drop_limits_of_critical_checks();
+        inventory.rows.retain(|id, row| {
+            let instance = row.checked_instance().filter(|_| matches!(id, Id::Check(..)));
+            !self.ignores(id) && !instance.is_some_and(|id| self.ignores(&id))
+        });
+    }
+
+    /// Removes and returns the rows that only the target ever had. A client of the source does not miss them.
+    pub fn take_own(&self, source: &Inventory, target: &mut Inventory, marks: &Marks) -> Vec<Id> {
+        let is_copy = |id: &Id| {
+            marks
+                .get(&id.digest())
+                .is_some_and(|it| it.is_brought || self.direction == Direction::Back)
+        };
+        let own = target.rows.extract_if(.., |id, _| !source.rows.contains_key(id) && !is_copy(id));
+        own.map(|(id, _)| id).collect()
+    }
+
+    /// The rows in a list of instances, as `health/service`, `catalog/service` and queries return it.
+    pub fn rows_of(&self, entries: Value) -> Inventory {
+        let mut all = Inventory::default();
+        for entry in items(entries) {
+            let mut one = Inventory::default();
+            if one.add_entry(entry).is_some_and(|instance| !self.ignores(&instance)) {
+                all.rows.extend(one.rows);
+            }
+        }
+        self.select(&mut all);
+        all
+    }
+
+    /// The differences between the rows of two responses.
+    pub fn rows(&self, request: &str, source: &Inventory, target: &Inventory) -> Vec<Difference> {
+        let only_in_target = target.rows.keys().filter(|id| !source.rows.contains_key(id));
+        let mut found = Vec::new();
+        for id in source.rows.keys().chain(only_in_target) {
+            match (source.rows.get(id), target.rows.get(id)) {
+                (Some(one), Some(other)) if one.digest == other.digest => {}
+                (Some(one), Some(other)) => {
+                    found.extend(self.values(request, &id.to_string(), &one.body, &other.body))
+                }
+                (one, _) => found.push(self.one_sided(request, id.to_string(), one.is_some())),
+            }
+        }
+        // An older Consul has dropped these when a check was copied back.
+        found.retain(|it| !(NEWER_FIELDS.contains(&it.field.as_str()) && it.consul == EMPTY));
+        found
+    }
+
+    /// The difference that only one system returns a row.
+    pub fn one_sided(&self, request: &str, row: String, is_in_source: bool) -> Difference {
+        let word = |is_present| if is_present { "present" } else { "missing" }.to_owned();
+        let (consul, rutter) = self.direction.order(word(is_in_source), word(!is_in_source));
+        Difference { request: request.to_owned(), row, field: String::new(), consul, rutter }
+    }
+
+    /// The differences between the fields of two objects.
+    pub fn values(
+        &self,
+        request: &str,
+        row: &str,
+        source: &Value,
+        target: &Value,
+    ) -> Vec<Difference> {
+        let (consul, rutter) = self.direction.order(source, target);
+        let mut found = Vec::new();
+        fields("", consul, rutter, &mut found);
+        let difference = |(field, consul, rutter)| Difference {
+            request: request.to_owned(),
+            row: row.to_owned(),
+            field,
+            consul,
+            rutter,
+        };
+        found.into_iter().map(difference).collect()
+    }
+}
+
+/// Adds each field that differs, with both values as text.
+fn fields(prefix: &str, one: &Value, other: &Value, found: &mut Vec<(String, String, String)>) {
+    let members = [one, other].into_iter().filter_map(Value::as_object).flatten();
+    for name in members.map(|(name, _)| name).collect::<BTreeSet<_>>() {
+        let (one, other, field) = (&one[name], &other[name], format!("{prefix}{name}"));
+        if one == other || (is_empty_field(name, one) && is_empty_field(name, other)) {
+            continue;
+        }
+        if SECRET.contains(&name.as_str()) {
+            found.push((field, "one value".to_owned(), "another".to_owned()));
+        } else if (one.is_object() || other.is_object()) && !is_user_map(name) {
+            fields(&format!("{field}."), one, other, found);
+        } else {
+            found.push((field, shown(one), shown(other)));
+        }
+    }
+}
+
+fn shown(value: &Value) -> String {
+    let text = if value.is_null() { EMPTY.to_owned() } else { value.to_string() };
+    match text.char_indices().nth(LONGEST_VALUE) {
+        Some((at, _)) => format!("{}…", &text[..at]),
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[track_caller]
+    fn check(consul: Value, rutter: Value, expected: &[[&str; 3]]) {
+        let judge = Judge::new(Direction::Back);
+        let found = judge.values("", "", &rutter, &consul);
+        let found = found.iter().map(|it| [&*it.field, &*it.consul, &*it.rutter]);
+        assert_eq!(found.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn each_different_field_is_named_and_secrets_are_not_shown() {
+        check(json!({"Port": 0, "Proxy": {"Mode": ""}}), json!({"Tags": []}), &[]);
+        check(json!({"Port": 80}), json!({}), &[["Port", "80", "empty"]]);
+        check(json!({"DNS": {"TTL": "1s"}}), json!({}), &[["DNS.TTL", "\"1s\"", "empty"]]);
+        check(json!({"Meta": {"a": ""}}), json!({"Meta": {}}), &[["Meta", r#"{"a":""}"#, "{}"]]);
+        check(
+            json!({"Value": "YQ=="}),
+            json!({"Value": "Yg=="}),
+            &[["Value", "one value", "another"]],
+        );
+    }
+}

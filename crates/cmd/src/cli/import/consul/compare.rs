@@ -1,0 +1,228 @@
+//! Sends the same requests to both systems and collects the differences.
+//!
+//! The lists of a part are compared first. They name the services and queries, whose responses are compared next.
+
+use super::answers::Judge;
+use super::dns::{self, Question, Resolvers};
+use super::inventory::{Direction, Inventory};
+use super::read::{CHECKS, ENTRIES, NODES, QUERIES, SERVICES, keys_path};
+use super::report::{Difference, Report, Topic};
+use super::round::Import;
+use super::row::{Id, Part, is_empty, text};
+use super::system::{AT_ONCE, Error};
+use crate::cli::client::path;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use lang::url::query_escape;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most tags of a service that are requested one by one.
+const MOST_TAGS: usize = 8;
+
+/// A request that both systems get.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Probe {
+    /// For a list of instances.
+    Instances(String),
+    /// For the execution of a query.
+    Execution(String),
+    /// For a name in DNS.
+    Name(Question),
+}
+
+impl Probe {
+    fn title(&self) -> String {
+        match self {
+            Probe::Instances(path) | Probe::Execution(path) => format!("GET {path}"),
+            Probe::Name(question) => format!("DNS {question}"),
+        }
+    }
+}
+
+/// A comparison of both systems.
+pub struct Comparison<'c> {
+    /// The systems.
+    pub import: &'c Import,
+    /// Their DNS servers, if names are compared.
+    pub resolvers: Option<&'c Resolvers>,
+    /// The requests whose responses were the same. They are not repeated, so that a busy system can be found equal.
+    pub passed: BTreeSet<String>,
+}
+
+impl Comparison<'_> {
+    /// Compares a part.
+    pub async fn run(&mut self, part: Part, direction: Direction) -> Result<Report, Error> {
+        let (import, mut report) = (self.import, Report::default());
+        let (mut source, mut target) = import.read(part, direction).await?;
+        let (from, to) = direction.names();
+        report.note_incomplete(&source, from);
+        report.note_incomplete(&target, to);
+        let mut judge = Judge::new(direction);
+        let mut managed = judge.ignore_uncopied(&source, &target);
+        // Queries return the instances of the catalog, so they are executed only if that is imported too.
+        let has_catalog = import.store.lock().await.record.phase(Part::Catalog).is_some();
+        let executes = part == Part::Queries && has_catalog && !source.rows.is_empty();
+        if executes {
+            let (source, target) = import.read(Part::Catalog, direction).await?;
+            managed = judge.ignore_uncopied(&source, &target);
+        }
+        judge.select(&mut source);
+        judge.select(&mut target);
+        for id in judge.take_own(&source, &mut target, import.store.lock().await.record.marks(part))
+        {
+            report.note(Topic::Own, to, &id);
+        }
+        let mut compared = 0;
+        for (list, tables) in lists(part, &import.prefixes) {
+            let [one, other] = [&mut source, &mut target].map(|all| rows_in(all, &tables));
+            report.differences.extend(judge.rows(&format!("GET {list}"), &one, &other));
+            compared += usize::from(!source.missing.contains(&list));
+            source.rows.extend(one.rows.into_iter().filter(|_| part != Part::Keys));
+            target.rows.extend(other.rows.into_iter().filter(|_| part != Part::Keys));
+        }
+        let probes = match part {
+            Part::Catalog => self.catalog_probes(&source, &target, &managed),
+            Part::Queries if executes => self.query_probes(&source, &managed),
+            Part::Queries | Part::Keys | Part::Config => Vec::new(),
+        };
+        report.compared = Some(compared);
+        report.add(self.probe_all(probes, &judge).await?);
+        Ok(report)
+    }
+
+    async fn probe_all(&mut self, probes: Vec<Probe>, judge: &Judge) -> Result<Report, Error> {
+        let (mut report, mut compared, from) = (Report::default(), 0, judge.direction.names().0);
+        let (passed, probes): (Vec<_>, Vec<_>) =
+            probes.into_iter().partition(|it| self.passed.contains(&it.title()));
+        let results = stream::iter(&probes).map(|probe| self.probe(probe, judge)).buffered(AT_ONCE);
+        let results: Vec<_> = results.try_collect().await?;
+        for (probe, found) in probes.iter().zip(results) {
+            match found {
+                None => report.note(
+                    Topic::Missing,
+                    format!("{from} does not have the endpoint"),
+                    &probe.title(),
+                ),
+                Some(found) => {
+                    compared += 1;
+                    self.passed.extend(found.is_empty().then(|| probe.title()));
+                    report.differences.extend(found);
+                }
+            }
+        }
+        report.compared = Some(compared + passed.len());
+        Ok(report)
+    }
+
+    /// `managed` are the services with instances that are not compared, which DNS cannot distinguish from the others.
+    fn catalog_probes(
+        &self,
+        source: &Inventory,
+        target: &Inventory,
+        managed: &BTreeSet<String>,
+    ) -> Vec<Probe> {
+        let mut services: BTreeMap<String, (&str, BTreeSet<&str>)> = BTreeMap::new();
+        for (_, row, service) in source.instances().chain(target.instances()) {
+            let (name, tags) = services.entry(service).or_default();
+            *name = row.text("Service").max(*name);
+            tags.extend(row.body["Tags"].as_array().into_iter().flatten().map(text));
+        }
+        let mut probes = Vec::new();
+        for (service, (name, tags)) in &services {
+            let tags = tags.iter().filter(|tag| !tag.is_empty()).take(MOST_TAGS);
+            let health = path("/v1/health/service/", name);
+            let tagged = tags.clone().map(|tag| format!("{health}?tag={}", query_escape(tag)));
+            let plain =
+                [path("/v1/catalog/service/", name), health.clone(), format!("{health}?passing")];
+            probes.extend(plain.into_iter().chain(tagged).map(Probe::Instances));
+            if !managed.contains(service) {
+                probes.extend(self.names(&[name, "service"], &dns::OF_SERVICES));
+                probes
+                    .extend(tags.flat_map(|tag| self.names(&[tag, name, "service"], &[dns::SRV])));
+            }
+        }
+        let nodes = source.rows.iter().filter(|(id, _)| matches!(id, Id::Node(_)));
+        probes.extend(
+            nodes.flat_map(|(_, row)| self.names(&[row.text("Node"), "node"], &dns::OF_NODES)),
+        );
+        probes
+    }
+
+    /// A template is not executed: its result depends on the name that a client uses.
+    fn query_probes(&self, source: &Inventory, managed: &BTreeSet<String>) -> Vec<Probe> {
+        let mut probes = Vec::new();
+        for row in source.rows.values().filter(|row| is_empty(&row.body["Template"])) {
+            let name = row.text("Name");
+            probes.push(Probe::Execution(format!("{}/execute", path("/v1/query/", name))));
+            if !managed.contains(&text(&row.body["Service"]["Service"]).to_lowercase()) {
+                probes.extend(self.names(&[name, "query"], &[dns::SRV]));
+            }
+        }
+        probes
+    }
+
+    fn names(&self, labels: &[&str], types: &[dns::Type]) -> Vec<Probe> {
+        let question = |kind: &dns::Type| self.resolvers?.question(labels, *kind);
+        types.iter().filter_map(question).map(Probe::Name).collect()
+    }
+
+    /// The differences of the responses; `None` if the source does not have the endpoint.
+    async fn probe(&self, probe: &Probe, judge: &Judge) -> Result<Option<Vec<Difference>>, Error> {
+        let request = probe.title();
+        let path = match (probe, self.resolvers) {
+            (Probe::Instances(path) | Probe::Execution(path), _) => path,
+            (Probe::Name(_), None) => return Ok(None),
+            (Probe::Name(question), Some(resolvers)) => {
+                let (consul, rutter) = resolvers.resolve(question).await?;
+                let (source, target) = judge.direction.order(consul, rutter);
+                let records = source.symmetric_difference(&target);
+                return Ok(Some(
+                    records
+                        .map(|it| judge.one_sided(&request, it.clone(), source.contains(it)))
+                        .collect(),
+                ));
+            }
+        };
+        let (source, target) = self.import.sides(judge.direction);
+        let (source, target) =
+            tokio::try_join!(source.system.read(path), target.system.read(path))?;
+        let Some(source) = source else { return Ok(None) };
+        let Some(target) = target else {
+            return Ok(Some(vec![judge.one_sided(&request, "the response".to_owned(), true)]));
+        };
+        let [(one, source), (other, target)] = [source.body, target.body].map(|mut body| match body.get_mut("Nodes").map(Value::take) {
+            Some(nodes) => (json!({ "Service": body["Service"], "DNS": body["DNS"], "Failovers": body["Failovers"] }), nodes),
+            None => (Value::Null, body),
+        });
+        let mut found = judge.values(&request, "the result", &one, &other);
+        found.extend(judge.rows(&request, &judge.rows_of(source), &judge.rows_of(target)));
+        Ok(Some(found))
+    }
+}
+
+/// The lists of a part, each with a table and the beginning of the keys that it has.
+fn lists(part: Part, prefixes: &[String]) -> Vec<(String, (&'static str, &str))> {
+    let whole = |(list, table): (&str, &'static str)| (list.to_owned(), (table, ""));
+    match part {
+        Part::Catalog => {
+            [(NODES, "nodes"), (SERVICES, "instances"), (CHECKS, "checks")].map(whole).into()
+        }
+        Part::Keys => {
+            prefixes.iter().map(|prefix| (keys_path(prefix), ("keys", &**prefix))).collect()
+        }
+        Part::Queries => vec![whole((QUERIES, "queries"))],
+        Part::Config => vec![whole((ENTRIES, "config entries"))],
+    }
+}
+
+/// Moves the rows of a list out of an inventory.
+fn rows_in(all: &mut Inventory, (table, prefix): &(&str, &str)) -> Inventory {
+    let is_listed = |id: &Id| match id {
+        Id::Key(key) => key.starts_with(prefix),
+        other => other.table() == *table,
+    };
+    Inventory {
+        rows: all.rows.extract_if(.., |id, _| is_listed(id)).collect(),
+        ..Inventory::default()
+    }
+}

@@ -1,0 +1,243 @@
+//! The rows of one part in one system, and how those of a source are adapted before they are planned. Pure.
+
+use super::row::{Id, Row, text};
+use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The check that says whether the agent of a node is alive.
+pub const LIVENESS: &str = "serfHealth";
+
+/// Its substitute in Consul, whose leader removes each node that has a `serfHealth` and is no member.
+pub const FAILED_IN_RUTTER: &str = "rutterHealth";
+
+/// Fields of a check that only describe how its agent runs it, and that older versions of Consul reject.
+pub const NEWER_FIELDS: [&str; 3] = ["Interval", "Timeout", "ExposedPort"];
+
+/// The service of the servers.
+pub const SERVERS: &str = "consul";
+
+/// The kinds of config entries, each after those that Consul validates it against.
+pub const KINDS: [&str; 17] = [
+    "proxy-defaults",
+    "mesh",
+    "service-defaults",
+    "service-resolver",
+    "service-splitter",
+    "service-router",
+    "jwt-provider",
+    "service-intentions",
+    "ingress-gateway",
+    "terminating-gateway",
+    "exported-services",
+    "inline-certificate",
+    "file-system-certificate",
+    "api-gateway",
+    "bound-api-gateway",
+    "http-route",
+    "tcp-route",
+];
+
+/// Which system is copied to the other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    /// Consul to rutter.
+    In,
+    /// rutter to Consul.
+    Back,
+}
+
+impl Direction {
+    /// Puts something of Consul and of rutter in the order source, target; and the reverse.
+    pub fn order<T>(self, consul: T, rutter: T) -> (T, T) {
+        match self {
+            Direction::In => (consul, rutter),
+            Direction::Back => (rutter, consul),
+        }
+    }
+
+    /// The names of source and target.
+    pub fn names(self) -> (&'static str, &'static str) {
+        self.order("Consul", "rutter")
+    }
+}
+
+/// Why a row is never copied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeftOut {
+    /// It describes a server.
+    Server,
+    /// It is a query that ends with a session.
+    BoundToSession,
+    /// It is a query whose token cannot be read.
+    HiddenToken,
+    /// It is a config entry of a kind that only Consul Enterprise has.
+    UnknownKind,
+}
+
+impl LeftOut {
+    /// The reason, for a report.
+    pub fn reason(self) -> &'static str {
+        match self {
+            LeftOut::Server => "each system has its own servers",
+            LeftOut::BoundToSession => "bound to a session, which is not copied",
+            LeftOut::HiddenToken => "the query has a token, and reading that needs acl:write",
+            LeftOut::UnknownKind => "rutter does not have this kind of config entry",
+        }
+    }
+}
+
+/// The rows of a part.
+#[derive(Debug, Clone, Default)]
+pub struct Inventory {
+    /// All that were read.
+    pub rows: BTreeMap<Id, Row>,
+    /// Rows that the system's own agents, sources or locks maintain, and that are therefore never written.
+    pub managed: BTreeSet<Id>,
+    /// The index of each list.
+    pub indexes: BTreeMap<String, u64>,
+    /// Lists from which the token's rules may have removed rows.
+    pub filtered: Vec<String>,
+    /// Lists that the system does not have.
+    pub missing: Vec<String>,
+}
+
+impl Inventory {
+    /// Adds or replaces a row.
+    pub fn add(&mut self, (id, row): (Id, Row)) {
+        self.rows.insert(id, row);
+    }
+
+    /// Adds an entry of `/v1/health/service` or `/v1/catalog/service`, and returns the id of its instance.
+    pub fn add_entry(&mut self, entry: Value) -> Option<Id> {
+        let Value::Object(entry) = entry else { return None };
+        let is_flat = entry.contains_key("ServiceID");
+        let mut entry = if is_flat { unflattened(entry) } else { Value::Object(entry) };
+        let node = text(&entry["Node"]["Node"]).to_owned();
+        let (id, row) = Row::node(entry["Node"].take());
+        self.rows.entry(id).or_insert(row);
+        items(entry["Checks"].take()).for_each(|check| self.add(Row::check(check)));
+        let (id, row) = Row::instance(&node, entry["Service"].take());
+        self.add((id.clone(), row));
+        Some(id)
+    }
+
+    /// Removes rows whose node or instance is missing, because it was removed between two requests.
+    pub fn drop_orphans(&mut self) {
+        let is_missing = |id: Option<Id>| id.is_some_and(|id| !self.rows.contains_key(&id));
+        let orphans = self.rows.iter().filter(|(id, row)| {
+            is_missing(id.host())
+                || (matches!(id, Id::Check(..)) && is_missing(row.checked_instance()))
+        });
+        for id in orphans.map(|(id, _)| id.clone()).collect::<Vec<_>>() {
+            self.rows.remove(&id);
+        }
+    }
+
+    /// The instances with the names of their services, in lower case.
+    pub fn instances(&self) -> impl Iterator<Item = (&Id, &Row, String)> {
+        let instances = self.rows.iter().filter(|(id, _)| matches!(id, Id::Instance(..)));
+        instances.map(|(id, row)| (id, row, row.text("Service").to_lowercase()))
+    }
+
+    /// Adds the rows of the catalog that Consul's leader maintains.
+    pub fn add_managed_by_consul(&mut self) {
+        let liveness = self.rows.iter().filter(|(id, _)| is_check(id, LIVENESS));
+        let alive = liveness.clone().filter(|(_, row)| row.text("Status") == "passing");
+        let servers = self.instances().filter(|(.., service)| service == SERVERS);
+        let ids = liveness.map(|(id, _)| id.clone()).chain(servers.map(|(id, ..)| id.clone()));
+        self.managed = ids.chain(alive.filter_map(|(id, _)| id.host())).collect();
+    }
+
+    /// The rows that are never copied. The node of a server is copied only if it has other instances.
+    pub fn left_out(&self) -> BTreeMap<Id, LeftOut> {
+        let (servers, others): (Vec<_>, Vec<_>) =
+            self.instances().partition(|(_, _, service)| service == SERVERS);
+        let used: BTreeSet<Id> = others.iter().filter_map(|(id, ..)| id.host()).collect();
+        let hosts = servers.iter().filter_map(|(id, ..)| id.host());
+        let unused = hosts.filter(|node| !used.contains(node));
+        let of_servers: BTreeSet<Id> =
+            unused.chain(servers.iter().map(|(id, ..)| (*id).clone())).collect();
+        let is_of_server = |id: Option<Id>| id.is_some_and(|id| of_servers.contains(&id));
+        let reason = |id: &Id, row: &Row| match id {
+            Id::Key(_) => None,
+            Id::Query(_) if !row.text("Session").is_empty() => Some(LeftOut::BoundToSession),
+            Id::Query(_) => (row.text("Token") == "<hidden>").then_some(LeftOut::HiddenToken),
+            Id::Entry(kind, _) => (!KINDS.contains(&&**kind)).then_some(LeftOut::UnknownKind),
+            _ => [Some(id.clone()), id.host(), row.checked_instance()]
+                .into_iter()
+                .any(is_of_server)
+                .then_some(LeftOut::Server),
+        };
+        self.rows.iter().filter_map(|(id, row)| Some((id.clone(), reason(id, row)?))).collect()
+    }
+
+    /// Removes the time limit of critical checks. rutter's leader would apply it, which Consul's does not, and the next
+    /// round would bring the instance again.
+    pub fn drop_limits_of_critical_checks(&mut self) {
+        for row in self.rows.values_mut().filter(|row| row.text("Status") == "critical") {
+            row.remove("/Definition", "DeregisterCriticalServiceAfter");
+        }
+    }
+
+    /// Changes the rows of a source into those that the target should have.
+    pub fn adapt(&mut self, direction: Direction, target: &Inventory) {
+        // The agent that has an instance runs its checks.
+        let is_taken =
+            |row: &Row| row.checked_instance().is_some_and(|id| target.managed.contains(&id));
+        self.rows.retain(|id, row| !(matches!(id, Id::Check(..)) && is_taken(row)));
+        self.rows.retain(|id, _| !is_check(id, FAILED_IN_RUTTER));
+        if direction == Direction::Back {
+            self.replace_liveness(target);
+        }
+        // Writing a node with the id of another one would remove that, with everything on it.
+        let nodes = target.rows.iter().filter(|(id, _)| matches!(id, Id::Node(_)));
+        let holders: BTreeMap<&str, &Id> = nodes.map(|(id, row)| (row.text("ID"), id)).collect();
+        for (id, row) in self.rows.iter_mut().filter(|(id, _)| matches!(id, Id::Node(_))) {
+            if holders.get(row.text("ID")).is_some_and(|holder| *holder != id) {
+                row.remove("", "ID");
+            }
+        }
+    }
+
+    fn replace_liveness(&mut self, target: &Inventory) {
+        let checks = self.rows.extract_if(.., |id, _| is_check(id, LIVENESS)).collect::<Vec<_>>();
+        for (id, row) in checks {
+            let is_news = self.managed.contains(&id) || !target.rows.contains_key(&id);
+            let has_agent = id.host().is_some_and(|node| target.managed.contains(&node));
+            if row.text("Status") == "critical" && is_news && !has_agent {
+                self.add(Row::check(json!({
+                    "Node": row.address,
+                    "CheckID": FAILED_IN_RUTTER,
+                    "Name": "Agent of rutter",
+                    "Status": "critical",
+                    "Output": row.text("Output"),
+                })));
+            }
+        }
+    }
+}
+
+/// Whether this is the check with this id, on any node.
+pub fn is_check(id: &Id, name: &str) -> bool {
+    matches!(id, Id::Check(_, check) if check.eq_ignore_ascii_case(name))
+}
+
+/// The objects in a list; none for any other value.
+pub fn items(list: Value) -> impl Iterator<Item = Value> {
+    let items = if let Value::Array(items) = list { items } else { Vec::new() };
+    items.into_iter().filter(Value::is_object)
+}
+
+/// Converts an entry of `/v1/catalog/service` to one of `/v1/health/service`.
+fn unflattened(entry: Map<String, Value>) -> Value {
+    let (mut node, mut service) = (Map::new(), Map::new());
+    for (name, value) in entry {
+        match name.strip_prefix("Service") {
+            Some("Name") => service.insert("Service".to_owned(), value),
+            Some(field) => service.insert(field.to_owned(), value),
+            None if name == "NodeMeta" => node.insert("Meta".to_owned(), value),
+            None => node.insert(name, value),
+        };
+    }
+    json!({ "Node": node, "Service": service })
+}

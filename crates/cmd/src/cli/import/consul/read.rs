@@ -1,0 +1,202 @@
+//! Reads the inventory of a part through the endpoints that every version of Consul has.
+//!
+//! No endpoint lists all instances, so there is a request for each service. Their results are kept while the index of
+//! `/v1/catalog/services` stays the same: a change of a check then costs three requests.
+
+use super::inventory::{Inventory, KINDS, LIVENESS, is_check, items};
+use super::row::{Id, Part, Row, text};
+use super::system::{AT_ONCE, Error, Listing, System};
+use crate::cli::client::path;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use serde_json::Value;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The list of nodes.
+pub const NODES: &str = "/v1/catalog/nodes";
+/// The list of checks.
+pub const CHECKS: &str = "/v1/health/state/any";
+/// The names of services.
+pub const SERVICES: &str = "/v1/catalog/services";
+/// The list of prepared queries.
+pub const QUERIES: &str = "/v1/query";
+/// The list of all config entries, which older versions of Consul do not have.
+pub const ENTRIES: &str = "/v1/config/";
+
+/// The instances of at most this many services are read in each round.
+const FEW_SERVICES: usize = 32;
+
+/// The list of the keys with a prefix.
+pub fn keys_path(prefix: &str) -> String {
+    format!("{}?recurse", path("/v1/kv/", prefix))
+}
+
+type Instances = Vec<(Id, Row)>;
+
+/// Reads a system.
+pub struct Reader {
+    /// The system.
+    pub system: System,
+    /// The instances, and the list of services with its index when they were read.
+    instances: RefCell<Option<(u64, Value, Instances)>>,
+}
+
+impl Reader {
+    /// A reader that has read nothing.
+    pub fn new(system: System) -> Reader {
+        Reader { system, instances: RefCell::default() }
+    }
+
+    /// Makes the next read request all instances.
+    pub fn forget_instances(&self) {
+        self.instances.take();
+    }
+
+    /// Reads a part; of the keys, those with the prefixes.
+    pub async fn read(&self, part: Part, prefixes: &[String]) -> Result<Inventory, Error> {
+        let mut found = Inventory::default();
+        match part {
+            Part::Catalog => self.catalog(&mut found).await?,
+            Part::Keys => {
+                for prefix in prefixes {
+                    for key in items(self.list(&keys_path(prefix), &mut found).await?) {
+                        let is_locked = !text(&key["Session"]).is_empty();
+                        let (id, row) = Row::key(key);
+                        found.managed.extend(is_locked.then(|| id.clone()));
+                        found.add((id, row));
+                    }
+                }
+            }
+            Part::Queries => {
+                items(self.list(QUERIES, &mut found).await?)
+                    .for_each(|it| found.add(Row::query(it)));
+            }
+            Part::Config => self.entries(&mut found).await?,
+        }
+        Ok(found)
+    }
+
+    /// Reads a list, and notes its index and whether it is complete.
+    async fn list(&self, path: &str, found: &mut Inventory) -> Result<Value, Error> {
+        let Some(Listing { body, index, is_filtered }) = self.system.read(path).await? else {
+            found.missing.push(path.to_owned());
+            return Ok(Value::Null);
+        };
+        if !(body.is_null() || if path == SERVICES { body.is_object() } else { body.is_array() }) {
+            return Err(self.system.rejected("GET", path, "the response is not the expected list"));
+        }
+        found.filtered.extend(is_filtered.then(|| path.to_owned()));
+        found.indexes.extend((index > 0).then(|| (path.to_owned(), index)));
+        Ok(body)
+    }
+
+    async fn catalog(&self, found: &mut Inventory) -> Result<(), Error> {
+        // In this order, checks are never older than the instances that they are combined with.
+        let nodes = self.list(NODES, found).await?;
+        let checks = self.list(CHECKS, found).await?;
+        let services = self.list(SERVICES, found).await?;
+        // Every cluster has a server. Older versions of Consul do not mark filtered lists.
+        for (path, list) in [(NODES, &nodes), (SERVICES, &services)] {
+            if list.as_array().is_some_and(Vec::is_empty)
+                || list.as_object().is_some_and(|it| it.is_empty())
+            {
+                found.filtered.push(path.to_owned());
+            }
+        }
+        let listed = services.as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+        let checked = checks.as_array().into_iter().flatten().map(|it| text(&it["ServiceName"]));
+        let names = listed.chain(checked.filter(|name| services.is_null() && !name.is_empty()));
+        // Names that differ only in case have the same instances.
+        let names: BTreeMap<_, _> =
+            names.map(|name| (name.to_lowercase(), name.to_owned())).collect();
+        items(nodes).for_each(|node| found.add(Row::node(node)));
+        items(checks).for_each(|check| found.add(Row::check(check)));
+        let index = found.indexes.get(SERVICES).copied().unwrap_or(0);
+        let services = sorted_tags(services);
+        let kept = self.instances.take().filter(|kept| (kept.0, &kept.1) == (index, &services));
+        let instances = match kept.filter(|_| found.missing.is_empty() && found.filtered.is_empty())
+        {
+            Some((.., instances)) => instances,
+            None => self.instances(names.values(), found).await?,
+        };
+        found.rows.extend(instances.iter().cloned());
+        let is_complete = found.missing.is_empty() && found.filtered.is_empty();
+        if index > 0 && names.len() > FEW_SERVICES && is_complete {
+            self.instances.replace(Some((index, services, instances)));
+        }
+        found.drop_orphans();
+        Ok(())
+    }
+
+    /// Reads the instances of services. Their nodes and checks are added to `found`.
+    async fn instances(
+        &self,
+        names: impl Iterator<Item = &String>,
+        found: &mut Inventory,
+    ) -> Result<Instances, Error> {
+        let mut lists = stream::iter(names).map(|name| self.service(name)).buffered(AT_ONCE);
+        while let Some((path, list)) = lists.try_next().await? {
+            let Some(list) = list else {
+                found.missing.push(path);
+                continue;
+            };
+            found.filtered.extend(list.is_filtered.then_some(path));
+            for entry in items(list.body) {
+                found.add_entry(entry);
+            }
+        }
+        // After a restore in the meantime, the missing instances would look like ordinary removals.
+        let after = self.system.read(SERVICES).await?.map(|list| list.index);
+        if after.zip(found.indexes.get(SERVICES)).is_some_and(|(after, before)| after < *before) {
+            let name = self.system.name;
+            return Err(Error::Unavailable(format!("the index of {name} fell while it was read")));
+        }
+        Ok(found.instances().map(|(id, row, _)| (id.clone(), row.clone())).collect())
+    }
+
+    async fn service(&self, name: &str) -> Result<(String, Option<Listing>), Error> {
+        let health = path("/v1/health/service/", name);
+        let list = match self.system.read(&health).await? {
+            None => self.system.read(&path("/v1/catalog/service/", name)).await?,
+            list => list,
+        };
+        Ok((health, list))
+    }
+
+    async fn entries(&self, found: &mut Inventory) -> Result<(), Error> {
+        let paths = [""].into_iter().chain(KINDS).map(|kind| format!("{ENTRIES}{kind}"));
+        for path in paths {
+            items(self.list(&path, found).await?).for_each(|entry| found.add(Row::entry(entry)));
+        }
+        // Each version of Consul has other kinds, and all lists have the same index.
+        let is_supported = found.missing.len() <= KINDS.len();
+        found.missing = Vec::from_iter((!is_supported).then(|| ENTRIES.to_owned()));
+        let index = found.indexes.values().min().copied();
+        found.indexes = index.map(|index| (ENTRIES.to_owned(), index)).into_iter().collect();
+        Ok(())
+    }
+
+    /// Adds the rows of the catalog that rutter's agents, sources and leader maintain.
+    pub async fn add_managed_by_rutter(&self, found: &mut Inventory) -> Result<(), Error> {
+        let path = "/v1/rutter/import/managed";
+        let listing = self.system.read(path).await?;
+        let body = listing.ok_or_else(|| self.system.rejected("GET", path, "status 404"))?.body;
+        let list = |name: &str| body[name].as_array().into_iter().flatten();
+        found.managed.extend(list("Nodes").map(|name| Id::node(text(name))));
+        found.managed.extend(list("Instances").map(|it| Id::instance(text(&it[0]), text(&it[1]))));
+        found.managed.extend(list("Checks").map(|it| Id::check(text(&it[0]), text(&it[1]))));
+        let members = found.managed.iter().filter(|id| is_check(id, LIVENESS)).filter_map(Id::host);
+        let members: BTreeSet<Id> = members.collect();
+        found.managed.extend(members);
+        Ok(())
+    }
+}
+
+/// The list of services with sorted tags; Consul's order is random.
+fn sorted_tags(mut services: Value) -> Value {
+    let lists = services.as_object_mut().into_iter().flat_map(|all| all.values_mut());
+    for tags in lists.filter_map(Value::as_array_mut) {
+        tags.sort_by(|one, other| text(one).cmp(text(other)));
+    }
+    services
+}

@@ -1,0 +1,194 @@
+//! The record of an import: for each row, what both systems had when they last agreed. Pure.
+//!
+//! It is stored in rutter as pages of text. `head` is JSON. The others have a line for each row whose number begins with
+//! the same byte, so that a change of one row rewrites 1/256 of a part:
+//!
+//! | page | line |
+//! |---|---|
+//! | `keys-3f` | `NUMBER STATE CONSUL RUTTER PENDING`; numbers are hexadecimal; `RUTTER` is `=` if it equals `CONSUL` |
+
+use super::row::Part;
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+const HEAD: &str = "head";
+
+/// The states of a mark, by whether it was brought and is held.
+const STATES: [(&str, bool, bool); 4] =
+    [("b", true, false), ("B", true, true), ("s", false, false), ("S", false, true)];
+
+/// Which system has the valid data of a part.
+#[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    /// Consul; it is copied to rutter.
+    Importing,
+    /// rutter; nothing is copied.
+    Switched,
+    /// rutter; it is copied to Consul.
+    Returning,
+}
+
+/// What is known about a row. Contents are digests, and 0 is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Mark {
+    /// Whether the import created the row in rutter, and so may remove it there.
+    pub is_brought: bool,
+    /// Whether it was missing in the source when that had lost data, so that its absence proves nothing.
+    pub is_held: bool,
+    /// The content in Consul.
+    pub consul: u64,
+    /// The content in rutter, which differs if one system stores a field differently.
+    pub rutter: u64,
+    /// The content that is being written. It is recorded first, so that the row is recognised after a crash.
+    pub pending: u64,
+}
+
+/// The marks of a part, by the number of their row.
+pub type Marks = BTreeMap<u64, Mark>;
+
+/// The state of an import as a whole.
+#[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq)]
+#[serde(default)]
+pub struct Head {
+    /// Consul's datacenter; empty if it is not known.
+    pub datacenter: String,
+    /// The parts that were imported.
+    pub phases: BTreeMap<Part, Phase>,
+    /// The index that each list of a source has had.
+    pub indexes: BTreeMap<String, u64>,
+}
+
+/// The record.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Record {
+    /// The state.
+    pub head: Head,
+    marks: [Marks; 4],
+}
+
+/// Changes of a record. They can be applied again after another process has changed it.
+#[derive(Debug, Clone, Default)]
+pub struct Update {
+    /// Members of the head to set.
+    pub head: Head,
+    /// Marks to set or remove.
+    pub marks: Vec<(Part, u64, Option<Mark>)>,
+}
+
+impl Record {
+    /// Parses the pages; the error is the name of one that is damaged.
+    pub fn parse(pages: &Map<String, Value>) -> Result<Record, String> {
+        let mut record = Record::default();
+        for (name, text) in pages {
+            record.add_page(name, text.as_str().unwrap_or_default()).ok_or_else(|| name.clone())?;
+        }
+        Ok(record)
+    }
+
+    fn add_page(&mut self, name: &str, text: &str) -> Option<()> {
+        if name == HEAD {
+            self.head = serde_json::from_str(text).ok()?;
+            return Some(());
+        }
+        let part = Part::from_str(name.split_once('-')?.0, false).ok()?;
+        for line in text.lines() {
+            let words: [&str; 5] = Vec::from_iter(line.split(' ')).try_into().ok()?;
+            let number = |at: usize| u64::from_str_radix(words[at], 16).ok();
+            let (_, is_brought, is_held) = *STATES.iter().find(|state| state.0 == words[1])?;
+            let (consul, rutter) = (number(2)?, number(if words[3] == "=" { 2 } else { 3 })?);
+            let mark = Mark { is_brought, is_held, consul, rutter, pending: number(4)? };
+            self.marks[part as usize].insert(number(0)?, mark);
+        }
+        Some(())
+    }
+
+    /// The marks of a part.
+    pub fn marks(&self, part: Part) -> &Marks {
+        &self.marks[part as usize]
+    }
+
+    /// The phase of a part; `None` if it was never imported.
+    pub fn phase(&self, part: Part) -> Option<Phase> {
+        self.head.phases.get(&part).copied()
+    }
+
+    /// Applies changes, and returns the pages that differ now; `None` for those that are empty.
+    pub fn apply(&mut self, update: &Update) -> Vec<(String, Option<String>)> {
+        let mut changed = BTreeSet::new();
+        for &(part, number, mark) in &update.marks {
+            let marks = &mut self.marks[part as usize];
+            let old = match mark {
+                Some(mark) => marks.insert(number, mark),
+                None => marks.remove(&number),
+            };
+            if old != mark {
+                changed.insert((part, number >> 56));
+            }
+        }
+        let mut pages: Vec<_> =
+            changed.into_iter().map(|(part, nth)| self.page(part, nth)).collect();
+        let old = self.head.clone();
+        self.head.phases.extend(update.head.phases.clone());
+        self.head.indexes.extend(update.head.indexes.clone());
+        if !update.head.datacenter.is_empty() {
+            self.head.datacenter.clone_from(&update.head.datacenter);
+        }
+        if self.head != old {
+            // It is last, because a lower index must not be recorded before the rows that are held because of it.
+            pages.push((HEAD.to_owned(), serde_json::to_string(&self.head).ok()));
+        }
+        pages
+    }
+
+    fn page(&self, part: Part, nth: u64) -> (String, Option<String>) {
+        let mut text = String::new();
+        for (number, mark) in self.marks(part).range(nth << 56..=(nth << 56 | u64::MAX >> 8)) {
+            let Mark { is_brought, is_held, consul, rutter, pending } = *mark;
+            let state = STATES[2 * usize::from(!is_brought) + usize::from(is_held)].0;
+            let rutter = if rutter == consul { "=".to_owned() } else { format!("{rutter:x}") };
+            let _cannot_fail = writeln!(text, "{number:x} {state} {consul:x} {rutter} {pending:x}");
+        }
+        (format!("{}-{nth:02x}", part.name()), Some(text).filter(|text| !text.is_empty()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_record_is_read_as_it_was_written_and_only_changed_pages_are_written() {
+        let held = Mark { is_brought: true, is_held: true, consul: 1, rutter: 1, pending: 0 };
+        let shared = Mark { consul: 10, rutter: 11, pending: 12, ..Mark::default() };
+        let marks = vec![(Part::Keys, u64::MAX, Some(held)), (Part::Catalog, 7, Some(shared))];
+        let head = Head { phases: [(Part::Keys, Phase::Switched)].into(), ..Head::default() };
+        let (mut record, update) = (Record::default(), Update { head, marks });
+        let pages: Map<_, _> =
+            record.apply(&update).into_iter().map(|(name, text)| (name, text.into())).collect();
+        let expected = json!({
+            "catalog-00": "7 s a b c\n",
+            "keys-ff": "ffffffffffffffff B 1 = 0\n",
+            "head": r#"{"datacenter":"","phases":{"keys":"switched"},"indexes":{}}"#,
+        });
+        assert_eq!(Value::Object(pages.clone()), expected);
+        assert_eq!(Record::parse(&pages).as_ref(), Ok(&record));
+        assert_eq!(record.apply(&update), []);
+        let removal = Update { marks: vec![(Part::Catalog, 7, None)], ..Update::default() };
+        assert_eq!(record.apply(&removal), [("catalog-00".to_owned(), None)]);
+    }
+
+    #[test]
+    fn a_damaged_page_is_named() {
+        for (name, text) in
+            [("head", "{"), ("keys-00", "1 b 2"), ("keys-00", "1 x 2 = 0"), ("x-00", "")]
+        {
+            let pages = Map::from_iter([(name.to_owned(), text.into())]);
+            assert_eq!(Record::parse(&pages), Err(name.to_owned()));
+        }
+    }
+}

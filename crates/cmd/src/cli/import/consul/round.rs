@@ -1,0 +1,302 @@
+//! One round for one part: read both systems, plan, record the intention, write, record the result.
+
+use super::inventory::{Direction, Inventory, LeftOut};
+use super::plan::{Hold, Kept, Plan, Planner, Rules};
+use super::read::Reader;
+use super::record::{Head, Mark, Phase, Update};
+use super::report::{Report, Topic};
+use super::row::{Id, Part};
+use super::store::Store;
+use super::system::Error;
+use super::write::{Failure, Failures, Writer};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+
+/// How long a mass loss must last before it is applied, as in decision 0015.
+const CONFIRMED_AFTER: Duration = Duration::from_secs(30);
+
+/// Both systems, and what the user has chosen.
+pub struct Import {
+    /// Consul.
+    pub consul: Reader,
+    /// rutter.
+    pub rutter: Reader,
+    /// The record.
+    pub store: Mutex<Store>,
+    /// Which is the source.
+    pub direction: Direction,
+    /// The prefixes of the keys; the empty one for all.
+    pub prefixes: Vec<String>,
+    /// Whether the source wins conflicts.
+    pub overwrite: bool,
+    /// Whether nothing is written.
+    pub is_dry_run: bool,
+}
+
+/// What the rounds of a part remember.
+pub struct Progress {
+    /// The part.
+    pub part: Part,
+    /// The phase that it must be in.
+    pub phase: Phase,
+    /// Whether the next round removes rows that would be held.
+    pub allow_removals: bool,
+    /// Whether the last round left something that another one can complete.
+    pub is_unfinished: bool,
+    /// Rows that the target has refused, with their content and its reason. They are not sent again until they change.
+    pub refused: BTreeMap<Id, (u64, String)>,
+    indexes: BTreeMap<String, u64>,
+    mass_loss_since: Option<Instant>,
+}
+
+impl Progress {
+    /// The state before the first round.
+    pub fn new(part: Part, phase: Phase, allow_removals: bool) -> Progress {
+        let (refused, indexes) = Default::default();
+        Progress {
+            part,
+            phase,
+            allow_removals,
+            is_unfinished: false,
+            refused,
+            indexes,
+            mass_loss_since: None,
+        }
+    }
+}
+
+/// The rows of a round, and its plan.
+struct Round {
+    source: Inventory,
+    target: Inventory,
+    plan: Plan,
+    /// The marks of the written rows before the round.
+    before: BTreeMap<Id, Option<Mark>>,
+}
+
+impl Import {
+    /// The source and the target.
+    pub fn sides(&self, direction: Direction) -> (&Reader, &Reader) {
+        direction.order(&self.consul, &self.rutter)
+    }
+
+    /// Reads the inventories of the source and the target.
+    pub async fn read(
+        &self,
+        part: Part,
+        direction: Direction,
+    ) -> Result<(Inventory, Inventory), Error> {
+        let mut consul = self.consul.read(part, &self.prefixes).await?;
+        let mut rutter = self.rutter.read(part, &self.prefixes).await?;
+        if part == Part::Catalog {
+            // This is last, so that an agent has the least time to take over a row before it is written.
+            self.rutter.add_managed_by_rutter(&mut rutter).await?;
+            consul.add_managed_by_consul();
+        }
+        Ok(direction.order(consul, rutter))
+    }
+
+    /// Puts parts into a phase.
+    pub async fn enter(&self, parts: &[Part], phase: Phase, datacenter: &str) -> Result<(), Error> {
+        let phases = parts.iter().map(|part| (*part, phase)).collect();
+        let head = Head { datacenter: datacenter.to_owned(), phases, ..Head::default() };
+        let update = Update { head, marks: Vec::new() };
+        self.store.lock().await.save(&self.rutter.system, &update, None).await
+    }
+
+    /// Makes the target follow the source once, and reports what was done.
+    pub async fn round(&self, progress: &mut Progress) -> Result<Report, Error> {
+        let mut report = Report::default();
+        let (mut source, target) = self.read(progress.part, self.direction).await?;
+        let (from, to) = self.direction.names();
+        if let Some(list) = target.filtered.first() {
+            return Err(Error::Rejected(format!(
+                "the token for {to} may not read all of {list}; use one that may"
+            )));
+        }
+        let left_out = source.left_out();
+        note_gaps(&source, &left_out, from, &mut report);
+        let newest = |side: &Inventory| side.indexes.values().max().copied();
+        if self.direction == Direction::Back && newest(&source) > newest(&target) {
+            let text = "rutter's indexes are higher than Consul's; restart clients that wait for changes when you \
+                        move them, or they may be blocked for their whole wait time";
+            report.remark(Topic::Warning, text);
+        }
+        source.rows.retain(|id, _| !left_out.contains_key(id));
+        source.adapt(self.direction, &target);
+        if progress.phase == Phase::Importing {
+            source.drop_limits_of_critical_checks();
+        }
+        let mut round = self.plan(progress, source, &left_out, target).await?;
+        let failures = match self.is_dry_run {
+            true => Failures::new(),
+            false => self.carry_out(progress, &mut round).await?,
+        };
+        self.note_results(progress, &round, failures, &mut report);
+        progress.allow_removals = false;
+        Ok(report)
+    }
+
+    /// Makes the plan and records it.
+    async fn plan(
+        &self,
+        progress: &mut Progress,
+        source: Inventory,
+        left_out: &BTreeMap<Id, LeftOut>,
+        target: Inventory,
+    ) -> Result<Round, Error> {
+        let (part, from) = (progress.part, self.direction.names().0);
+        let indexes = source.indexes.iter().map(|(list, index)| (format!("{from} {list}"), *index));
+        let indexes: BTreeMap<String, u64> = indexes.collect();
+        let mut store = self.store.lock().await;
+        store.load(&self.rutter.system).await?;
+        let last = |list| progress.indexes.get(list).or(store.record.head.indexes.get(list));
+        let rules = Rules {
+            direction: self.direction,
+            overwrite: self.overwrite,
+            allow_removals: progress.allow_removals,
+            has_index_fallen: indexes
+                .iter()
+                .any(|(list, now)| last(list).is_some_and(|it| now < it)),
+            is_mass_loss_confirmed: progress
+                .mass_loss_since
+                .is_some_and(|it| it.elapsed() >= CONFIRMED_AFTER),
+            is_whole: part != Part::Keys || self.prefixes == [""],
+        };
+        let marks = store.record.marks(part);
+        let mut plan = Planner { source: &source, left_out, target: &target, marks, rules }.plan();
+        progress
+            .refused
+            .retain(|id, (digest, _)| plan.writes.get(id).is_some_and(|it| it.pending == *digest));
+        plan.writes.retain(|id, _| !progress.refused.contains_key(id));
+        let before =
+            plan.writes.keys().map(|id| (id.clone(), marks.get(&id.digest()).copied())).collect();
+        if !self.is_dry_run {
+            let pending = plan.writes.iter().map(|(id, mark)| (id.digest(), Some(*mark)));
+            let marks = plan
+                .marks
+                .iter()
+                .copied()
+                .chain(pending)
+                .map(|(number, mark)| (part, number, mark));
+            let mut update = Update { marks: marks.collect(), ..Update::default() };
+            // A round that changes nothing writes nothing.
+            if rules.has_index_fallen || !update.marks.is_empty() || !plan.removals.is_empty() {
+                update.head.indexes = indexes.clone();
+            }
+            store.save(&self.rutter.system, &update, Some((part, progress.phase))).await?;
+        }
+        progress.indexes.extend(indexes);
+        let is_mass_loss = plan.kept.values().any(|why| *why == Kept::Held(Hold::MassLoss));
+        progress.mass_loss_since =
+            is_mass_loss.then(|| progress.mass_loss_since.unwrap_or_else(Instant::now));
+        Ok(Round { source, target, plan, before })
+    }
+
+    /// Writes, and records what the target has afterwards.
+    async fn carry_out(&self, progress: &Progress, round: &mut Round) -> Result<Failures, Error> {
+        let (part, reader) = (progress.part, self.sides(self.direction).1);
+        let Round { source, target, plan, before } = round;
+        let failures = Writer { system: &reader.system, source, target, plan }.write(part).await?;
+        // Keys are stored as they are written. Other rows may get defaults, or lose fields in an older Consul.
+        let stored = match part == Part::Keys || plan.writes.is_empty() {
+            true => Inventory::default(),
+            false => reader.read(part, &[]).await?,
+        };
+        let written = plan.writes.iter().map(|(id, mark)| {
+            let stored = stored.rows.get(id).map_or(mark.pending, |row| row.digest);
+            let (consul, rutter) = self.direction.order(mark.pending, stored);
+            match failures.contains_key(id) {
+                true => (id, before.get(id).copied().flatten()),
+                false => (id, Some(Mark { consul, rutter, pending: 0, ..*mark })),
+            }
+        });
+        let removed =
+            plan.removals.iter().filter(|id| !failures.contains_key(id)).map(|id| (id, None));
+        let marks = written.chain(removed).map(|(id, mark)| (part, id.digest(), mark)).collect();
+        // It is true whatever the phase has become.
+        let update = Update { marks, ..Update::default() };
+        self.store.lock().await.save(&self.rutter.system, &update, None).await?;
+        Ok(failures)
+    }
+
+    fn note_results(
+        &self,
+        progress: &mut Progress,
+        round: &Round,
+        failures: Failures,
+        report: &mut Report,
+    ) {
+        let (plan, (from, to)) = (&round.plan, self.direction.names());
+        for (table, count) in &plan.unchanged {
+            report.counts(table).unchanged += count;
+        }
+        for id in plan.writes.keys().filter(|id| !failures.contains_key(id)) {
+            report.counts(id.table()).written += 1;
+            report.note_if(self.is_dry_run, Topic::Planned, "write", id);
+        }
+        for id in plan.removals.iter().filter(|id| !failures.contains_key(id)) {
+            report.counts(id.table()).removed += 1;
+            report.note_if(self.is_dry_run, Topic::Planned, "remove", id);
+        }
+        for (id, why) in &plan.kept {
+            let (topic, reason) = reason_for(*why, from, to);
+            report.note(topic, reason, id);
+        }
+        // A node's id may become free, or its liveness check may have been removed for a new id.
+        let is_node = |id: &Id| matches!(id, Id::Node(_)) && round.target.rows.contains_key(id);
+        let mut changed = plan.writes.keys().chain(&plan.removals);
+        progress.is_unfinished = changed.any(|id| is_node(id) && !failures.contains_key(id));
+        for (id, failure) in failures {
+            match (failure, plan.writes.get(&id)) {
+                (Failure::Raced, _) => progress.is_unfinished = true,
+                (Failure::Refused(why), Some(mark)) => {
+                    drop(progress.refused.insert(id, (mark.pending, why)))
+                }
+                (Failure::Refused(why), None) => report.note(Topic::Refused, why, &id),
+            }
+        }
+        for (id, (_, why)) in &progress.refused {
+            report.note(Topic::Refused, why, id);
+        }
+    }
+}
+
+/// Notes what the source has and is not copied, and what it does not show.
+fn note_gaps(
+    source: &Inventory,
+    left_out: &BTreeMap<Id, LeftOut>,
+    from: &str,
+    report: &mut Report,
+) {
+    for (id, why) in left_out {
+        report.note(Topic::LeftOut, why.reason(), id);
+    }
+    for id in source.managed.iter().filter(|id| matches!(id, Id::Key(_))) {
+        report.note(Topic::LeftOut, "the lock, whose session is not copied; the value is", id);
+    }
+    report.note_incomplete(source, from);
+}
+
+fn reason_for(kept: Kept, from: &str, to: &str) -> (Topic, String) {
+    let allow = "-allow-removals removes them";
+    match kept {
+        Kept::Managed => (Topic::Kept, format!("an agent, a source or a lock of {to} has it")),
+        Kept::Conflict => (Topic::Kept, format!("it was changed in {to}; -overwrite replaces it")),
+        Kept::InUse => {
+            (Topic::Kept, format!("gone in {from}, but other rows of {to} depend on it"))
+        }
+        Kept::Held(Hold::Incomplete) => {
+            (Topic::Held, format!("the lists of {from} are incomplete"))
+        }
+        Kept::Held(Hold::DataLost) => (
+            Topic::Held,
+            format!("{from} was empty or its index fell, so it may have lost them; {allow}"),
+        ),
+        Kept::Held(Hold::MassLoss) => (
+            Topic::Held,
+            format!("many are missing in {from} at once; {allow}, and -follow does after 30s"),
+        ),
+    }
+}

@@ -1,0 +1,334 @@
+//! A row of either system, without what each system assigns itself: indexes, hashes and derived fields.
+//!
+//! Versions of Consul differ in whether they return an empty field or omit it. So an empty field equals a missing one,
+//! except in maps whose keys users choose.
+
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::fmt;
+
+/// Fields whose members users choose.
+const USER_MAPS: [&str; 7] =
+    ["Meta", "NodeMeta", "ServiceMeta", "TaggedAddresses", "Header", "Config", "Arguments"];
+
+/// Fields that each system assigns itself, and those of Consul Enterprise.
+const ASSIGNED: [&str; 7] =
+    ["CreateIndex", "ModifyIndex", "Datacenter", "Partition", "Namespace", "PeerName", "Hash"];
+
+/// Fields of an intention that Consul returns and does not accept.
+const OF_OLD_INTENTIONS: [&str; 4] =
+    ["LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime"];
+
+/// Data that is copied, followed and switched together.
+#[derive(ValueEnum, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "lowercase")]
+pub enum Part {
+    /// Nodes, instances and checks
+    Catalog,
+    /// The key-value store
+    Keys,
+    /// Prepared queries
+    Queries,
+    /// Config entries
+    Config,
+}
+
+impl Part {
+    /// All parts.
+    pub const ALL: [Part; 4] = [Part::Catalog, Part::Keys, Part::Queries, Part::Config];
+
+    /// Its name in `-only`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Part::Catalog => "catalog",
+            Part::Keys => "keys",
+            Part::Queries => "queries",
+            Part::Config => "config",
+        }
+    }
+}
+
+/// What identifies a row in both systems. Names other than keys are in lower case. A row sorts after those that it needs.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Id {
+    /// A node.
+    Node(String),
+    /// An instance on a node.
+    Instance(String, String),
+    /// A check on a node.
+    Check(String, String),
+    /// A key.
+    Key(String),
+    /// A prepared query, by its name.
+    Query(String),
+    /// A config entry, by kind and name.
+    Entry(String, String),
+}
+
+impl Id {
+    /// The id of a node.
+    pub fn node(name: &str) -> Id {
+        Id::Node(name.to_lowercase())
+    }
+
+    /// The id of an instance.
+    pub fn instance(node: &str, id: &str) -> Id {
+        Id::Instance(node.to_lowercase(), id.to_lowercase())
+    }
+
+    /// The id of a check.
+    pub fn check(node: &str, id: &str) -> Id {
+        Id::Check(node.to_lowercase(), id.to_lowercase())
+    }
+
+    /// The name of its table.
+    pub fn table(&self) -> &'static str {
+        self.names().0
+    }
+
+    /// The node that an instance or a check is on.
+    pub fn host(&self) -> Option<Id> {
+        match self {
+            Id::Instance(node, _) | Id::Check(node, _) => Some(Id::Node(node.clone())),
+            _ => None,
+        }
+    }
+
+    /// The number under which the record has the row.
+    pub fn digest(&self) -> u64 {
+        let (table, first, second) = self.names();
+        Digest::new().text(table).text(first).text(second).finish()
+    }
+
+    fn names(&self) -> (&'static str, &str, &str) {
+        match self {
+            Id::Node(name) => ("nodes", name, ""),
+            Id::Instance(node, id) => ("instances", node, id),
+            Id::Check(node, id) => ("checks", node, id),
+            Id::Key(key) => ("keys", key, ""),
+            Id::Query(name) => ("queries", name, ""),
+            Id::Entry(kind, name) => ("config entries", kind, name),
+        }
+    }
+}
+
+impl fmt::Display for Id {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Id::Node(name) => write!(f, "node {name}"),
+            Id::Instance(node, id) => write!(f, "instance {id} on {node}"),
+            Id::Check(node, id) => write!(f, "check {id} on {node}"),
+            Id::Key(key) => write!(f, "key {key}"),
+            Id::Query(name) => write!(f, "query {name}"),
+            Id::Entry(kind, name) => write!(f, "config entry {kind}/{name}"),
+        }
+    }
+}
+
+/// The content of a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Row {
+    /// Its fields, as both systems accept them in a write.
+    pub body: Value,
+    /// What a write needs besides: the name of the node of an instance or check, the id of a query.
+    pub address: String,
+    /// The index of its last change.
+    pub index: u64,
+    /// Equal for rows with equal fields; never 0.
+    pub digest: u64,
+}
+
+impl Row {
+    fn new(mut body: Value, address: String, derived: &[&str]) -> Row {
+        let index = body["ModifyIndex"].as_u64().unwrap_or(0);
+        if let Some(fields) = body.as_object_mut() {
+            fields.retain(|name, _| ![&ASSIGNED, derived].iter().any(|all| all.contains(&&**name)));
+        }
+        Row { digest: Digest::new().value(&body, false).finish(), body, address, index }
+    }
+
+    /// A node, as in `/v1/catalog/nodes`.
+    pub fn node(body: Value) -> (Id, Row) {
+        (Id::node(text(&body["Node"])), Row::new(pruned(body), String::new(), &[]))
+    }
+
+    /// An instance, as in `/v1/health/service`.
+    pub fn instance(node: &str, body: Value) -> (Id, Row) {
+        let mut body = pruned(body);
+        if let Some(fields) = body.as_object_mut() {
+            fields.entry("Weights").or_insert_with(|| json!({ "Passing": 1, "Warning": 1 }));
+        }
+        (Id::instance(node, text(&body["ID"])), Row::new(body, node.to_owned(), &[]))
+    }
+
+    /// A check, as in `/v1/health/state`.
+    pub fn check(body: Value) -> (Id, Row) {
+        let node = text(&body["Node"]).to_owned();
+        let id = Id::check(&node, text(&body["CheckID"]));
+        (id, Row::new(pruned(body), node, &["Node", "ServiceName", "ServiceTags"]))
+    }
+
+    /// A key, without its lock.
+    pub fn key(body: Value) -> (Id, Row) {
+        let id = Id::Key(text(&body["Key"]).to_owned());
+        (id, Row::new(body, String::new(), &["Session", "LockIndex"]))
+    }
+
+    /// A prepared query; one without a name is identified by its id.
+    pub fn query(body: Value) -> (Id, Row) {
+        let (name, id) = (text(&body["Name"]), text(&body["ID"]).to_owned());
+        let is_named = !name.is_empty() || !is_empty(&body["Template"]);
+        let name = if is_named { name.to_lowercase() } else { id.clone() };
+        (Id::Query(name), Row::new(pruned(body), id, &["ID"]))
+    }
+
+    /// A config entry.
+    pub fn entry(mut body: Value) -> (Id, Row) {
+        let sources = body.get_mut("Sources").and_then(Value::as_array_mut).into_iter().flatten();
+        for source in sources.filter_map(Value::as_object_mut) {
+            source.retain(|name, _| !OF_OLD_INTENTIONS.contains(&name.as_str()));
+        }
+        if let Some(fields) = body.as_object_mut() {
+            // An older Consul may not know these. Deeper ones stay, because there empty and missing can differ.
+            fields.retain(|name, value| !(value.is_object() && is_empty_field(name, value)));
+        }
+        let id = Id::Entry(text(&body["Kind"]).to_owned(), text(&body["Name"]).to_lowercase());
+        (id, Row::new(body, String::new(), &["Status"]))
+    }
+
+    /// A field that is text; empty if it is missing.
+    pub fn text(&self, field: &str) -> &str {
+        text(&self.body[field])
+    }
+
+    /// The instance that a check is of.
+    pub fn checked_instance(&self) -> Option<Id> {
+        let id = self.text("ServiceID");
+        (!id.is_empty()).then(|| Id::instance(&self.address, id))
+    }
+
+    /// Removes a field of the object at a JSON pointer.
+    pub fn remove(&mut self, object: &str, field: &str) {
+        let fields = self.body.pointer_mut(object).and_then(Value::as_object_mut);
+        if fields.and_then(|fields| fields.remove(field)).is_some() {
+            self.digest = Digest::new().value(&self.body, false).finish();
+        }
+    }
+}
+
+/// A string; empty for any other value.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Whether users choose the members of this field.
+pub fn is_user_map(field: &str) -> bool {
+    USER_MAPS.contains(&field)
+}
+
+/// Whether a value equals a missing one.
+pub fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::Bool(value) => !value,
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.iter().all(|(name, value)| is_empty_field(name, value)),
+    }
+}
+
+/// The same for a field, which may be a user's map.
+pub fn is_empty_field(name: &str, value: &Value) -> bool {
+    match value.as_object().filter(|_| is_user_map(name)) {
+        Some(members) => members.is_empty(),
+        None => is_empty(value),
+    }
+}
+
+/// Removes empty fields, which an older Consul may not know. Empty lists and maps stay: clients see that they are not null.
+fn pruned(value: Value) -> Value {
+    let Value::Object(fields) = value else { return value };
+    let field = |(name, value): (String, Value)| match is_user_map(&name) || value.is_array() {
+        true => (!value.is_null()).then_some((name, value)),
+        false => (!is_empty(&value)).then(|| (name, pruned(value))),
+    };
+    Value::Object(fields.into_iter().filter_map(field).collect::<Map<_, _>>())
+}
+
+/// FNV-1a. Its results are stored in the record, so it must not change.
+#[derive(Clone, Copy)]
+pub struct Digest(u64);
+
+impl Digest {
+    /// The digest of nothing.
+    pub fn new() -> Digest {
+        Digest(0xcbf2_9ce4_8422_2325)
+    }
+
+    /// Adds bytes, and a separator that UTF-8 does not contain.
+    pub fn bytes(self, bytes: &[u8]) -> Digest {
+        let mut state = self.0;
+        for byte in bytes {
+            state = (state ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+        }
+        Digest((state ^ 0xff).wrapping_mul(0x100_0000_01b3))
+    }
+
+    /// The result, which is never 0.
+    pub fn finish(self) -> u64 {
+        self.0.max(1)
+    }
+
+    fn text(self, text: &str) -> Digest {
+        self.bytes(text.as_bytes())
+    }
+
+    fn value(self, value: &Value, is_users: bool) -> Digest {
+        match value {
+            Value::Object(fields) => {
+                let kept = fields.iter().filter(|(name, it)| is_users || !is_empty_field(name, it));
+                let mut kept: Vec<_> = kept.collect();
+                kept.sort_unstable_by_key(|(name, _)| *name);
+                let add = |digest: Digest, (name, value): (&String, &Value)| {
+                    digest.text(name).value(value, is_users || is_user_map(name))
+                };
+                kept.into_iter().fold(self.text("{"), add).text("}")
+            }
+            Value::Array(items) => {
+                items.iter().fold(self.text("["), |all, item| all.value(item, is_users)).text("]")
+            }
+            Value::String(text) => self.text("\"").text(text),
+            other => self.text(&other.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn check(one: Value, other: Value, are_equal: bool) {
+        let [one, other] = [one, other].map(|body| Row::instance("a", body).1.digest);
+        assert_eq!(one == other, are_equal);
+    }
+
+    #[test]
+    fn rows_are_equal_if_clients_read_the_same() {
+        check(json!({"ID": "w", "Port": 1}), json!({"Port": 1, "ID": "w", "ModifyIndex": 7}), true);
+        check(json!({"Proxy": {"Mode": "", "Expose": {}}, "Tags": []}), json!({"Meta": {}}), true);
+        check(json!({"Weights": {"Passing": 1, "Warning": 1}}), json!({}), true);
+        check(json!({"Meta": {"canary": ""}}), json!({"Meta": {}}), false);
+        check(json!({"Tags": ["a", "b"]}), json!({"Tags": ["b", "a"]}), false);
+        check(json!({"Tags": ["ab"]}), json!({"Tags": ["a", "b"]}), false);
+        check(json!({"Port": 1}), json!({"Port": "1"}), false);
+    }
+
+    #[test]
+    fn stored_digests_keep_their_meaning() {
+        let (id, row) = Row::key(json!({"Key": "a", "Flags": u64::MAX, "Value": "AP8="}));
+        assert_eq!((id.digest(), row.digest), (0xe283_69ee_740c_c1b3, 0x59d6_47a5_bb21_f184));
+    }
+}

@@ -1,0 +1,119 @@
+//! Loads the record from rutter and saves changes of it. Several commands may do so at the same time.
+
+use super::record::{Phase, Record, Update};
+use super::row::{Part, text};
+use super::system::{Error, System};
+use crate::cli::client::Query;
+use http::{Method, StatusCode};
+use serde_json::{Map, Value};
+
+const READ: &str = "/v1/rutter/import";
+const WRITE: &str = "/v1/rutter/import/record";
+
+/// The size at which a request takes no further page.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// How often a save begins again because another command has saved.
+const ATTEMPTS: usize = 20;
+
+/// A copy of the record.
+#[derive(Default)]
+pub struct Store {
+    /// The record, as of the last load or save.
+    pub record: Record,
+    /// Its revision; `None` if the copy may differ from rutter's.
+    revision: Option<String>,
+}
+
+impl Store {
+    /// Brings the copy up to date.
+    pub async fn load(&mut self, rutter: &System) -> Result<(), Error> {
+        let known = self.revision.as_deref().filter(|revision| !revision.is_empty());
+        let query = Query::new().with_some("known", known);
+        let response = rutter.send(Method::GET, READ, query, Vec::new()).await?;
+        let body = response.json().unwrap_or_default();
+        let Some(revision) = body["Revision"].as_str() else {
+            return Err(Error::Rejected(match response.status {
+                StatusCode::FORBIDDEN => format!(
+                    "{}: {}; pass a management token of rutter with -token",
+                    rutter.title(),
+                    rutter.complaint(&response)
+                ),
+                StatusCode::NOT_FOUND | StatusCode::OK => format!(
+                    "there is no {} that can import; -http-addr or CONSUL_HTTP_ADDR must be the address of \
+                     rutter, not of Consul",
+                    rutter.title()
+                ),
+                _ => format!("{}: {}", rutter.title(), rutter.complaint(&response)),
+            }));
+        };
+        if let Some(pages) = body["Pages"].as_object() {
+            self.record = Record::parse(pages).map_err(|page| {
+                Error::Rejected(format!(
+                    "page {page} of the import's record is damaged or of a newer version; -forget removes the record"
+                ))
+            })?;
+        }
+        self.revision = Some(revision.to_owned());
+        Ok(())
+    }
+
+    /// Saves changes, if there are any; with a `guard`, only while this part is in this phase.
+    pub async fn save(
+        &mut self,
+        rutter: &System,
+        update: &Update,
+        guard: Option<(Part, Phase)>,
+    ) -> Result<(), Error> {
+        for _ in 0..ATTEMPTS {
+            if self.revision.is_none() {
+                self.load(rutter).await?;
+            }
+            if guard.is_some_and(|(part, phase)| self.record.phase(part) != Some(phase)) {
+                return Err(Error::PhaseChanged);
+            }
+            let revision = self.revision.take().unwrap_or_default();
+            self.revision = put(rutter, revision, self.record.apply(update)).await?;
+            if self.revision.is_some() {
+                return Ok(());
+            }
+        }
+        Err(Error::Unavailable("other commands keep changing the import's record".to_owned()))
+    }
+}
+
+/// Writes pages and returns the new revision; `None` if the record had another one.
+async fn put(
+    rutter: &System,
+    mut revision: String,
+    pages: Vec<(String, Option<String>)>,
+) -> Result<Option<String>, Error> {
+    let mut pages = pages.into_iter().peekable();
+    while pages.peek().is_some() {
+        let (mut batch, mut bytes) = (Map::new(), 0);
+        while let Some((name, page)) = pages.next_if(|_| bytes < BATCH_BYTES) {
+            bytes += page.as_ref().map_or(0, String::len);
+            batch.insert(name, page.into());
+        }
+        let (query, body) =
+            (Query::new().with("known", &revision), Value::Object(batch).to_string());
+        let response = rutter.send(Method::PUT, WRITE, query, body.into()).await?;
+        match response.status {
+            StatusCode::OK => {
+                revision = text(&response.json().unwrap_or_default()["Revision"]).to_owned()
+            }
+            StatusCode::CONFLICT => return Ok(None),
+            _ => return Err(rutter.rejected("PUT", WRITE, &rutter.complaint(&response))),
+        }
+    }
+    Ok(Some(revision))
+}
+
+/// Removes the record, and returns whether there was one.
+pub async fn forget(rutter: &System) -> Result<bool, Error> {
+    let response = rutter.send(Method::DELETE, WRITE, Query::new(), Vec::new()).await?;
+    match response.status {
+        StatusCode::OK => Ok(response.is_true()),
+        _ => Err(rutter.rejected("DELETE", WRITE, &rutter.complaint(&response))),
+    }
+}

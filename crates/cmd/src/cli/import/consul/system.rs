@@ -1,0 +1,163 @@
+//! The HTTP API of one of the two systems.
+
+use crate::cli::client::{Client, ClientError, Query, Response};
+use http::{Method, StatusCode};
+use serde_json::Value;
+use std::time::Duration;
+
+/// How many requests are sent to a system at a time.
+pub const AT_ONCE: usize = 8;
+
+/// The timeout of a request; for a blocking query, after its wait time.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest part of a response that is shown in an error.
+const LONGEST_ERROR: usize = 400;
+
+/// Texts of status 500 that are about the system, and not about the request.
+const UNAVAILABLE: [&str; 5] =
+    ["No cluster leader", "leadership lost", "No known Consul servers", "No path to", "disk"];
+
+/// Why a round could not be completed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// A system did not respond, or cannot serve requests at present.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A system rejected the token or the request, or its response makes no sense. The user must act.
+    #[error("{0}")]
+    Rejected(String),
+    /// Another command has changed the phase of the part.
+    #[error("another `rutter import consul` has switched, or has reversed the direction")]
+    PhaseChanged,
+}
+
+/// A response to a read.
+#[derive(Debug, Clone, Default)]
+pub struct Listing {
+    /// Its JSON; `null` for keys that do not exist.
+    pub body: Value,
+    /// Its index; 0 if it has none.
+    pub index: u64,
+    /// Whether rows were withheld from the token.
+    pub is_filtered: bool,
+}
+
+/// Consul or rutter.
+pub struct System {
+    /// `Consul` or `rutter`.
+    pub name: &'static str,
+    client: Client,
+    datacenter: Option<String>,
+    secrets: Vec<String>,
+}
+
+impl System {
+    /// A system whose requests go to this datacenter. `secrets` are removed from error texts.
+    pub fn new(
+        name: &'static str,
+        client: Client,
+        datacenter: Option<String>,
+        secrets: Vec<String>,
+    ) -> System {
+        System { name, client: client.reusing_connections(), datacenter, secrets }
+    }
+
+    /// Its name and address.
+    pub fn title(&self) -> String {
+        match self.client.url() {
+            url if url.is_empty() => self.name.to_owned(),
+            url => format!("{} at {url}", self.name),
+        }
+    }
+
+    /// Sends a request; `path` may have parameters. The error is for responses that any request would get.
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        query: Query,
+        body: Vec<u8>,
+    ) -> Result<Response, Error> {
+        let query = query.with_some("dc", self.datacenter.as_deref()).with_timeout(TIMEOUT);
+        let sent = self.client.send(method.clone(), path, &query, body.into()).await;
+        let failed = |error: ClientError| format!("{} does not respond: {error}", self.name);
+        let response = sent.map_err(|error| Error::Unavailable(self.scrubbed(&failed(error))))?;
+        let text = || format!("{} {method} {path}: {}", self.name, self.complaint(&response));
+        let is_unavailable = || {
+            let body = String::from_utf8_lossy(&response.body);
+            UNAVAILABLE.iter().any(|text| body.contains(text))
+        };
+        match response.status.as_u16() {
+            429 | 502..=504 => Err(Error::Unavailable(text())),
+            500 if is_unavailable() => Err(Error::Unavailable(text())),
+            _ => Ok(response),
+        }
+    }
+
+    /// Reads JSON; `None` if the system does not have this endpoint.
+    pub async fn read(&self, path: &str) -> Result<Option<Listing>, Error> {
+        let response = self.send(Method::GET, path, Query::new(), Vec::new()).await?;
+        let (index, header) = (response.index(), "x-consul-results-filtered-by-acls");
+        let is_filtered = response.headers.get(header).is_some_and(|value| value == "true");
+        let body = match response.status {
+            StatusCode::OK => {
+                response.json().map_err(|error| self.rejected("GET", path, &error.to_string()))?
+            }
+            StatusCode::NOT_FOUND if index > 0 && path.starts_with("/v1/kv/") => Value::Null,
+            StatusCode::NOT_FOUND
+            | StatusCode::METHOD_NOT_ALLOWED
+            | StatusCode::NOT_IMPLEMENTED => return Ok(None),
+            _ if is_about_kind(&response) => return Ok(None),
+            _ => return Err(self.rejected("GET", path, &self.complaint(&response))),
+        };
+        // Lists that are filtered for the anonymous token are not marked.
+        let policy = response.headers.get("x-consul-default-acl-policy");
+        let is_anonymous = self.name == "Consul" && self.secrets.is_empty();
+        let may_be_hidden = is_anonymous && policy.is_some_and(|it| it == "deny");
+        Ok(Some(Listing { body, index, is_filtered: is_filtered || may_be_hidden }))
+    }
+
+    /// The name of its datacenter; empty if it does not say.
+    pub async fn datacenter(&self) -> Result<String, Error> {
+        if let Some(name) = &self.datacenter {
+            return self
+                .send(Method::GET, "/v1/status/leader", Query::new(), Vec::new())
+                .await
+                .map(|_| name.clone());
+        }
+        for (path, pointer) in
+            [("/v1/agent/self", "/Config/Datacenter"), ("/v1/catalog/datacenters", "/0")]
+        {
+            let response = self.send(Method::GET, path, Query::new(), Vec::new()).await?;
+            let body = response.json().unwrap_or_default();
+            if let Some(name) = body.pointer(pointer).and_then(Value::as_str) {
+                return Ok(name.to_owned());
+            }
+        }
+        Ok(String::new())
+    }
+
+    /// The status and the beginning of the body of a response that is no success.
+    pub fn complaint(&self, response: &Response) -> String {
+        let body = self.scrubbed(&String::from_utf8_lossy(&response.body));
+        let body = body.split_whitespace().collect::<Vec<_>>().join(" ");
+        let body: String = body.chars().take(LONGEST_ERROR).collect();
+        format!("status {} ({body})", response.status.as_u16())
+    }
+
+    /// The error for a request that the system does not accept.
+    pub fn rejected(&self, method: &str, path: &str, why: &str) -> Error {
+        Error::Rejected(format!("{} {method} {path}: {why}", self.name))
+    }
+
+    fn scrubbed(&self, text: &str) -> String {
+        let secrets = self.secrets.iter().filter(|secret| !secret.is_empty());
+        secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "<hidden>"))
+    }
+}
+
+/// Whether a version of Consul rejects a kind of config entry that it does not know.
+fn is_about_kind(response: &Response) -> bool {
+    String::from_utf8_lossy(&response.body).contains("invalid config entry kind")
+}

@@ -1,0 +1,325 @@
+//! Carries out a plan in the target.
+//!
+//! Keys go in transactions, each on the condition that it is unchanged. An instance goes in one registration with its
+//! checks, so that it is never served without them; a transaction cannot carry all fields of a check.
+
+use super::inventory::{Inventory, KINDS, LIVENESS, NEWER_FIELDS};
+use super::plan::Plan;
+use super::row::{Id, Part, Row, text};
+use super::system::{AT_ONCE, Error, System};
+use crate::cli::client::{Query, Response, path};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The most operations of a transaction: Consul's limit before 1.12.
+const MOST_OPERATIONS: usize = 64;
+
+/// The most bytes of keys and encoded values in a transaction; Consul's limit is 512 KiB.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// Why a row was not changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Failure {
+    /// A client has changed it since it was read.
+    Raced,
+    /// The target does not accept it, with its reason.
+    Refused(String),
+}
+
+/// The rows that were not changed.
+pub type Failures = BTreeMap<Id, Failure>;
+
+/// A request that changes rows.
+struct Request {
+    ids: Vec<Id>,
+    method: Method,
+    path: String,
+    query: Query,
+    body: Vec<u8>,
+}
+
+impl Request {
+    fn new(id: &Id, method: Method, path: impl Into<String>, body: Option<&Value>) -> Request {
+        let body = body.map(|body| body.to_string().into()).unwrap_or_default();
+        Request { ids: vec![id.clone()], method, path: path.into(), query: Query::new(), body }
+    }
+
+    fn with(self, name: &'static str, value: impl ToString) -> Request {
+        Request { query: self.query.with(name, value), ..self }
+    }
+}
+
+/// A plan with the rows that it was made from.
+pub struct Writer<'w> {
+    /// The target.
+    pub system: &'w System,
+    /// The rows to write.
+    pub source: &'w Inventory,
+    /// The rows that are replaced and removed.
+    pub target: &'w Inventory,
+    /// The changes.
+    pub plan: &'w Plan,
+}
+
+impl Writer<'_> {
+    /// Makes the changes. After an error, any of them may have been made.
+    pub async fn write(&self, part: Part) -> Result<Failures, Error> {
+        match part {
+            Part::Catalog => self.catalog().await,
+            Part::Keys => self.keys().await,
+            Part::Queries => self.send_all(self.queries(), 1).await,
+            Part::Config => self.send_all(self.entries(), 1).await,
+        }
+    }
+
+    fn writes(&self) -> impl Iterator<Item = (&Id, &Row)> {
+        self.plan.writes.keys().filter_map(|id| self.source.rows.get_key_value(id))
+    }
+
+    fn removals(&self) -> impl Iterator<Item = (&Id, &Row)> {
+        self.plan.removals.iter().filter_map(|id| self.target.rows.get_key_value(id))
+    }
+
+    fn index_of(&self, id: &Id) -> u64 {
+        self.target.rows.get(id).map_or(0, |row| row.index)
+    }
+
+    async fn catalog(&self) -> Result<Failures, Error> {
+        let mut groups: BTreeMap<Id, Vec<(&Id, &Row)>> = BTreeMap::new();
+        for (id, row) in self.writes() {
+            let parent = || row.checked_instance().or_else(|| id.host());
+            let group = matches!(id, Id::Check(..)).then(parent).flatten();
+            groups.entry(group.unwrap_or_else(|| id.clone())).or_default().push((id, row));
+        }
+        let (nodes, instances): (Vec<_>, Vec<_>) =
+            groups.iter().partition(|(id, _)| id.host().is_none());
+        let mut failures = self.send_all(self.name_releases(), AT_ONCE).await?;
+        failures.extend(
+            self.send_all(nodes.iter().map(|(_, rows)| registration(rows)), AT_ONCE).await?,
+        );
+        let (orphans, instances): (Vec<_>, Vec<_>) = instances.into_iter().partition(|(id, _)| {
+            id.host().is_some_and(|node| {
+                failures.contains_key(&node) && !self.target.rows.contains_key(&node)
+            })
+        });
+        let refused = Failure::Refused("its node was refused".to_owned());
+        failures.extend(
+            orphans
+                .iter()
+                .flat_map(|(_, rows)| *rows)
+                .map(|(id, _)| ((*id).clone(), refused.clone())),
+        );
+        failures.extend(
+            self.send_all(instances.iter().map(|(_, rows)| registration(rows)), AT_ONCE).await?,
+        );
+        // Rows go with their node or instance: an instance must not be served without its checks.
+        let is_removed = |id: Option<Id>| id.is_some_and(|id| self.plan.removals.contains(&id));
+        let (dependent, removals): (Vec<_>, Vec<_>) = self
+            .removals()
+            .partition(|(id, row)| is_removed(id.host()) || is_removed(row.checked_instance()));
+        failures.extend(self.send_all(removals.into_iter().map(deregistration), AT_ONCE).await?);
+        for (id, row) in dependent {
+            let parents = [id.host(), row.checked_instance()].into_iter().flatten();
+            let failure = parents.filter_map(|parent| failures.get(&parent)).next().cloned();
+            failures.extend(failure.map(|failure| (id.clone(), failure)));
+        }
+        Ok(failures)
+    }
+
+    /// A node that is alive keeps its name from any other id. Its liveness check is removed first; the next round restores it.
+    fn name_releases(&self) -> impl Iterator<Item = Request> {
+        let nodes = self.writes().filter(|(id, _)| matches!(id, Id::Node(_)));
+        let has_new_id = |(id, new): &(&Id, &Row)| {
+            let old = self.target.rows.get(id).map_or("", |old| old.text("ID"));
+            !old.is_empty() && !new.text("ID").is_empty() && old != new.text("ID")
+        };
+        let checks = nodes.filter(has_new_id).map(|(_, row)| Id::check(row.text("Node"), LIVENESS));
+        let checks = checks.filter(|id| !self.target.managed.contains(id));
+        let checks = checks.filter_map(|id| self.target.rows.get_key_value(&id));
+        checks.filter(|(_, row)| row.text("Status") != "critical").map(deregistration)
+    }
+
+    async fn keys(&self) -> Result<Failures, Error> {
+        let mut keys = self.writes().chain(self.removals()).peekable();
+        let batches = std::iter::from_fn(|| {
+            let size = |row: &Row| row.text("Key").len() + row.text("Value").len();
+            let first = keys.next()?;
+            let (mut batch, mut bytes) = (vec![first.0], size(first.1));
+            while let Some((id, row)) = keys.next_if(|(_, row)| {
+                batch.len() < MOST_OPERATIONS && bytes + size(row) <= BATCH_BYTES
+            }) {
+                bytes += size(row);
+                batch.push(id);
+            }
+            Some(batch)
+        });
+        stream::iter(batches).map(|batch| self.transact(batch)).buffered(AT_ONCE).try_concat().await
+    }
+
+    /// Changes keys in one transaction, or one by one if that fails, which shows the keys that are the cause.
+    async fn transact(&self, ids: Vec<&Id>) -> Result<Failures, Error> {
+        if ids.len() > 1 {
+            let operation = |id: &&Id| {
+                let (verb, mut fields) = match self.source.rows.get(id) {
+                    Some(row) => ("cas", row.body.clone()),
+                    None => ("delete-cas", json!({ "Key": key_of(id) })),
+                };
+                (fields["Verb"], fields["Index"]) = (verb.into(), self.index_of(id).into());
+                json!({ "KV": fields })
+            };
+            let body = Value::from_iter(ids.iter().map(operation)).to_string();
+            let response =
+                self.system.send(Method::PUT, "/v1/txn", Query::new(), body.into()).await?;
+            if response.status == StatusCode::OK {
+                return Ok(Failures::new());
+            }
+        }
+        self.send_all(ids.into_iter().map(|id| self.key(id)), 1).await
+    }
+
+    fn key(&self, id: &Id) -> Request {
+        let path = path("/v1/kv/", key_of(id));
+        let request = match self.source.rows.get(id) {
+            None => Request::new(id, Method::DELETE, path, None),
+            Some(row) => {
+                let body = STANDARD.decode(row.text("Value")).unwrap_or_default();
+                let flags = row.body["Flags"].as_u64().unwrap_or(0);
+                Request { body, ..Request::new(id, Method::PUT, path, None) }.with("flags", flags)
+            }
+        };
+        request.with("cas", self.index_of(id))
+    }
+
+    /// Removals are first, so that a renamed query gets its id again.
+    fn queries(&self) -> impl Iterator<Item = Request> {
+        let at = |row: &Row| path("/v1/query/", &row.address);
+        let removals =
+            self.removals().map(move |(id, row)| Request::new(id, Method::DELETE, at(row), None));
+        removals.chain(self.writes().map(move |(id, row)| {
+            match self.target.rows.get(id) {
+                Some(old) => Request::new(id, Method::PUT, at(old), Some(&row.body)),
+                None => Request::new(id, Method::POST, "/v1/query", Some(&row.body))
+                    .with("import-id", &row.address),
+            }
+        }))
+    }
+
+    /// Consul validates entries against each other, so they are written in the order of their kinds and removed in reverse.
+    fn entries(&self) -> impl Iterator<Item = Request> {
+        let rank = |(_, row): &(&Id, &Row)| KINDS.iter().position(|kind| *kind == row.text("Kind"));
+        let (mut writes, mut removals) =
+            (Vec::from_iter(self.writes()), Vec::from_iter(self.removals()));
+        writes.sort_by_key(rank);
+        removals.sort_by_key(rank);
+        let removals = removals.into_iter().rev().map(|(id, row)| {
+            // `mesh` is returned without its name.
+            let name = row.body.get("Name").map_or(row.text("Kind"), text);
+            Request::new(
+                id,
+                Method::DELETE,
+                path(&format!("/v1/config/{}/", row.text("Kind")), name),
+                None,
+            )
+        });
+        let writes = writes.into_iter().map(|(id, row)| {
+            Request::new(id, Method::PUT, "/v1/config", Some(&row.body))
+                .with("cas", self.index_of(id))
+        });
+        writes.chain(removals)
+    }
+
+    async fn send_all(
+        &self,
+        requests: impl Iterator<Item = Request>,
+        at_once: usize,
+    ) -> Result<Failures, Error> {
+        stream::iter(requests)
+            .map(|request| self.send(request))
+            .buffered(at_once)
+            .try_concat()
+            .await
+    }
+
+    async fn send(&self, request: Request) -> Result<Failures, Error> {
+        let Request { ids, method, path, query, body } = request;
+        let send = |body| self.system.send(method.clone(), &path, query.clone(), body);
+        let mut response = send(body.clone()).await?;
+        if let Some(older) = for_older_consul(&response, &body) {
+            response = send(older).await?;
+        }
+        let failure = match response.status {
+            StatusCode::OK if is_false(&response) => Failure::Raced,
+            StatusCode::OK => return Ok(Failures::new()),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                return Err(self.system.rejected(
+                    method.as_str(),
+                    &path,
+                    &self.system.complaint(&response),
+                ));
+            }
+            _ => Failure::Refused(self.system.complaint(&response)),
+        };
+        Ok(ids.into_iter().map(|id| (id, failure.clone())).collect())
+    }
+}
+
+/// A registration without the newer fields of its checks, if the response rejects one of them.
+fn for_older_consul(response: &Response, body: &[u8]) -> Option<Vec<u8>> {
+    let complaint = String::from_utf8_lossy(&response.body);
+    NEWER_FIELDS.iter().find(|name| complaint.contains(&format!("unknown field \"{name}\"")))?;
+    let mut body: Value = serde_json::from_slice(body).ok()?;
+    for check in body.get_mut("Checks")?.as_array_mut()? {
+        check.as_object_mut()?.retain(|name, _| !NEWER_FIELDS.contains(&name.as_str()));
+    }
+    Some(body.to_string().into())
+}
+
+fn is_false(response: &Response) -> bool {
+    response.body.trim_ascii() == b"false"
+}
+
+fn key_of(id: &Id) -> &str {
+    if let Id::Key(key) = id { key } else { "" }
+}
+
+/// The registration of a node or an instance with checks, or of checks alone.
+fn registration(rows: &[(&Id, &Row)]) -> Request {
+    let (mut body, mut checks) = (json!({ "SkipNodeUpdate": true }), Vec::new());
+    for (id, row) in rows {
+        match id {
+            Id::Node(_) => {
+                for (name, value) in row.body.as_object().into_iter().flatten() {
+                    body[if name == "Meta" { "NodeMeta" } else { name }] = value.clone();
+                }
+                body["SkipNodeUpdate"] = row.text("Address").is_empty().into();
+                continue;
+            }
+            Id::Instance(..) => body["Service"] = row.body.clone(),
+            _ => checks.push(row.body.clone()),
+        }
+        if body.get("Node").is_none() {
+            body["Node"] = row.address.as_str().into();
+        }
+    }
+    body["Checks"] = checks.into();
+    let ids = rows.iter().map(|(id, _)| (*id).clone()).collect();
+    let (method, path) = (Method::PUT, "/v1/catalog/register".to_owned());
+    Request { ids, method, path, query: Query::new(), body: body.to_string().into() }
+}
+
+fn deregistration((id, row): (&Id, &Row)) -> Request {
+    let body = match id {
+        Id::Instance(_, name) => {
+            json!({ "Node": row.address, "ServiceID": row.body.get("ID").unwrap_or(&json!(name)) })
+        }
+        Id::Check(_, name) => {
+            json!({ "Node": row.address, "CheckID": row.body.get("CheckID").unwrap_or(&json!(name)) })
+        }
+        _ => json!({ "Node": row.text("Node") }),
+    };
+    Request::new(id, Method::PUT, "/v1/catalog/deregister", Some(&body))
+}

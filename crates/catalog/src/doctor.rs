@@ -67,8 +67,8 @@ pub fn examine(view: &View, rights: &Authorizer, now: Timestamp) -> Held<Vec<Fin
     let tenant = rights.tenant();
     view.require(Interest::Registry(tenant))?;
     let nodes = view.nodes(tenant)?.value;
-    let is_one_machine =
-        nodes.iter().all(|node| node.address.is_empty() || is_local(&node.address));
+    // Nodes without an id have no agent, such as those that a source lists, so no client is known to run there.
+    let is_one_machine = nodes.iter().all(|node| node.id.is_none() || is_local(&node.address));
     let mut findings = Vec::new();
     for key in view.service_keys(tenant)? {
         let mut offers = view.service(key)?;
@@ -120,7 +120,7 @@ fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
         // An instance of Cloud Map may consist of attributes alone.
         () if address.is_empty() && row.cloud_map.is_some() => return None,
         () if address.is_empty() => ("address", "neither it nor its node has an address".into()),
-        () if is_local(address) && is_one_machine => {
+        () if is_local(address) && is_one_machine && is_local(&offer.node.address) => {
             let text = format!(
                 "{address} is a loopback address, which works only while all clients are on this machine"
             );

@@ -56,12 +56,14 @@ fn addresses_and_ports_that_clients_cannot_use_are_reported() {
 }
 
 #[test]
-fn loopback_is_no_problem_while_all_nodes_are_on_one_machine() {
+fn loopback_is_no_problem_while_all_agents_are_on_one_machine() {
     check("127.0.0.1", "", 80, &[]);
     check("127.0.0.1", "127.0.0.1", 80, &["Note loopback"]);
     let mut rig = rig("127.0.0.1");
     rig.does(instance("n1", "a", "", 80));
-    rig.does(put_node("n2", 0, "10.0.0.2"));
+    rig.does(put_node("without-agent", 0, "10.0.0.2"));
+    assert_eq!(found(&rig), [""; 0]);
+    rig.does(put_node("n2", 7, "10.0.0.2"));
     assert_eq!(found(&rig), ["Problem loopback"]);
 }
 

@@ -51,7 +51,6 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         "problem check n2",
         "problem dns-name api.v2",
         "problem duplicate twice n2",
-        "problem loopback consul n1",
         "problem loopback local n2",
         "problem port portless n2",
         "note check n1",
@@ -65,7 +64,7 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
     let ran = cli.run(&["doctor"])?;
     let lines = "problem: port\n  portless of portless on n2: it has port 0, to which no client can connect\n  remedy: ";
     ensure!(
-        ran.code == 2 && ran.out.contains(lines) && ran.out.ends_with("7 problems, 2 notes\n"),
+        ran.code == 2 && ran.out.contains(lines) && ran.out.ends_with("6 problems, 2 notes\n"),
         "{ran:?}"
     );
     Ok(())

@@ -90,7 +90,9 @@ pub fn may_read(auth: &Authorizer, version: &Version) -> bool {
         Version::Session(row) => auth.session_read(row.node.as_str()),
         Version::Query(row) if row.is_named() => auth.query_read(&row.name),
         Version::Query(_) => auth.acl_write(),
-        Version::ConfigEntry(row) => config::may_read(auth, &row.kind, &row.name),
+        Version::ConfigEntry(row) => {
+            row.kind != crate::imported::KIND && config::may_read(auth, &row.kind, &row.name)
+        }
     }
 }
 

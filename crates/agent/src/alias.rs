@@ -16,6 +16,7 @@ mod follow;
 pub use follow::Aliases;
 
 use crate::probe::{self, Observation};
+use catalog::damping::is_damping;
 use catalog::{Held, NodeKey, View};
 use model::{Check, CheckDefinition, CheckId, InstanceId, NodeName, Status, Tenant};
 
@@ -103,7 +104,8 @@ pub fn evaluate_in_catalog(
     let node = NodeKey::new(Tenant::DEFAULT, &target.node);
     let instance = node.instance(&target.instance);
     let found = view.instance(&instance)?.is_some();
-    let own = view.instance_checks(&instance);
+    // As for a target on this agent, flap damping is not passed on: it does not know what the alias's service can spare.
+    let own = view.instance_checks(&instance).filter(|check| !is_damping(check));
     let of_node = view.node_checks(&node).filter(|_| !target.instance.is_empty());
     let is_on_this_node = target.node.fold() == here.fold();
     // Other nodes may have a check with the same ID, which is not this alias.

@@ -7,11 +7,12 @@
 //! `why` decides which instances are withheld from a response, and why. DNS and HTTP use it both for
 //! their responses and to explain them.
 //!
-//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032.
+//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034.
 
 pub mod acl;
 mod apply;
 pub mod cloud_map;
+pub mod damping;
 pub mod doctor;
 pub mod drain;
 mod entry;

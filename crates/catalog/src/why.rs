@@ -9,6 +9,7 @@
 //! | 1 | another row for the same task is served | [`Cause::SameTask`], alone |
 //! | 2 | maintenance of the node or the instance | [`Cause::NodeMaintenance`], [`Cause::Maintenance`] |
 //! | 2 | an operator drains the instance | [`Cause::Draining`] |
+//! | 2 | the instance flaps | [`Cause::Flapping`] |
 //! | 3 | health of the node, then of the instance | [`Cause::NodeCheck`], [`Cause::Check`] |
 //! | 4 | the phase that its source reports | [`Cause::Phase`] |
 //! | 5 | the requested tag or named port | [`Cause::Tag`], [`Cause::Port`] |

@@ -21,6 +21,8 @@ pub struct Options {
     pub acl: Acl,
     /// What it needs to set that up as the leader.
     pub acl_setup: crate::AclSetup,
+    /// Which flapping instances it withholds as the leader.
+    pub damping: catalog::damping::Settings,
     /// The newest format that this server reads and allows its cluster to write; at most that of the program.
     pub format: u32,
     /// The certificate authority.

@@ -10,6 +10,7 @@ use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
 use crate::clock::Clock;
 use crate::duties::Duties;
+use crate::duties::damping::Damping;
 use crate::duties::roster::Roster;
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
@@ -67,6 +68,7 @@ pub struct Cluster {
     consensus: Consensus,
     access: CatalogAccess,
     duties: Arc<Duties>,
+    damping: Damping,
     core: Core,
     members: Arc<Members>,
     feeds: Arc<Feeds>,
@@ -174,7 +176,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         changing: Arc::clone(&members.changing),
     };
     let (access, leadership) = (connected.access, consensus.leadership());
-    let duties = Duties::start(access.clone(), leadership, connected.timers, roster, clock);
+    let (timers, damping) = (connected.timers, Damping::new(options.damping));
+    let duties = Duties::start(access.clone(), leadership, timers, roster, clock, damping.clone());
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster {
         wan,
@@ -183,6 +186,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         consensus,
         access,
         duties,
+        damping,
         core,
         members,
         feeds,
@@ -318,6 +322,11 @@ impl Cluster {
         self.members.gossip.clone()
     }
 
+    /// Replaces the settings of flap damping, which apply while this server is the leader.
+    pub fn configure_damping(&self, settings: catalog::damping::Settings) {
+        self.damping.configure(settings);
+    }
+
     /// The subscriptions of waiting requests.
     pub fn waiters(&self) -> &Waiters {
         &self.core.waiters
@@ -329,6 +338,7 @@ impl Cluster {
         let (consensus, feeds) = (self.consensus.clone(), Arc::clone(&self.feeds));
         let sizes = Sizes { published, consensus, feeds };
         self.core.meters.register(registry, sizes);
+        self.damping.register(registry);
         self.certificates.register(registry, Some(Arc::clone(&self.signer)));
         registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
     }

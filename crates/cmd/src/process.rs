@@ -20,8 +20,16 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// The keys that a reload applies, including all keys of a block.
-const APPLIED: [&str; 7] =
-    ["log_level", "dns_config", "recursors", "source", "sink", "zone_recursors", "watches"];
+const APPLIED: [&str; 8] = [
+    "log_level",
+    "dns_config",
+    "recursors",
+    "source",
+    "sink",
+    "zone_recursors",
+    "watches",
+    "flap_damping",
+];
 
 /// How often files are checked for changes if they are reloaded automatically.
 const WATCH: Duration = Duration::from_secs(1);
@@ -55,8 +63,8 @@ struct Adapters {
 
 /// The parts that accept new settings while they run.
 pub struct Parts {
-    /// The client agent, if this is one.
-    pub client: Option<cluster::Client>,
+    /// The server or the client agent.
+    pub role: crate::wiring::Role,
     /// The agent, for the definitions in files.
     pub files: agent::Files,
     /// The registered instances.
@@ -211,7 +219,7 @@ impl Process {
             config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
             *served() = names;
-            parts.client.iter().for_each(|client| client.pin(loaded.own.pinned()));
+            parts.role.reconfigure(&loaded.own);
             self.follow(&loaded.own);
             // Without the block the old settings stay, so that its removal opens no API.
             let block =

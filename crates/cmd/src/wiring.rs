@@ -25,7 +25,8 @@ use faces::HttpSockets;
 use httpapi::{Identity, Settings};
 use net::connections::Connections;
 use protection::Secrets;
-use role::{Ports, Role};
+use role::Ports;
+pub use role::Role;
 use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
 use settings::{dns_settings, http_limits, http_settings, identity_of};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -305,7 +306,7 @@ fn serve(
     });
     let aws = CloudMap::of(config, &loaded.own).map(|block| block.api.shared());
     process.runs(Parts {
-        client: cluster.client().cloned(),
+        role: cluster.clone(),
         aws: aws.clone(),
         cloud_map_dns: cloud_map::dns::wanted(config, &loaded.own, None).into(),
         mesos_dns: mesos_dns.clone(),

@@ -2,6 +2,7 @@
 
 use super::{Remedy, meant};
 use crate::Health;
+use crate::damping::{self, is_damping};
 use crate::drain::is_drain;
 use model::{Check, Instance, Phase, Row, Status, Text};
 use std::fmt;
@@ -18,6 +19,8 @@ pub enum Cause {
     Maintenance(Arc<Row<Check>>),
     /// An operator drains the instance.
     Draining(Arc<Row<Check>>),
+    /// It has failed and recovered too often.
+    Flapping(Arc<Row<Check>>),
     /// The status of a check of its node is worse than accepted.
     NodeCheck(Arc<Row<Check>>),
     /// The status of one of its own checks is worse than accepted.
@@ -96,6 +99,7 @@ impl Cause {
         let check = Arc::clone(check);
         match (is_maintenance, of_node) {
             (true, false) if is_drain(&check) => Cause::Draining(check),
+            (true, false) if is_damping(&check) => Cause::Flapping(check),
             (true, true) => Cause::NodeMaintenance(check),
             (true, false) => Cause::Maintenance(check),
             (false, true) => Cause::NodeCheck(check),
@@ -110,6 +114,7 @@ impl Cause {
             Cause::NodeMaintenance(_) => "node_maintenance",
             Cause::Maintenance(_) => "maintenance",
             Cause::Draining(_) => "draining",
+            Cause::Flapping(_) => "flapping",
             Cause::NodeCheck(check) if warns(check) => "node_check_warning",
             Cause::NodeCheck(_) => "node_check",
             Cause::Check(check) if warns(check) => "check_warning",
@@ -136,6 +141,7 @@ impl Cause {
             Cause::NodeMaintenance(check)
             | Cause::Maintenance(check)
             | Cause::Draining(check)
+            | Cause::Flapping(check)
             | Cause::NodeCheck(check)
             | Cause::Check(check) => Some(check),
             _ => None,
@@ -150,6 +156,7 @@ impl Cause {
                 Remedy::of_maintenance(check)
             }
             Cause::Draining(check) => Remedy::EndDrain(Arc::clone(check)),
+            Cause::Flapping(check) => Remedy::Release(Arc::clone(check)),
             Cause::NodeCheck(check) | Cause::Check(check) => Remedy::of_check(check),
             Cause::Phase(_) => Remedy::Source,
             Cause::Tag { asked, meant, .. } => {
@@ -179,6 +186,7 @@ impl fmt::Display for Cause {
             Cause::NodeMaintenance(check) => write!(f, "node {} is in maintenance", check.node),
             Cause::Maintenance(_) => f.write_str("it is in maintenance"),
             Cause::Draining(_) => f.write_str("it is draining"),
+            Cause::Flapping(check) => f.write_str(&damping::summary(check)),
             Cause::NodeCheck(check) => {
                 write!(f, "check {:?} of node {} {}", check.id.as_str(), check.node, status(check))
             }

@@ -5,6 +5,7 @@
 //! first [`MOST_CAUSES`] of each instance are kept, and the others are counted.
 
 use super::{Cause, Terms, has_tag, is_maintenance};
+use crate::damping::is_damping;
 use crate::drain::is_drain;
 use crate::{Health, View};
 use model::{Check, Instance, NodeName, Phase, Row, Tenant, Text};
@@ -90,7 +91,7 @@ impl Group {
             if health <= judge.terms.worst {
                 continue;
             }
-            let is_maintenance = is_maintenance(check) || is_drain(check);
+            let is_maintenance = is_maintenance(check) || is_drain(check) || is_damping(check);
             let causes = match (health, is_maintenance) {
                 (Health::Critical, true) => &mut group.maintenance,
                 (Health::Critical, false) => &mut group.others,

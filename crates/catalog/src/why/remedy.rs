@@ -21,6 +21,8 @@ pub enum Remedy {
     Resume(Arc<Row<Check>>),
     /// End the draining with this check.
     EndDrain(Arc<Row<Check>>),
+    /// Wait until the instance is stable, or remove this check, which withholds it because it flaps.
+    Release(Arc<Row<Check>>),
     /// Report a passing status to the agent on the check's node.
     Report(Arc<Row<Check>>),
     /// The checks to which this alias check refers must pass.

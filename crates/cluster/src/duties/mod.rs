@@ -6,6 +6,7 @@
 
 pub(crate) mod acl;
 mod critical;
+pub(crate) mod damping;
 mod holds;
 pub(crate) mod members;
 pub(crate) mod own_node;
@@ -20,6 +21,7 @@ use crate::clock::Clock;
 use catalog::{Claim, Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
+use damping::Damping;
 use gossip::Member;
 use model::{Author, Origin, Owner, Tenant};
 use roster::{Roster, Unknown};
@@ -65,11 +67,12 @@ impl Duties {
         sessions: Arc<SessionTimers>,
         roster: Roster,
         clock: Arc<Clock>,
+        damping: Damping,
     ) -> Duties {
         let (stop, stopped) = watch::channel(false);
         let (ready_now, ready) = watch::channel(false);
         let (failed, failure) = watch::channel(None);
-        let runner = Runner { access, sessions, roster, clock, ready: ready_now };
+        let runner = Runner { access, sessions, roster, clock, damping, ready: ready_now };
         let work = tokio::spawn(runner.run(leadership, stopped));
         let task = tokio::spawn(async move {
             if let Err(error) = work.await {
@@ -116,6 +119,7 @@ struct Runner {
     sessions: Arc<SessionTimers>,
     roster: Roster,
     clock: Arc<Clock>,
+    damping: Damping,
     ready: watch::Sender<bool>,
 }
 
@@ -152,6 +156,7 @@ impl Runner {
             }
             if leads {
                 self.sessions.pause();
+                self.damping.count(0, 0);
             }
         }
     }
@@ -179,6 +184,7 @@ impl Runner {
                     biased;
                     () = restores.next() => {}
                     () = self.run_schedule() => {}
+                    () = self.follow_flapping() => {}
                 }
             }
         };

@@ -13,7 +13,7 @@ fn start(catalog: &Arc<FakeCatalog>, leadership: watch::Receiver<Leadership>) ->
     let node = Node { name: "n1".into(), ..Node::default() };
     let server = ServerRow { node, port: 8300, version: "1.22.0".into() };
     let clock = Arc::new(Clock::new());
-    Duties::start(access, leadership, sessions, Roster::alone(server), clock)
+    Duties::start(access, leadership, sessions, Roster::alone(server), clock, Default::default())
 }
 
 fn put_check(id: &str, status: Status) -> Command {

@@ -24,6 +24,7 @@ async fn start(data: Option<PathBuf>, projections: Vec<Arc<dyn Projection>>) -> 
         server,
         acl: Acl::Off,
         acl_setup: Default::default(),
+        damping: Default::default(),
         format: catalog::format::FORMAT,
         limits,
         projections,

@@ -123,6 +123,7 @@ async fn start(
         server: ServerRow { node, port, version: "1.22.0".into() },
         acl: Acl::Off,
         acl_setup: Default::default(),
+        damping: Default::default(),
         limits: consensus::Limits { disk_reserve_bytes: 0, ..Default::default() },
         projections: Vec::new(),
         network: Some(network),

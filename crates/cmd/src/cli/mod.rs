@@ -21,6 +21,7 @@ mod entrypoint;
 mod event;
 mod failure;
 mod flags;
+mod flapping;
 mod force_leave;
 mod go_flags;
 mod haproxy;
@@ -110,6 +111,8 @@ enum Command {
     Drain(drain::Drain),
     /// Fire an event
     Event(event::Event),
+    /// List or release the instances that are withheld because they flap
+    Flapping(flapping::Flapping),
     /// Mark a failed member as left
     ForceLeave(force_leave::ForceLeave),
     /// Show a HAProxy that the agent controls
@@ -193,6 +196,7 @@ impl Command {
             Command::Doctor(command) => command.run(),
             Command::Drain(command) => command.run(),
             Command::Event(command) => command.run(),
+            Command::Flapping(command) => command.run(),
             Command::ForceLeave(command) => command.run(),
             Command::Haproxy(command) => command.run(),
             Command::History(command) => command.run(),

@@ -35,6 +35,8 @@ pub struct Own {
     pub cloud_map: Option<CloudMap>,
     /// The block `snapshot`, if there is one.
     pub snapshot: Option<crate::snapshots::Schedule>,
+    /// The block `flap_damping`, or the settings without one.
+    pub flap_damping: catalog::damping::Settings,
     /// The newest format that a server reads.
     pub format: u32,
     /// The watches.
@@ -85,7 +87,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let mut settings = Settings::defaults(own::KEYS);
     let (mut sources, mut sinks) = (Vec::new(), Vec::new());
     let mut zone_recursors = recursors::Zones::new();
-    let (mut mesos_dns, mut cloud_map, mut snapshot) = (None, None, None);
+    let (mut mesos_dns, mut cloud_map, mut snapshot, mut damping) = (None, None, None, None);
     let mut watches = Watches::default();
     for one @ Typed { file, member } in typed {
         if member.key == watches::KEY {
@@ -113,6 +115,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
             mesos_dns::BLOCK => keep(MesosDns::read(tree.clone()), &mut mesos_dns),
             cloud_map::BLOCK => keep(CloudMap::read(tree.clone()), &mut cloud_map),
             own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut snapshot),
+            own::FLAP_DAMPING => keep(super::flap_damping::read(tree.clone()), &mut damping),
             own::SINK => read_adapters(sinks::SINKS, member, &mut sinks),
             _ => read_adapters(sources::SOURCES, member, &mut sources),
         });
@@ -132,6 +135,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
         mesos_dns,
         cloud_map,
         snapshot,
+        flap_damping: damping.unwrap_or_default(),
         format: format(&settings, typed, &mut complaints),
         watches,
     };

@@ -12,6 +12,7 @@ pub mod cloud_map;
 mod complaints;
 mod connect;
 mod definitions;
+mod flap_damping;
 mod http_face;
 mod inputs;
 mod keys;

@@ -63,12 +63,15 @@ pub const CLOUD_MAP: &str = "cloud_map";
 /// The block with scheduled backups: `snapshot { … }`.
 pub const SNAPSHOT: &str = "snapshot";
 
+/// The block that switches flap damping on: `flap_damping { … }`.
+pub const FLAP_DAMPING: &str = "flap_damping";
+
 /// Consul's list of watches, which is read as our blocks are.
 pub const WATCHES: &str = "watches";
 
 /// All blocks. Their adapters interpret them.
 pub const BLOCKS: &[&str] =
-    &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, SNAPSHOT, WATCHES];
+    &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, SNAPSHOT, FLAP_DAMPING, WATCHES];
 
 #[cfg(test)]
 mod tests {

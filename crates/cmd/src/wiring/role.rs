@@ -152,6 +152,7 @@ async fn start_server(
         server,
         acl,
         acl_setup,
+        damping: own.flap_damping,
         format,
         limits,
         projections,
@@ -196,6 +197,14 @@ impl Role {
         match self {
             Role::Server(_) => None,
             Role::Client(client) => Some(client),
+        }
+    }
+
+    /// Applies the settings of a reload.
+    pub fn reconfigure(&self, own: &Own) {
+        match self {
+            Role::Server(server) => server.configure_damping(own.flap_damping),
+            Role::Client(client) => client.pin(own.pinned()),
         }
     }
 

@@ -261,6 +261,7 @@ pub fn undo(cause: &Cause, instance: &mut Instance, commands: &mut Vec<Command>)
         Cause::NodeMaintenance(row)
         | Cause::Maintenance(row)
         | Cause::Draining(row)
+        | Cause::Flapping(row)
         | Cause::NodeCheck(row)
         | Cause::Check(row) => {
             let claim = Check { status: Status::Passing, ..row.claim.clone() };

@@ -87,6 +87,17 @@ async fn change(
     call: &Call,
     commands: impl Fn(&View, &Instance) -> Vec<Command>,
 ) -> Result<Answer, Problem> {
+    write_for_subject(call, commands).await?;
+    let view = with_subject(call, call.here().reader.view()).await?;
+    let subject = Subject::of(&view, &call.token, &call.name())?;
+    Ok(Answer::json(&DrainShape { instances: subject.shapes(&view), uses: Vec::new() }))
+}
+
+/// Writes the commands for each instance that `SERVICE@NODE` in the path means, if the token may write all of them.
+pub(super) async fn write_for_subject(
+    call: &Call,
+    mut commands: impl FnMut(&View, &Instance) -> Vec<Command>,
+) -> Result<(), Problem> {
     let access = call.here();
     // The instance may just have been registered at another server.
     let view = with_subject(call, access.reader.current(Consistency::Default).await?).await?;
@@ -100,9 +111,7 @@ async fn change(
     if !commands.is_empty() {
         call.write(access, &authorizer, commands, "").await?;
     }
-    let view = with_subject(call, access.reader.view()).await?;
-    let subject = Subject::of(&view, &call.token, &call.name())?;
-    Ok(Answer::json(&DrainShape { instances: subject.shapes(&view), uses: Vec::new() }))
+    Ok(())
 }
 
 /// A view that holds the node of the request. On a client agent, DNS also knows its services then.

@@ -8,6 +8,7 @@ pub mod digest;
 mod doctor;
 pub mod drain;
 pub mod ecs_events;
+mod flapping;
 mod health;
 mod history;
 mod import;
@@ -103,6 +104,11 @@ pub static ROUTES: &[Route] = &[
             (Put, Handler::Act(|call| Box::pin(drain::begin(call)))),
             (Delete, Handler::Act(|call| Box::pin(drain::end(call)))),
         ],
+    ),
+    Route::new(
+        "/v1/rutter/flapping/",
+        Class::Write,
+        &[(Delete, Handler::Act(|call| Box::pin(flapping::release(call))))],
     ),
     Route::new(
         "/v1/rutter/health",

@@ -89,7 +89,7 @@ fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/config/" => return (format!("{pattern}service-intentions/web"), ""),
         "/v1/config" => r#"{"Kind":"mesh"}"#,
         "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
-        "/v1/rutter/drain/" => return (format!("{pattern}{name}@n1"), ""),
+        "/v1/rutter/drain/" | "/v1/rutter/flapping/" => return (format!("{pattern}{name}@n1"), ""),
         _ => "",
     };
     match pattern.ends_with('/') {

@@ -66,6 +66,7 @@ mod edge_faults;
 mod edge_fixtures;
 mod events;
 mod fakes_themselves;
+mod flapping;
 mod flipped_bits;
 mod full_disk;
 mod go_api;

@@ -37,7 +37,14 @@ impl World {
         let clock = Arc::new(Clock::new());
         let leads = Leadership { is_leader: true, ..Leadership::default() };
         let (_lead, leadership) = watch::channel(leads);
-        let duties = Duties::start(access, leadership, sessions, Roster::alone(server), clock);
+        let duties = Duties::start(
+            access,
+            leadership,
+            sessions,
+            Roster::alone(server),
+            clock,
+            Default::default(),
+        );
         duties.ready().await;
         duties.stop().await;
     }

@@ -21,6 +21,10 @@ pub fn text(remedy: &Remedy) -> String {
             let instance = format!("{}@{}", check.instance, check.node);
             format!("`rutter drain -undo {}`", shell_word(&instance))
         }
+        Remedy::Release(check) => {
+            let instance = shell_word(&format!("{}@{}", check.instance, check.node)).to_string();
+            format!("wait until it is stable, or `rutter flapping -release {instance}`")
+        }
         Remedy::Report(check) => match path_segment(check.id.as_str()) {
             None => register_again("as a check that needs no reports", check),
             Some(id) => {

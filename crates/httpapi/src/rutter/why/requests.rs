@@ -38,7 +38,7 @@ impl RequestShape {
 pub fn requests(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Vec<RequestShape> {
     let request = match remedy {
         Remedy::Register(check) => pass(input, check),
-        Remedy::Deregister(check) | Remedy::EndDrain(check) => RequestShape::any(
+        Remedy::Deregister(check) | Remedy::EndDrain(check) | Remedy::Release(check) => RequestShape::any(
             "/v1/catalog/deregister",
             json!({
                 "Datacenter": datacenter(input),

@@ -8,9 +8,11 @@
 //! |---|---|
 //! | task of Marathon | if all results of its health checks are good; `any_alive`: if one is. The checks of its node do not count, because an unreachable task usually goes on |
 //! | other instance | if neither its own checks nor those of its node are critical, as in DNS; `any_alive`: if one of its own is not |
+//! | either, while flap damping withholds it | never |
 
 use super::super::app::Condition;
 use super::super::settings::Options;
+use catalog::damping::is_damping;
 use catalog::drain;
 use catalog::why::is_maintenance;
 use model::{Check, Folded, Instance, Phase, Row, Status};
@@ -69,6 +71,7 @@ impl<'v> NodeChecks<'v> {
 struct OwnChecks {
     is_in_maintenance: bool,
     is_drained: bool,
+    is_damped: bool,
     /// How many results of health checks are good, and how many are not.
     good: usize,
     bad: usize,
@@ -77,12 +80,14 @@ struct OwnChecks {
 }
 
 impl OwnChecks {
-    fn add(&mut self, instance: &Instance, check: &Check, is_task: bool) {
+    fn add(&mut self, instance: &Instance, check: &Row<Check>, is_task: bool) {
         let is_critical = check.status == Status::Critical;
         // Such as `marathon:TASK:readiness`. The phase itself is read from the row.
         let kind = check.id.as_str().strip_prefix(instance.id.as_str()).unwrap_or_default();
         if drain::is_drain(check) {
             self.is_drained = true;
+        } else if is_damping(check) {
+            self.is_damped = true;
         } else if is_maintenance(check) {
             self.is_in_maintenance |= is_critical;
         } else if is_task && matches!(kind, ":readiness" | ":phase") {
@@ -95,7 +100,7 @@ impl OwnChecks {
     }
 
     fn is_healthy(&self, options: &Options) -> bool {
-        self.bad == 0 || options.any_alive && self.good > 0
+        !self.is_damped && (self.bad == 0 || options.any_alive && self.good > 0)
     }
 }
 

@@ -1,0 +1,73 @@
+//! `rutter flapping`: lists the instances that are withheld because they flap, or releases some.
+
+use super::client::{self, Client, Query, path};
+use super::failure::Outcome;
+use super::flags::ClientFlags;
+use super::output::{self, cell};
+use super::status;
+use catalog::damping::CHECK_NAME;
+use clap::Args;
+use http::Method;
+use serde_json::Value;
+
+/// Lists the instances that are withheld because they flap, or releases some.
+#[derive(Args)]
+#[command(
+    long_about = "Lists the instances that flap damping withholds. With -release, the instances of a service on a node \
+                  are served again at once, and their failures are counted from zero. SERVICE may also be the id of one \
+                  instance.",
+    after_help = "Examples:\n  $ rutter flapping\n  $ rutter flapping -release web@n1"
+)]
+pub struct Flapping {
+    /// Serve these instances again
+    #[arg(long, value_name = "SERVICE@NODE")]
+    release: Option<String>,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Flapping {
+    /// Lists or releases.
+    pub fn run(self) -> Outcome {
+        let client = self.client.client()?;
+        client::run(async {
+            match &self.release {
+                Some(name) => release(&client, name).await,
+                None => list(&client).await,
+            }
+        })
+    }
+}
+
+async fn list(client: &Client) -> Outcome {
+    let filter = format!("Name == {CHECK_NAME:?}");
+    let query = Query::new().with_some("filter", Some(filter.as_str()));
+    let found = client.get("/v1/health/state/critical", &query).await;
+    let found = found.and_then(|response| response.json()).map_err(status::reason)?;
+    let checks = found.as_array().map(Vec::as_slice).unwrap_or_default();
+    if checks.is_empty() {
+        output::print("No instance is withheld because it flaps");
+        return Ok(());
+    }
+    let row = |check: &Value| {
+        ["ServiceName", "ServiceID", "Node", "Output"].map(|name| cell(&check[name])).to_vec()
+    };
+    let head = ["Service", "Instance", "Node", "State"].map(str::to_owned).to_vec();
+    let rows: Vec<_> = [head].into_iter().chain(checks.iter().map(row)).collect();
+    output::print(&output::columns(&rows));
+    Ok(())
+}
+
+async fn release(client: &Client, name: &str) -> Outcome {
+    let path = path("/v1/rutter/flapping/", name);
+    let changed = client.request(Method::DELETE, &path, &Query::new(), "").await;
+    let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
+    for instance in changed["Instances"].as_array().into_iter().flatten() {
+        let state = match instance["WasWithheld"] == true {
+            true => "is released",
+            false => "was not withheld by flap damping",
+        };
+        output::print(&format!("{} on {} {state}", cell(&instance["ID"]), cell(&instance["Node"])));
+    }
+    Ok(())
+}

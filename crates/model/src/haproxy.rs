@@ -1,4 +1,4 @@
-//! The names of labels for HAProxy, which sources keep and the sink reads.
+//! The names of labels for HAProxy and the other sinks, which sources keep and the sinks read.
 
 /// What the name of each label for HAProxy begins with.
 pub const HAPROXY_PREFIX: &str = "HAPROXY_";
@@ -6,4 +6,9 @@ pub const HAPROXY_PREFIX: &str = "HAPROXY_";
 /// Whether a name is that of a label for HAProxy, in any case.
 pub fn is_haproxy_label(name: &str) -> bool {
     name.get(..HAPROXY_PREFIX.len()).is_some_and(|start| start.eq_ignore_ascii_case(HAPROXY_PREFIX))
+}
+
+/// Whether a label of a container is for HAProxy or declares a virtual IP, so that its instance needs it as metadata.
+pub fn is_sink_label(name: &str) -> bool {
+    is_haproxy_label(name) || crate::vip::is_service_label(name)
 }

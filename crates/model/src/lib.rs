@@ -44,7 +44,7 @@ pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_termi
 pub use check::{Check, CheckDefinition, CheckDetails, Status};
 pub use config_entry::ConfigEntry;
 pub use coordinate::{Coordinate, NodeCoordinate};
-pub use haproxy::{HAPROXY_PREFIX, is_haproxy_label};
+pub use haproxy::{HAPROXY_PREFIX, is_haproxy_label, is_sink_label};
 pub use in_path::{LONGEST_IN_PATH, PathError, check_in_path};
 pub use instance::{
     Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Weights, empty_tags,

@@ -194,6 +194,11 @@ pub fn is_port_label(key: &str) -> bool {
     key.starts_with("VIP") || key.starts_with("vip")
 }
 
+/// Whether a key of the metadata of a service that is no task declares a virtual IP.
+pub fn is_service_label(key: &str) -> bool {
+    position(key, false).is_some()
+}
+
 /// If a key of the metadata declares a virtual IP: the position of its port, or none for the default port.
 fn position(key: &str, is_task: bool) -> Option<Option<usize>> {
     let (start, rest) = key.split_at_checked(3)?;

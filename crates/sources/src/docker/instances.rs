@@ -6,7 +6,7 @@ use super::attributes::{Attributes, OfPort};
 use super::container::Container;
 use super::endpoints::{Port, endpoint};
 use super::{Rules, checks};
-use model::{Instance, Registration, Text, TextMap};
+use model::{Instance, Registration, Text, TextMap, is_sink_label};
 use seams::Complaint;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -145,7 +145,7 @@ impl Service<'_> {
         })
     }
 
-    /// The other attributes, and the labels for HAProxy.
+    /// The other attributes, and the labels for HAProxy and virtual IPs.
     fn meta(&self, errors: &mut BTreeSet<String>) -> TextMap {
         // A container that was not written for this convention may have a secret in `SERVICE_ACCOUNT_KEY`.
         let takes_variables = self.attributes.contains_key("name");
@@ -154,8 +154,7 @@ impl Service<'_> {
             !is_known && !name.starts_with("check_") && (attribute.is_label || takes_variables)
         });
         let others = others.map(|(name, attribute)| (name.as_str(), attribute.value));
-        let labels =
-            self.container.config.labels.iter().filter(|(name, _)| name.starts_with("HAPROXY_"));
+        let labels = self.container.config.labels.iter().filter(|(name, _)| is_sink_label(name));
         let (pairs, key_bytes, value_bytes) = MAX_META;
         let mut meta = TextMap::new();
         for (key, value) in

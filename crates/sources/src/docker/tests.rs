@@ -141,6 +141,14 @@ fn labels_override_variables_and_other_attributes_are_metadata() {
         "80/tcp>:1 SERVICE_KEY=secret @SERVICE_A=b @HAPROXY_GROUP=x",
         &["app n1:c:80 :1 HAPROXY_GROUP=x a=b"],
     );
+    check(
+        "80/tcp>:1 @VIP_0=/a:80 @VIPER=no @haproxy_group=x",
+        &["app n1:c:80 :1 VIP_0=/a:80 haproxy_group=x"],
+    );
+    check(
+        "80/tcp>:1 443/tcp>:2 @rutter.80.vip_0=/a:80",
+        &["app-80 n1:c:80 :1 vip_0=/a:80", "app-443 n1:c:443 :2"],
+    );
     let explicit = Rules { is_explicit: true, tags: vec!["all".to_owned()], ..rules() };
     let containers = [
         inspection("a", "80/tcp>:1"),

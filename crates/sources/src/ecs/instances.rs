@@ -7,15 +7,15 @@ use super::mapping::{Mapped, Mapper, Port};
 use super::settings::{Alias, Mode};
 use super::task::{Described, given_addresses};
 use model::cloud_map::{RecordType, attribute};
-use model::{Phase, Text, is_haproxy_label};
+use model::{Phase, Text, is_sink_label};
 use seams::{CloudMapInstance, ServiceRef};
 use std::collections::BTreeMap;
 
 /// The most attributes `PORT_name`. With the others they stay below Cloud Map's limit of 30.
 const MOST_NAMED_PORTS: usize = 20;
 
-/// The most labels for HAProxy of one task: more than all labels that exist for one port.
-const MOST_HAPROXY_LABELS: usize = 100;
+/// The most labels for HAProxy and virtual IPs of one task: more than all labels that exist for one port.
+const MOST_SINK_LABELS: usize = 100;
 
 /// An instance in a service.
 #[derive(Debug, Clone, PartialEq)]
@@ -160,7 +160,7 @@ fn of_task(
         });
         attributes.extend(named.take(MOST_NAMED_PORTS));
     }
-    attributes.extend(haproxy_labels(mapper, of));
+    attributes.extend(sink_labels(mapper, of));
     let member = CloudMapInstance {
         id: of.task.id().into(),
         attributes: attributes.into_iter().collect(),
@@ -169,19 +169,22 @@ fn of_task(
     Row { service: mapped.service, member }
 }
 
-/// The tags and Docker labels for HAProxy. A tag counts before a label, and an earlier container before a later one.
-fn haproxy_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
+/// The tags and Docker labels for HAProxy and virtual IPs. A tag counts before a label, and an earlier container before
+/// a later one.
+fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
     // In other modes, a task that an event has brought is registered before its tags are known.
     let tags = Some(&of.task.tags).filter(|_| mapper.rules.modes.contains(&Mode::Label));
     let labels = of.definition.containers.iter().map(|container| &container.labels);
     let mut found = BTreeMap::new();
     for (key, value) in tags.into_iter().chain(labels).flatten() {
-        if is_haproxy_label(key) {
+        if is_sink_label(key) {
             found.entry(Text::from(key.to_ascii_uppercase())).or_insert_with(|| value.clone());
         }
     }
-    if found.len() > MOST_HAPROXY_LABELS {
-        let why = format!("it has more than {MOST_HAPROXY_LABELS} labels for HAProxy; remove some");
+    if found.len() > MOST_SINK_LABELS {
+        let why = format!(
+            "it has more than {MOST_SINK_LABELS} labels for HAProxy and virtual IPs; remove some"
+        );
         mapper.complain(of, "labels for HAProxy are ignored", &why);
         return Vec::new();
     }

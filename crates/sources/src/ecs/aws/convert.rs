@@ -6,9 +6,9 @@ use crate::ecs::documents::{
     port_range,
 };
 use aws_sdk_ecs::types;
-use model::{Text, is_haproxy_label};
+use model::{Text, is_sink_label};
 
-/// Only these tags and labels are kept, and those for HAProxy.
+/// Only these tags and labels are kept, and those for HAProxy and virtual IPs.
 const LABEL_PREFIX: &str = "discovery.";
 
 /// A task.
@@ -164,5 +164,5 @@ fn port(value: Option<i32>) -> u16 {
 }
 
 fn label(key: &str, value: &str) -> Option<(Text, Text)> {
-    (key.starts_with(LABEL_PREFIX) || is_haproxy_label(key)).then(|| (key.into(), value.into()))
+    (key.starts_with(LABEL_PREFIX) || is_sink_label(key)).then(|| (key.into(), value.into()))
 }

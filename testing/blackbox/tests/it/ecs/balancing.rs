@@ -16,8 +16,7 @@ fn haproxy_balances_over_the_tasks_that_have_its_labels() -> Result<()> {
             let mut account = ecs.account();
             account.service("web", "awsvpc");
             let definition = account.define("web", "awsvpc", json!([{ "containerPort": 8080 }]));
-            definition["containerDefinitions"][0]["dockerLabels"] =
-                json!({ "haproxy_group": "external", "HAPROXY_0_PORT": "10001", "team": "shop" });
+            definition["containerDefinitions"][0]["dockerLabels"] = json!({ "haproxy_group": "external", "HAPROXY_0_PORT": "10001", "team": "shop", "vip_0": "/web:80" });
             for backend in [&one, &two] {
                 account.task("web", &backend.name, &backend.addr.ip().to_string())["tags"] =
                     json!([{ "key": "HAPROXY_0_PORT", "value": "10000" }]);
@@ -37,6 +36,7 @@ fn haproxy_balances_over_the_tasks_that_have_its_labels() -> Result<()> {
         let meta =
             edge.agent.client().get_json("/v1/catalog/service/web")?[0]["ServiceMeta"].take();
         ensure!(meta["HAPROXY_GROUP"] == "external" && meta["team"].is_null(), "{meta}");
+        ensure!(meta["VIP_0"] == "/web:80", "{meta}");
         complains(&edge.agent, &["labels for HAProxy are ignored", "more than 100"])?;
 
         ecs.account().change("one", "desiredStatus", "STOPPED");

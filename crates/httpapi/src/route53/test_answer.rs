@@ -5,6 +5,7 @@ use super::input::Input;
 use super::records::{parse_name, type_number};
 use super::{Output, authority, names};
 use crate::problem::Problem;
+use model::cloud_map::Namespace;
 use seams::{HostedAnswer, HostedQuestion};
 use std::net::IpAddr;
 
@@ -18,9 +19,13 @@ pub async fn test(input: Input) -> Output {
     let dns = input.call.context.names.as_ref();
     let dns = dns.ok_or_else(|| invalid("This agent does not serve DNS; set ports.dns"))?;
     let apex = names::record_order(&zone.namespace.domain());
+    let empty = |code| Some(HostedAnswer { code, data: Vec::new(), needs_tcp: false });
+    let is_apex = *name == zone.namespace.domain();
     let answer = match names::record_order(name).starts_with(&apex) {
-        true => dns.resolve(question).await,
-        false => Some(HostedAnswer { code: "REFUSED", data: Vec::new(), needs_tcp: false }),
+        false => empty("REFUSED"),
+        true if is_apex && matches!(kind, "NS" | "SOA") => dns.resolve(question).await,
+        true if may_read(&input, zone.namespace, name)? => dns.resolve(question).await,
+        true => empty(if is_apex { "NOERROR" } else { "NXDOMAIN" }),
     };
     let answer = answer.ok_or_else(|| invalid("The DNS server does not have this hosted zone"))?;
     Ok(input.respond(|out| {
@@ -31,6 +36,18 @@ pub async fn test(input: Input) -> Output {
         out.text("ResponseCode", answer.code);
         out.text("Protocol", if answer.needs_tcp { "TCP" } else { "UDP" });
     }))
+}
+
+/// Whether the caller may read the service that a name of the zone belongs to, as its own or as that of an instance.
+///
+/// The DNS server has the rights of its own token, which may be more than the caller's.
+fn may_read(input: &Input, namespace: &Namespace, name: &str) -> Result<bool, Problem> {
+    let directory = input.directory()?;
+    let below = name.strip_suffix(&namespace.domain()).unwrap_or(name).trim_end_matches('.');
+    let parents = below.match_indices('.').map(|(dot, _)| &below[dot + 1..]);
+    let mut names = [below].into_iter().chain(parents).chain(["."]);
+    let service = names.find_map(|name| directory.service_named(namespace, name));
+    Ok(service.is_none_or(|service| input.auth.service_read(service.consul_name.as_str())))
 }
 
 /// The address of the client, or else of its resolver.

@@ -181,3 +181,34 @@ fn cloud_map_hides_the_services_that_a_token_may_not_read() -> Result<()> {
     ensure!(services["Services"].as_array().is_some_and(|all| all.len() == 1), "{services}");
     Ok(())
 }
+
+#[test]
+fn route53_tests_no_answer_for_a_service_that_only_dns_may_read() -> Result<()> {
+    let server = start(&aws::with_cloud_map(protected(Launch::dev(), ""), ""))?;
+    let (root, mut api) = (Caller::new(&server, ROOT), CloudMap::of(&server)?);
+    root.assign("default", &root)?;
+    root.assign("dns", &root)?;
+    let namespace = api.namespace("PublicDns", "shop.example")?;
+    for name in ["web", "db", "Main.DB", "."] {
+        let service = api.service(&namespace, name, aws::records(&["A", "SRV"]))?;
+        let attributes = json!({ "AWS_INSTANCE_IPV4": "10.0.0.9", "AWS_INSTANCE_PORT": "80" });
+        api.register(&service, "i.1", attributes)?;
+    }
+    let described = api.call("GetNamespace", json!({ "Id": namespace }))?;
+    let zone = aws::text(&described["Namespace"]["Properties"]["DnsProperties"]["HostedZoneId"])?;
+    let check = |name: &str, kind: &str, code: &str, has_data: bool| {
+        let query = format!("hostedzoneid={zone}&recordname={name}shop.example&recordtype={kind}");
+        let text = server.client().get(&format!("/2013-04-01/testdnsanswer?{query}"))?.text();
+        let fits = text.contains(code) && text.contains("<RecordDataEntry>") == has_data;
+        ensure!(fits, "{name} {kind}: {text}");
+        Ok(())
+    };
+    let (allowed, denied) = (["web.", "i.1.web.", "main.db."], ["DB.", "i.1.db.", "i.1."]);
+    allowed.iter().chain(&denied).try_for_each(|name| check(name, "A", "NOERROR", true))?;
+    check("", "A", "NOERROR", true)?;
+    root.assign("default", &root.issue("some", &(finds("web") + &finds("main.db")))?)?;
+    allowed.iter().try_for_each(|name| check(name, "A", "NOERROR", true))?;
+    denied.iter().try_for_each(|name| check(name, "A", "NXDOMAIN", false))?;
+    check("", "A", "NOERROR", false)?;
+    check("", "SOA", "NOERROR", true)
+}

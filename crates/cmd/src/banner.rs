@@ -3,6 +3,7 @@
 //! Scripts search for `agent running!`, for a row by its name, and rutter's own tests for `ports:`.
 
 use crate::config::Config;
+use crate::config::tls::Dialect;
 use crate::secure::Step;
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -57,8 +58,12 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
         text += "\n==> Log data will now stream in as it occurs:\n\n";
     }
     if let Some(address) = crate::wiring::reachable(&bound.cloud_map) {
-        writeln!(text, "\nFor the AWS CLI and SDKs:\n\n{}", aws_variables(address))
-            .expect("a string");
+        let url = match config.tls.dialects.contains(&Dialect::CloudMap) {
+            // The certificates of `rutter tls` and of the cluster's authority have this name, and not that address.
+            true => format!("https://{address}").replace("[::1]", "localhost"),
+            false => format!("http://{address}"),
+        };
+        writeln!(text, "\nFor the AWS CLI and SDKs:\n\n{}", aws_variables(&url)).expect("a string");
     }
     let (http, dns) = (first(&bound.http), first(&bound.dns));
     write!(text, "ports: http={http} dns={dns} server={}", first(bound.server.as_slice()))
@@ -85,12 +90,12 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     text + "\n"
 }
 
-/// The commands that direct the clients of AWS to this address. Without the last, they put `data-` before the host to
+/// The commands that direct the clients of AWS to this URL. Without the last, they put `data-` before the host to
 /// discover instances.
-fn aws_variables(address: SocketAddr) -> String {
+fn aws_variables(url: &str) -> String {
     format!(
-        "  export AWS_ENDPOINT_URL_SERVICEDISCOVERY=http://{address}\n  \
-           export AWS_ENDPOINT_URL_ROUTE_53=http://{address}\n  \
+        "  export AWS_ENDPOINT_URL_SERVICEDISCOVERY={url}\n  \
+           export AWS_ENDPOINT_URL_ROUTE_53={url}\n  \
            export AWS_DISABLE_HOST_PREFIX_INJECTION=true\n"
     )
 }

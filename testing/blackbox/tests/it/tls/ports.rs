@@ -58,6 +58,8 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
     let zones =
         curl(&format!("https://{}/2013-04-01/hostedzone", port(&server, "cloud_map")?), &trusted)?;
     ensure!(zones.contains("ListHostedZonesResponse"), "{zones}");
+    let endpoint = format!("AWS_ENDPOINT_URL_ROUTE_53=https://{}\n", port(&server, "cloud_map")?);
+    server.process.wait_for_output(&[&endpoint])?;
 
     let plain = Http::new(https).get("/v1/status/leader")?.expect_status(400)?;
     ensure!(plain.text().starts_with("Client sent an HTTP request to an HTTPS server."));

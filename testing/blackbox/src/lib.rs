@@ -15,6 +15,7 @@ pub mod edge;
 pub mod example;
 pub mod files;
 pub mod golang;
+pub mod golden;
 pub mod history;
 pub mod http;
 pub mod load;

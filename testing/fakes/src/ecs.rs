@@ -11,6 +11,7 @@ mod signature;
 pub use account::{Account, REGION, arn};
 pub use signature::{ACCESS_KEY_ID, SECRET_ACCESS_KEY};
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use anyhow::Result;
@@ -49,11 +50,16 @@ type Refusal = (&'static str, String);
 impl Ecs {
     /// Listens on a free port of loopback. The account has one cluster, `prod`, without tasks.
     pub fn start(seed: u64) -> Result<Ecs> {
+        Ecs::start_at(([127, 0, 0, 1], 0).into(), seed)
+    }
+
+    /// The same at this address.
+    pub fn start_at(addr: SocketAddr, seed: u64) -> Result<Ecs> {
         let account = Arc::new(Mutex::new(Account::default()));
         let shared = Arc::clone(&account);
         let handler =
             move |request: &Request| answer(&mut shared.lock().expect("no holder panics"), request);
-        let http = Server::start(([127, 0, 0, 1], 0).into(), seed, Box::new(handler))?;
+        let http = Server::start(addr, seed, Box::new(handler))?;
         Ok(Ecs { http, account })
     }
 

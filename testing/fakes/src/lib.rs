@@ -1,4 +1,4 @@
-//! Fakes of Marathon, a Mesos master, [ECS](ecs) and [Consul](consul), which speak the real protocols over real sockets.
+//! Fakes of Marathon, a Mesos master, [ECS](ecs), [Docker](docker) and [Consul](consul), which speak the real protocols over real sockets.
 //!
 //! | mode of the first two | what is served |
 //! |---|---|
@@ -11,6 +11,7 @@
 
 pub mod cluster;
 pub mod consul;
+pub mod docker;
 pub mod ecs;
 pub mod faults;
 pub mod fixtures;
@@ -21,6 +22,7 @@ pub mod stream;
 
 pub use cluster::{Agent, Cluster};
 pub use consul::Consul;
+pub use docker::Docker;
 pub use ecs::Ecs;
 pub use faults::Fault;
 pub use marathon::Marathon;

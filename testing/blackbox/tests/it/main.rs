@@ -79,6 +79,7 @@ mod logs;
 mod manual;
 mod many_clients;
 mod marathon;
+mod matrix;
 mod mesos;
 mod mesos_dns;
 mod mesos_example;

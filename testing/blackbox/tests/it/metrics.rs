@@ -1,13 +1,13 @@
 //! The metrics of a process, and the page of the manual that lists them.
 
 use anyhow::{Context, Result, ensure};
+use blackbox::golden;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{curl, dig};
 use blackbox::wait::{SOON, until};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::UdpSocket;
-use std::path::Path;
 
 /// A server on which every kind of counted event has happened.
 pub fn busy() -> Result<Server> {
@@ -81,29 +81,13 @@ fn table(text: &str) -> String {
     table
 }
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/manual/metrics.md");
-const BEGIN: &str = "<!-- made from the code: cargo xtask golden --update blackbox -->\n";
-const END: &str = "<!-- end -->\n";
-
 #[test]
 fn the_manual_lists_the_metrics_that_there_are() -> Result<()> {
     let server = busy()?;
     let accept = ["-H", "Accept: application/openmetrics-text;version=1.0.0"];
     let (text, status) = curl(server.http, "/metrics", &accept)?;
     ensure!(status == 200 && text.ends_with("# EOF\n"), "{status} {text}");
-    let made = table(&text);
-    let page = std::fs::read_to_string(Path::new(PAGE))?;
-    let (before, rest) = page.split_once(BEGIN).context("a marker precedes the table")?;
-    let (is, after) = rest.split_once(END).context("a marker follows the table")?;
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        std::fs::write(Path::new(PAGE), format!("{before}{BEGIN}{made}{END}{after}"))?;
-        return Ok(());
-    }
-    ensure!(
-        is == made,
-        "docs/manual/metrics.md differs; `cargo xtask golden --update blackbox`:\n{made}"
-    );
-    Ok(())
+    golden::table("metrics.md", &table(&text))
 }
 
 #[track_caller]

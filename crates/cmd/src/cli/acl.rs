@@ -17,10 +17,9 @@ use super::client::{self, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::{kv, output};
-use api::{Connection, Noun};
+use api::{Noun, Printing};
 use clap::{Args, Subcommand};
 use lang::quote;
-use print::Style;
 use serde_json::json;
 
 /// Manages access control.
@@ -78,9 +77,7 @@ impl Acl {
 #[command(after_help = "Examples:\n  $ rutter acl bootstrap\n  $ rutter acl bootstrap secret.txt")]
 struct Bootstrap {
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
     /// A file with the UUID to use as the token's secret, or - for stdin; default: a random one
     #[arg(value_name = "FILE")]
     files: Vec<String>,
@@ -96,10 +93,10 @@ impl Bootstrap {
         };
         let secret = secret.map_err(|error| format!("Error reading provided token: {error}"))?;
         let body = json!({ "BootstrapSecret": secret.trim() });
-        let token = self.connection.open()?.put("bootstrap", &body).await;
+        let token = self.printing.open()?.put("bootstrap", &body).await;
         let mut token = token.map_err(|error| format!("Failed ACL bootstrapping: {error}"))?;
         token.as_object_mut().map(|members| members.shift_remove("ID"));
-        self.style.one(Noun::Token, &token)
+        self.printing.style.one(Noun::Token, &token)
     }
 }
 

@@ -24,10 +24,21 @@ pub struct Connection {
     server: ServerFlags,
 }
 
+/// The flags of a command that prints objects.
+#[derive(Args)]
+pub struct Printing {
+    #[command(flatten)]
+    pub style: Style,
+    #[command(flatten)]
+    connection: Connection,
+}
+
 /// The endpoints below `/v1/acl/` of one agent.
 pub struct Api {
     client: Client,
     server: ServerFlags,
+    /// How objects are printed.
+    pub style: Style,
 }
 
 /// A kind of object.
@@ -79,7 +90,18 @@ impl Noun {
 impl Connection {
     /// Prepares requests to the agent.
     pub fn open(&self) -> Result<Api, Failure> {
-        Ok(Api { client: self.client.client()?, server: self.server.clone() })
+        Ok(Api {
+            client: self.client.client()?,
+            server: self.server.clone(),
+            style: Style::default(),
+        })
+    }
+}
+
+impl Printing {
+    /// Prepares requests to the agent, whose objects are printed in the style of the flags.
+    pub fn open(&self) -> Result<Api, Failure> {
+        Ok(Api { style: self.style, ..self.connection.open()? })
     }
 }
 
@@ -188,24 +210,25 @@ impl Api {
     }
 
     /// Prints all objects of a kind; only those of an auth method if one is given.
-    pub async fn list(&self, noun: Noun, method: Option<&str>, style: &Style) -> Outcome {
+    pub async fn list(&self, noun: Noun, method: Option<&str>) -> Outcome {
         let rest = noun.list_path();
         let all = self.get_with(&rest, |query| query.with_some("authmethod", method)).await;
         let word = noun.word();
-        style.list(noun, &all.map_err(|why| format!("Failed to retrieve the {word} list: {why}"))?)
+        self.style
+            .list(noun, &all.map_err(|why| format!("Failed to retrieve the {word} list: {why}"))?)
     }
 
     /// Creates an object and prints it.
-    pub async fn create(&self, noun: Noun, object: &Value, style: &Style) -> Outcome {
+    pub async fn create(&self, noun: Noun, object: &Value) -> Outcome {
         let (created, word) = (self.put(&noun.path(), object).await, noun.word());
-        style.one(noun, &created.map_err(|why| format!("Failed to create new {word}: {why}"))?)
+        self.style.one(noun, &created.map_err(|why| format!("Failed to create new {word}: {why}"))?)
     }
 
     /// Replaces an object and prints it.
-    pub async fn update(&self, noun: Noun, object: &Value, style: &Style) -> Outcome {
+    pub async fn update(&self, noun: Noun, object: &Value) -> Outcome {
         let id = text(&object[noun.id_member()]);
         match self.put(&format!("{}/{id}", noun.path()), object).await {
-            Ok(updated) => style.one(noun, &updated),
+            Ok(updated) => self.style.one(noun, &updated),
             Err(why) if noun == Noun::Token => {
                 Err(format!("Failed to update token {id}: {why}").into())
             }

@@ -1,7 +1,6 @@
 //! `rutter acl auth-method`.
 
-use super::api::{Connection, Noun};
-use super::print::Style;
+use super::api::{Connection, Noun, Printing};
 use super::{duration, given, read_text, required};
 use crate::cli::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -20,9 +19,7 @@ pub enum Command {
         #[command(flatten)]
         fields: Fields,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Delete an auth method with its binding rules and tokens
     #[command(after_help = "Examples:\n  $ rutter acl auth-method delete -name=ci")]
@@ -35,12 +32,7 @@ pub enum Command {
     },
     /// List the auth methods
     #[command(after_help = "Examples:\n  $ rutter acl auth-method list")]
-    List {
-        #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List(Printing),
     /// Print an auth method with its configuration
     #[command(after_help = "Examples:\n  $ rutter acl auth-method read -name=ci")]
     Read {
@@ -48,9 +40,7 @@ pub enum Command {
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Change an auth method
     #[command(
@@ -63,9 +53,7 @@ pub enum Command {
         #[command(flatten)]
         fields: Fields,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
 }
 
@@ -74,28 +62,26 @@ impl Command {
         const NOUN: Noun = Noun::AuthMethod;
         const MISSING: &str = "Must specify the -name parameter";
         match self {
-            Command::Create { kind, fields, style, connection } => {
+            Command::Create { kind, fields, printing } => {
                 let kind = required(&kind, "type")?;
                 let new = json!({ "Type": kind, "Name": required(&fields.name, "name")? });
-                connection.open()?.create(NOUN, &fields.over(new)?, &style).await
+                printing.open()?.create(NOUN, &fields.over(new)?).await
             }
             Command::Delete { name, connection } => {
                 connection.open()?.delete(NOUN, given(&name).ok_or(MISSING)?).await
             }
-            Command::List { style, connection } => {
-                connection.open()?.list(NOUN, None, &style).await
-            }
-            Command::Read { name, style, connection } => {
-                style.one(NOUN, &connection.open()?.read(NOUN, given(&name).ok_or(MISSING)?).await?)
-            }
-            Command::Update { no_merge, fields, style, connection } => {
+            Command::List(printing) => printing.open()?.list(NOUN, None).await,
+            Command::Read { name, printing } => printing
+                .style
+                .one(NOUN, &printing.open()?.read(NOUN, given(&name).ok_or(MISSING)?).await?),
+            Command::Update { no_merge, fields, printing } => {
                 let missing = "Cannot update an auth method without specifying the -name parameter";
-                let api = connection.open()?;
+                let api = printing.open()?;
                 let mut old = api.read(NOUN, given(&fields.name).ok_or(missing)?).await?;
                 if no_merge {
                     old = json!({ "Name": old["Name"], "Type": old["Type"] });
                 }
-                api.update(NOUN, &fields.over(old)?, &style).await
+                api.update(NOUN, &fields.over(old)?).await
             }
         }
     }

@@ -1,7 +1,6 @@
 //! `rutter acl binding-rule`.
 
-use super::api::{Connection, Noun};
-use super::print::Style;
+use super::api::{Connection, Noun, Printing};
 use super::{given, required};
 use crate::cli::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -22,9 +21,7 @@ pub enum Command {
         #[command(flatten)]
         fields: Fields,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Delete a binding rule
     #[command(after_help = "Examples:\n  $ rutter acl binding-rule delete -id=0ec1")]
@@ -42,9 +39,7 @@ pub enum Command {
         #[arg(long, value_name = "NAME")]
         method: Option<String>,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Print a binding rule
     #[command(after_help = "Examples:\n  $ rutter acl binding-rule read -id=0ec1")]
@@ -53,9 +48,7 @@ pub enum Command {
         #[arg(long, value_name = "ID")]
         id: Option<String>,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Change a binding rule
     #[command(
@@ -71,9 +64,7 @@ pub enum Command {
         #[command(flatten)]
         fields: Fields,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
 }
 
@@ -82,29 +73,27 @@ impl Command {
         const NOUN: Noun = Noun::BindingRule;
         const MISSING: &str = "Must specify the -id parameter";
         match self {
-            Command::Create { method, fields, style, connection } => {
+            Command::Create { method, fields, printing } => {
                 let new = json!({ "AuthMethod": required(&method, "method")? });
-                connection.open()?.create(NOUN, &fields.over(new)?, &style).await
+                printing.open()?.create(NOUN, &fields.over(new)?).await
             }
             Command::Delete { id, connection } => {
                 let api = connection.open()?;
                 api.delete(NOUN, &api.id(NOUN, given(&id).ok_or(MISSING)?).await?).await
             }
-            Command::List { method, style, connection } => {
-                connection.open()?.list(NOUN, given(&method), &style).await
-            }
-            Command::Read { id, style, connection } => {
-                let api = connection.open()?;
+            Command::List { method, printing } => printing.open()?.list(NOUN, given(&method)).await,
+            Command::Read { id, printing } => {
+                let api = printing.open()?;
                 let id = api.id(NOUN, given(&id).ok_or(MISSING)?).await?;
-                style.one(NOUN, &api.read(NOUN, &id).await?)
+                printing.style.one(NOUN, &api.read(NOUN, &id).await?)
             }
-            Command::Update { id, no_merge, fields, style, connection } => {
+            Command::Update { id, no_merge, fields, printing } => {
                 let missing = "Cannot update a binding rule without specifying the -id parameter";
-                let api = connection.open()?;
+                let api = printing.open()?;
                 let id = api.id(NOUN, given(&id).ok_or(missing)?).await?;
                 let old = api.read(NOUN, &id).await?;
                 let old = if no_merge { json!({ "ID": id }) } else { old };
-                api.update(NOUN, &fields.over(old)?, &style).await
+                api.update(NOUN, &fields.over(old)?).await
             }
         }
     }

@@ -1,7 +1,7 @@
 //! `acl token read -expanded`: a token with all rules that apply to it.
 
 use super::api::Api;
-use super::print::{self, Style, items, text};
+use super::print::{self, items, text};
 use super::templated;
 use crate::cli::failure::Outcome;
 use crate::cli::output::escaped;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 type Use<'t> = (&'t str, &'t str);
 
 /// Reads the token with this accessor and prints it.
-pub async fn print(api: &Api, id: &str, style: &Style) -> Outcome {
+pub async fn print(api: &Api, id: &str) -> Outcome {
     let token = api.get_with(&format!("token/{id}"), |query| query.with("expanded", true)).await;
     let token = token.map_err(|error| format!("Error reading token {}: {error}", quote(id)))?;
     // The response has the policies of templates too, but does not say which is whose.
@@ -25,8 +25,8 @@ pub async fn print(api: &Api, id: &str, style: &Style) -> Outcome {
             }
         }
     }
-    style.print(&token, || {
-        let mut page = Page { token: &token, rendered, text: style.token_head(&token) };
+    api.style.print(&token, || {
+        let mut page = Page { token: &token, rendered, text: api.style.token_head(&token) };
         page.links(&token, 0);
         page.defaults();
         page.text

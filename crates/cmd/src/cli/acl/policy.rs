@@ -1,7 +1,6 @@
 //! `rutter acl policy`.
 
-use super::api::{Connection, Noun};
-use super::print::Style;
+use super::api::{Connection, Noun, Printing};
 use super::{given, read_text, required};
 use crate::cli::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -18,9 +17,7 @@ pub enum Command {
         #[command(flatten)]
         fields: Fields,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Delete a policy
     #[command(after_help = "Examples:\n  $ rutter acl policy delete -name=deploy")]
@@ -32,21 +29,14 @@ pub enum Command {
     },
     /// List the policies
     #[command(after_help = "Examples:\n  $ rutter acl policy list")]
-    List {
-        #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List(Printing),
     /// Print a policy with its rules
     #[command(after_help = "Examples:\n  $ rutter acl policy read -name=deploy")]
     Read {
         #[command(flatten)]
         which: Selection,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Change a policy
     #[command(
@@ -63,9 +53,7 @@ pub enum Command {
         #[command(flatten)]
         fields: Fields,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
 }
 
@@ -82,13 +70,13 @@ pub struct Selection {
 
 impl Selection {
     /// Prints the object.
-    pub async fn read(&self, noun: Noun, style: &Style, connection: &Connection) -> Outcome {
-        let api = connection.open()?;
+    pub async fn read(&self, noun: Noun, printing: &Printing) -> Outcome {
+        let api = printing.open()?;
         let object = match (given(&self.id), given(&self.name)) {
             (None, Some(name)) => api.read_named(noun, name).await?,
             _ => api.read(noun, &api.id_or_name(noun, &self.id, &self.name).await?).await?,
         };
-        style.one(noun, &object)
+        printing.style.one(noun, &object)
     }
 
     /// Deletes the object.
@@ -135,25 +123,21 @@ impl Fields {
 impl Command {
     pub async fn run(self) -> Outcome {
         match self {
-            Command::Create { fields, style, connection } => {
+            Command::Create { fields, printing } => {
                 required(&fields.name, "name")?;
-                connection.open()?.create(Noun::Policy, &fields.over(json!({}))?, &style).await
+                printing.open()?.create(Noun::Policy, &fields.over(json!({}))?).await
             }
             Command::Delete { which, connection } => which.delete(Noun::Policy, &connection).await,
-            Command::List { style, connection } => {
-                connection.open()?.list(Noun::Policy, None, &style).await
-            }
-            Command::Read { which, style, connection } => {
-                which.read(Noun::Policy, &style, &connection).await
-            }
-            Command::Update { id, no_merge, fields, style, connection } => {
-                let api = connection.open()?;
+            Command::List(printing) => printing.open()?.list(Noun::Policy, None).await,
+            Command::Read { which, printing } => which.read(Noun::Policy, &printing).await,
+            Command::Update { id, no_merge, fields, printing } => {
+                let api = printing.open()?;
                 let id = api.id_or_name(Noun::Policy, &id, &fields.name).await?;
                 let old = match no_merge {
                     true => json!({ "ID": id }),
                     false => api.read(Noun::Policy, &id).await?,
                 };
-                api.update(Noun::Policy, &fields.over(old)?, &style).await
+                api.update(Noun::Policy, &fields.over(old)?).await
             }
         }
     }

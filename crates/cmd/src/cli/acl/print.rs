@@ -7,7 +7,7 @@ use clap::Args;
 use serde_json::Value;
 
 /// The flags that select the output.
-#[derive(Args)]
+#[derive(Args, Clone, Copy, Default)]
 pub struct Style {
     /// The output format
     #[arg(long, value_enum, default_value_t)]

@@ -1,9 +1,8 @@
 //! `rutter acl role`.
 
-use super::api::{Connection, Noun};
+use super::api::{Connection, Noun, Printing};
 use super::links::{ChangedTemplated, LinkFlags, NewTemplated};
 use super::policy::Selection;
-use super::print::Style;
 use super::{given, required};
 use crate::cli::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -23,21 +22,14 @@ pub enum Command {
     },
     /// List the roles
     #[command(after_help = "Examples:\n  $ rutter acl role list")]
-    List {
-        #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List(Printing),
     /// Print a role
     #[command(after_help = "Examples:\n  $ rutter acl role read -name=release")]
     Read {
         #[command(flatten)]
         which: Selection,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Change a role
     Update(Update),
@@ -48,12 +40,8 @@ impl Command {
         match self {
             Command::Create(command) => command.run().await,
             Command::Delete { which, connection } => which.delete(Noun::Role, &connection).await,
-            Command::List { style, connection } => {
-                connection.open()?.list(Noun::Role, None, &style).await
-            }
-            Command::Read { which, style, connection } => {
-                which.read(Noun::Role, &style, &connection).await
-            }
+            Command::List(printing) => printing.open()?.list(Noun::Role, None).await,
+            Command::Read { which, printing } => which.read(Noun::Role, &printing).await,
             Command::Update(command) => command.run().await,
         }
     }
@@ -75,9 +63,7 @@ pub struct Create {
     #[command(flatten)]
     templated: NewTemplated,
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
 }
 
 impl Create {
@@ -89,10 +75,10 @@ impl Create {
                         -templated-policy at least once"
                 .into());
         }
-        let api = self.connection.open()?;
+        let api = self.printing.open()?;
         let mut role = json!({ "Name": name, "Description": self.description, "TemplatedPolicies": templated });
         self.links.add_to(&mut role, &api).await?;
-        api.create(Noun::Role, &role, &self.style).await
+        api.create(Noun::Role, &role).await
     }
 }
 
@@ -119,9 +105,7 @@ pub struct Update {
     #[command(flatten)]
     templated: ChangedTemplated,
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
 }
 
 impl Update {
@@ -129,7 +113,7 @@ impl Update {
         if given(&self.id).or(given(&self.name)).is_none() {
             return Err("Cannot update a role without specifying the -id parameter".into());
         }
-        let api = self.connection.open()?;
+        let api = self.printing.open()?;
         let id = api.id_or_name(Noun::Role, &self.id, &self.name).await?;
         let old = api.read(Noun::Role, &id).await?;
         let mut role = if self.no_merge { json!({ "ID": id }) } else { old };
@@ -140,6 +124,6 @@ impl Update {
         }
         self.links.add_to(&mut role, &api).await?;
         self.templated.apply(&mut role)?;
-        api.update(Noun::Role, &role, &self.style).await
+        api.update(Noun::Role, &role).await
     }
 }

@@ -1,7 +1,7 @@
 //! `rutter acl templated-policy`.
 
-use super::api::{Api, Connection, Noun};
-use super::print::{self, Style, text};
+use super::api::{Api, Noun, Printing};
+use super::print::{self, text};
 use super::{given, links};
 use crate::cli::failure::Outcome;
 use clap::Subcommand;
@@ -13,12 +13,7 @@ use serde_json::{Value, json};
 pub enum Command {
     /// List the templated policies
     #[command(after_help = "Examples:\n  $ rutter acl templated-policy list")]
-    List {
-        #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List(Printing),
     /// Print the rules that a templated policy results in
     #[command(
         after_help = "Examples:\n  $ rutter acl templated-policy preview -name=builtin/service -var=name:web"
@@ -34,9 +29,7 @@ pub enum Command {
         #[arg(long, value_name = "FILE")]
         file: Option<String>,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
     /// Print a templated policy; with -meta also its template
     #[command(
@@ -47,25 +40,23 @@ pub enum Command {
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
         #[command(flatten)]
-        style: Style,
-        #[command(flatten)]
-        connection: Connection,
+        printing: Printing,
     },
 }
 
 impl Command {
     pub async fn run(self) -> Outcome {
         match self {
-            Command::List { style, connection } => {
-                let all = connection.open()?.get("templated-policies").await;
+            Command::List(printing) => {
+                let all = printing.open()?.get("templated-policies").await;
                 let all = all.map_err(|why| {
                     format!("Failed to retrieve the templated policies list: {why}")
                 })?;
                 let names =
                     all.as_object().into_iter().flatten().map(|(name, _)| format!("{name}\n"));
-                style.print(&all, || names.collect())
+                printing.style.print(&all, || names.collect())
             }
-            Command::Preview { name, var, file, style, connection } => {
+            Command::Preview { name, var, file, printing } => {
                 let (template, name) = match &links::templated(given(&name), given(&file), &var)?[..]
                 {
                     [] => {
@@ -78,15 +69,17 @@ impl Command {
                     _ => return Err("Can only preview a single templated policy at a time.".into()),
                 };
                 let name = print::variable(&name).unwrap_or_default();
-                style.one(Noun::Policy, &preview(&connection.open()?, text(&template), name).await?)
+                printing
+                    .style
+                    .one(Noun::Policy, &preview(&printing.open()?, text(&template), name).await?)
             }
-            Command::Read { name, style, connection } => {
+            Command::Read { name, printing } => {
                 let name = given(&name).ok_or("Must specify the -name parameter")?;
-                let found = connection.open()?.get(&format!("templated-policy/name/{name}")).await;
+                let found = printing.open()?.get(&format!("templated-policy/name/{name}")).await;
                 let found = found.map_err(|why| {
                     format!("Error reading templated policy {}: {why}", quote(name))
                 })?;
-                style.print(&found, || describe(&found, style.meta))
+                printing.style.print(&found, || describe(&found, printing.style.meta))
             }
         }
     }

@@ -1,8 +1,7 @@
 //! `rutter acl token`.
 
-use super::api::{Api, Connection, Noun};
+use super::api::{Api, Connection, Noun, Printing};
 use super::links::{self, ChangedTemplated, LinkFlags, NewTemplated};
-use super::print::Style;
 use super::{duration, expanded, given};
 use crate::cli::failure::Outcome;
 use crate::cli::output;
@@ -16,9 +15,16 @@ pub enum Command {
     /// Create a token
     Create(Box<Create>),
     /// Delete a token
-    Delete(Delete),
+    #[command(after_help = "Examples:\n  $ rutter acl token delete -accessor-id=59f8")]
+    Delete {
+        #[command(flatten)]
+        accessor: Accessor,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// List the tokens
-    List(List),
+    #[command(after_help = "Examples:\n  $ rutter acl token list -format=json")]
+    List(Printing),
     /// Print a token
     Read(Read),
     /// Change the description or the rights of a token
@@ -30,13 +36,11 @@ impl Command {
         match self {
             Command::Clone(command) => command.run().await,
             Command::Create(command) => command.run().await,
-            Command::Delete(Delete { accessor, connection }) => {
+            Command::Delete { accessor, connection } => {
                 let api = connection.open()?;
                 api.delete(Noun::Token, &accessor.id(&api, MISSING).await?).await
             }
-            Command::List(List { style, connection }) => {
-                connection.open()?.list(Noun::Token, None, &style).await
-            }
+            Command::List(printing) => printing.open()?.list(Noun::Token, None).await,
             Command::Read(command) => command.run().await,
             Command::Update(command) => command.run().await,
         }
@@ -48,7 +52,7 @@ const MISSING_FOR_UPDATE: &str =
     "Cannot update a token without specifying the -accessor-id parameter";
 
 #[derive(Args)]
-struct Accessor {
+pub struct Accessor {
     /// The token's accessor, a unique prefix of it, or "anonymous"
     #[arg(long, value_name = "ID")]
     accessor_id: Option<String>,
@@ -105,9 +109,7 @@ pub struct Create {
     #[command(flatten)]
     templated: NewTemplated,
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
 }
 
 impl Create {
@@ -126,7 +128,7 @@ impl Create {
                     .into(),
             );
         }
-        let api = self.connection.open()?;
+        let api = self.printing.open()?;
         let mut token = json!({
             "AccessorID": self.accessor,
             "SecretID": self.secret,
@@ -137,7 +139,7 @@ impl Create {
             "Roles": links::to(&api, Noun::Role, role_name, role_id).await?,
         });
         self.links.add_to(&mut token, &api).await?;
-        api.create(Noun::Token, &token, &self.style).await
+        api.create(Noun::Token, &token).await
     }
 }
 
@@ -152,37 +154,19 @@ pub struct Duplicate {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
 }
 
 impl Duplicate {
     async fn run(self) -> Outcome {
-        let api = self.connection.open()?;
+        let api = self.printing.open()?;
         let id = self.accessor.id(&api, MISSING).await?;
         let body = json!({ "Description": self.description });
         let token = api.put(&format!("token/{id}/clone"), &body).await;
-        self.style.one(Noun::Token, &token.map_err(|why| format!("Error cloning token: {why}"))?)
+        self.printing
+            .style
+            .one(Noun::Token, &token.map_err(|why| format!("Error cloning token: {why}"))?)
     }
-}
-
-#[derive(Args)]
-#[command(after_help = "Examples:\n  $ rutter acl token delete -accessor-id=59f8")]
-pub struct Delete {
-    #[command(flatten)]
-    accessor: Accessor,
-    #[command(flatten)]
-    connection: Connection,
-}
-
-#[derive(Args)]
-#[command(after_help = "Examples:\n  $ rutter acl token list -format=json")]
-pub struct List {
-    #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
 }
 
 #[derive(Args)]
@@ -198,14 +182,12 @@ pub struct Read {
     #[arg(long)]
     expanded: bool,
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
 }
 
 impl Read {
     async fn run(self) -> Outcome {
-        let api = self.connection.open()?;
+        let api = self.printing.open()?;
         let token = match (self.own, self.expanded) {
             (true, true) => {
                 return Err("Cannot use both -expanded and -self. Instead, use -expanded and \
@@ -217,13 +199,13 @@ impl Read {
             }
             (false, true) => {
                 let id = self.accessor.id(&api, MISSING).await?;
-                return expanded::print(&api, &id, &self.style).await;
+                return expanded::print(&api, &id).await;
             }
             (false, false) => {
                 api.read(Noun::Token, &self.accessor.id(&api, MISSING).await?).await?
             }
         };
-        self.style.one(Noun::Token, &token)
+        self.printing.style.one(Noun::Token, &token)
     }
 }
 
@@ -251,9 +233,7 @@ pub struct Update {
     #[command(flatten)]
     templated: ChangedTemplated,
     #[command(flatten)]
-    style: Style,
-    #[command(flatten)]
-    connection: Connection,
+    printing: Printing,
 }
 
 #[derive(Args)]
@@ -296,7 +276,7 @@ struct Merge {
 
 impl Update {
     async fn run(self) -> Outcome {
-        let api = self.connection.open()?;
+        let api = self.printing.open()?;
         let id = self.accessor.id(&api, MISSING_FOR_UPDATE).await?;
         let token = api.get(&format!("token/{id}")).await;
         let mut token =
@@ -310,7 +290,7 @@ impl Update {
         self.templated.apply(&mut token)?;
         // The agent keeps the secret. A caller who may not write has read a placeholder for it.
         token["SecretID"] = Value::Null;
-        api.update(Noun::Token, &token, &self.style).await
+        api.update(Noun::Token, &token).await
     }
 
     async fn changes(&self, api: &Api) -> Result<[Change; 4], String> {

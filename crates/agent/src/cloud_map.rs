@@ -7,7 +7,7 @@
 //! Source: Amazon Route 53 Developer Guide, "How Amazon Route 53 determines whether a health check is healthy".
 
 use catalog::cloud_map::{Change, Directory};
-use catalog::{Claim, Command, NodeKey, View, Watch};
+use catalog::{Command, NodeKey, View, Watch};
 use model::cloud_map::{HealthConfig, Probe, ProbeProtocol, attribute};
 use model::{
     Author, Check, CheckDefinition, CheckId, Instance, Nanos, Origin, Owner, Row, Status, Tenant,
@@ -112,15 +112,8 @@ impl CloudMapHealth {
 
     /// The next pass repeats a write that failed.
     async fn write(&self, namespace: &str, commands: Vec<Command>) {
-        let proposal = Proposal {
-            author: Author { actor: "leader".into(), origin: Origin::Leader, ..Author::default() },
-            owner: Owner::cloud_map(namespace),
-            claim: Claim::Explicit,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands,
-        };
+        let author = Author { actor: "leader".into(), origin: Origin::Leader, ..Author::default() };
+        let proposal = Proposal::explicit(author, Owner::cloud_map(namespace), commands);
         if let Err(error) = self.access.writer.propose(proposal).await {
             warn!(%error, "health of Cloud Map instances not written");
             sleep(PERIOD).await;

@@ -5,7 +5,7 @@
 //! idle cluster writes nothing, and neither does a node that is alone.
 
 use crate::tags::ServerTags;
-use catalog::{Claim, Command, NodeKey};
+use catalog::{Command, NodeKey};
 use gossip::{Coordinate, Gossip, Member, Status};
 use model::{Author, Index, NodeCoordinate, NodeName, Origin, Owner, Tenant, Text};
 use seams::{CatalogAccess, Proposal, evaluate};
@@ -113,15 +113,8 @@ impl Publisher {
         let (node, owner) = (self.node.clone(), Owner::agent(&self.node.fold()));
         let row = NodeCoordinate { node, segment: Text::EMPTY, coordinate: convert(coordinate) };
         let actor = Text::new(owner.as_str());
-        Proposal {
-            author: Author { actor, origin: Origin::Agent, ..Author::default() },
-            owner,
-            claim: Claim::Reconcile,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands: vec![Command::PutCoordinates(vec![row])],
-        }
+        let author = Author { actor, origin: Origin::Agent, ..Author::default() };
+        Proposal::reconcile(author, owner, vec![Command::PutCoordinates(vec![row])])
     }
 }
 

@@ -15,7 +15,7 @@
 //! servers take the same lease, the catalog gives it to one of them.
 
 use crate::duties::members::LIVENESS;
-use catalog::{Claim, Command, Interest, Lease, NodeKey, Outcome, Reply, TakeLease, View};
+use catalog::{Command, Interest, Lease, NodeKey, Outcome, Reply, TakeLease, View};
 use model::{Author, CheckId, Index, NodeName, Origin, Owner, Status, Tenant};
 use seams::{BoxFuture, Candidacy, Consistency, Proposal, Reader, RunsOn, WriteError, Writer};
 use std::sync::Arc;
@@ -137,19 +137,9 @@ impl Leases {
 
     /// Changes a lease; returns whether it had the expected term.
     async fn write(&self, owner: &Owner, take: TakeLease) -> Result<bool, WriteError> {
-        let proposal = Proposal {
-            author: Author {
-                actor: owner.as_str().into(),
-                origin: Origin::Agent,
-                ..Author::default()
-            },
-            owner: owner.clone(),
-            claim: Claim::Reconcile,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands: vec![Command::TakeLease(take)],
-        };
+        let author =
+            Author { actor: owner.as_str().into(), origin: Origin::Agent, ..Author::default() };
+        let proposal = Proposal::reconcile(author, owner.clone(), vec![Command::TakeLease(take)]);
         let committed = self.writer.propose(proposal).await?;
         Ok(committed.outcome == Outcome::Done(vec![Reply::Done]))
     }

@@ -162,15 +162,7 @@ impl FakeCatalog {
 
     /// Applies commands immediately, to rows of this owner.
     pub fn write_as(&self, owner: Owner, commands: Vec<Command>) -> Committed {
-        self.apply(Proposal {
-            author: Author::default(),
-            owner,
-            claim: Default::default(),
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands,
-        })
+        self.apply(Proposal::explicit(Author::default(), owner, commands))
     }
 
     fn apply(&self, proposal: Proposal) -> Committed {

@@ -23,6 +23,19 @@ pub struct Proposal {
     pub commands: Vec<Command>,
 }
 
+impl Proposal {
+    /// A write to the default tenant that may replace or remove any row, without a request key or a lease.
+    pub fn explicit(author: Author, owner: Owner, commands: Vec<Command>) -> Proposal {
+        let (claim, tenant) = (Claim::Explicit, Tenant::DEFAULT);
+        Proposal { author, owner, claim, tenant, request: None, fence: None, commands }
+    }
+
+    /// The same for a reconciler, which leaves the rows of other reconcilers as they are.
+    pub fn reconcile(author: Author, owner: Owner, commands: Vec<Command>) -> Proposal {
+        Proposal { claim: Claim::Reconcile, ..Proposal::explicit(author, owner, commands) }
+    }
+}
+
 /// The result of a write that was committed to the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {

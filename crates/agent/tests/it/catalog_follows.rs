@@ -2,7 +2,7 @@
 
 use crate::world::{Narrow, World, catalog, elsewhere, marathon, put_instance, ttl};
 use agent::Config;
-use catalog::{Claim, Command};
+use catalog::Command;
 use model::{Author, Check, Instance, InstanceDetails, Registration, Status, Tenant};
 use seams::{ExistingChecks, Leadership, Proposal, Reader, RegisterError, WriteError, Writer};
 use std::time::Duration;
@@ -98,15 +98,7 @@ async fn an_instance_that_a_person_removed_is_restored_by_the_next_full_pass() {
 #[tokio::test]
 async fn rows_of_another_reconciler_are_kept_and_counted() {
     let catalog = catalog();
-    let proposal = Proposal {
-        author: Author::default(),
-        owner: marathon(),
-        claim: Claim::Reconcile,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        fence: None,
-        commands: vec![put_instance("task")],
-    };
+    let proposal = Proposal::reconcile(Author::default(), marathon(), vec![put_instance("task")]);
     catalog.propose(proposal).await.unwrap();
     let world = World::with(catalog, Config::new("n1".into())).await;
     world.register("task", vec![]).await.unwrap();

@@ -7,10 +7,10 @@ use super::terms::{self, Requester};
 use super::wire::{Operation, Signed, Signing};
 use super::{AuthoritySetup, CLOCK_PERIOD, Server, now, refused, unavailable};
 use crate::network::{Handler, Messenger};
-use catalog::{Claim, Command, Outcome, Reply, Watch};
+use catalog::{Command, Outcome, Reply, Watch};
 use consensus::Consensus;
 use model::authority::{Authority, Root};
-use model::{Author, Index, Origin, Owner, Row, Tenant};
+use model::{Author, Index, Origin, Owner, Row};
 use pki::{Certificate, Issuer, Key, PublicKey, Terms};
 use seams::{AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Proposal};
 use std::path::PathBuf;
@@ -164,15 +164,10 @@ impl Signer {
         unchanged: Index,
     ) -> Result<bool, CertificateError> {
         // Not `Origin::Leader`: such writes are not forwarded, and any server may get the request.
-        let proposal = Proposal {
-            author: Author { actor: "authority".into(), origin: Origin::Http, ..Author::default() },
-            owner: Owner::leader(),
-            claim: Claim::Reconcile,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands: vec![Command::PutAuthority(Box::new(authority), unchanged)],
-        };
+        let author =
+            Author { actor: "authority".into(), origin: Origin::Http, ..Author::default() };
+        let commands = vec![Command::PutAuthority(Box::new(authority), unchanged)];
+        let proposal = Proposal::reconcile(author, Owner::leader(), commands);
         let committed = self.access.writer.propose(proposal).await.map_err(unavailable)?;
         self.access.reader.reached(committed.index).await;
         match committed.outcome {

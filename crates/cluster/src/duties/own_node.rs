@@ -2,7 +2,7 @@
 
 use super::RETRY;
 use super::members::{LIVENESS, PERIOD};
-use catalog::{Claim, Command, NodeKey, Outcome, Watch};
+use catalog::{Command, NodeKey, Outcome, Watch};
 use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};
 use seams::{CatalogAccess, Proposal};
 use tokio::sync::watch;
@@ -45,15 +45,9 @@ pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Se
 /// Writes the node through the leader; returns whether that succeeded.
 async fn write(access: &CatalogAccess, node: &Node) -> bool {
     let actor = Owner::agent(&node.name.fold()).as_str().into();
-    let proposal = Proposal {
-        author: Author { actor, origin: Origin::Agent, ..Author::default() },
-        owner: Owner::leader(),
-        claim: Claim::Reconcile,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        fence: None,
-        commands: vec![Command::PutNode(node.clone())],
-    };
+    let author = Author { actor, origin: Origin::Agent, ..Author::default() };
+    let commands = vec![Command::PutNode(node.clone())];
+    let proposal = Proposal::reconcile(author, Owner::leader(), commands);
     match access.writer.propose(proposal).await.map(|committed| committed.outcome) {
         Ok(Outcome::Done(_)) => true,
         Ok(Outcome::Refused(refusal)) => {

@@ -8,9 +8,9 @@ use crate::machine::{Machine, Published};
 use crate::meters::Meters;
 use crate::network::{Handler, Kind, Messenger};
 use bytes::Bytes;
-use catalog::{Acl, Claim, Command, Outcome, View};
+use catalog::{Acl, Command, Outcome, View};
 use consensus::{Applied, Fsm, Leadership, Priority, ProposeError, ReadError, Server};
-use model::{Author, Owner, Tenant};
+use model::{Author, Owner};
 use seams::{BoxFuture, LogPosition, Proposal, Waiters, WriteError};
 use std::collections::VecDeque;
 use std::io;
@@ -168,15 +168,7 @@ impl TestServer {
     }
 
     pub async fn propose(&self, commands: Vec<Command>) -> Result<Outcome, WriteError> {
-        let proposal = Proposal {
-            author: Author::default(),
-            owner: Owner::http(),
-            claim: Claim::Explicit,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands,
-        };
+        let proposal = Proposal::explicit(Author::default(), Owner::http(), commands);
         let committed = self.connected().access.writer.propose(proposal).await;
         committed.map(|committed| committed.outcome)
     }

@@ -266,15 +266,9 @@ async fn the_duties_of_a_former_leader_are_not_forwarded() {
     use model::{Author, Origin, Owner};
     let network = Network::of(3);
     network.elect(Some(0));
-    let proposal = seams::Proposal {
-        author: Author { origin: Origin::Leader, ..Author::default() },
-        owner: Owner::leader(),
-        claim: catalog::Claim::Reconcile,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        fence: None,
-        commands: vec![Command::ExpireSession(SessionId::from_u128(7))],
-    };
+    let author = Author { origin: Origin::Leader, ..Author::default() };
+    let commands = vec![Command::ExpireSession(SessionId::from_u128(7))];
+    let proposal = seams::Proposal::reconcile(author, Owner::leader(), commands);
     let began = Instant::now();
     let refused = network.server(1).connected().access.writer.propose(proposal).await;
     assert_eq!(refused, Err(WriteError::NoLeader));

@@ -5,7 +5,7 @@
 
 use super::invariants::{Fate, Invariants, Op, Response};
 use super::server::Server;
-use catalog::{Claim, Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply, View};
+use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply, View};
 use consensus::sim::{Random, Running, SERVERS, note, sleep, spawn, within};
 use model::{Author, Index, KvKey, Owner, Tenant};
 use seams::{Committed, Consistency, Proposal, ReadError, WriteError};
@@ -180,15 +180,8 @@ impl Client {
 
 fn put(key: &str, value: u64, condition: KvCondition) -> Proposal {
     let (key, value) = (KvKey::new(key.as_bytes()), Arc::from(value.to_be_bytes()));
-    Proposal {
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Claim::Explicit,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        fence: None,
-        commands: vec![Command::KvPut(KvWrite { key, value, flags: 0, condition })],
-    }
+    let commands = vec![Command::KvPut(KvWrite { key, value, flags: 0, condition })];
+    Proposal::explicit(Author::default(), Owner::http(), commands)
 }
 
 /// Writes a key while nothing fails.

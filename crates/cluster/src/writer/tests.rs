@@ -133,15 +133,7 @@ impl Bench {
     }
 
     async fn write(&self, commands: Vec<Command>) -> Result<Outcome, WriteError> {
-        let proposal = Proposal {
-            author: Author::default(),
-            owner: Owner::http(),
-            claim: Claim::Explicit,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence: None,
-            commands,
-        };
+        let proposal = Proposal::explicit(Author::default(), Owner::http(), commands);
         self.writer.propose(proposal).await.map(|committed| committed.outcome)
     }
 

@@ -2,9 +2,7 @@
 
 mod several;
 
-use catalog::{
-    Acl, Claim, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Touched, View,
-};
+use catalog::{Acl, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Touched, View};
 use cluster::{Cluster, Options, ServerRow};
 use model::{Author, KvKey, Node, Owner, Session, Tenant};
 use seams::{Consistency, Projection, Proposal};
@@ -36,15 +34,7 @@ async fn start(data: Option<PathBuf>, projections: Vec<Arc<dyn Projection>>) -> 
 }
 
 async fn write(cluster: &Cluster, commands: Vec<Command>) -> Outcome {
-    let proposal = Proposal {
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Claim::Explicit,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        fence: None,
-        commands,
-    };
+    let proposal = Proposal::explicit(Author::default(), Owner::http(), commands);
     cluster.access().writer.propose(proposal).await.expect("committed").outcome
 }
 

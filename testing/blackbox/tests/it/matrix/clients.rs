@@ -83,14 +83,34 @@ impl Client<'_> {
         self.curl(8501, path, &["-X", method, "--data", &body.to_string()]).map(drop)
     }
 
-    /// The JSON of a successful response; null if it is empty.
-    pub fn curl(&self, port: u16, path: &str, args: &[&str]) -> Result<Value> {
+    /// The data of the first event of a stream; null if it is refused.
+    pub fn first_event(&self, path: &str) -> Result<Value> {
+        let mut curl =
+            self.curl_command(8501, path, &["--no-buffer"]).stdout(Stdio::piped()).spawn()?;
+        let mut lines =
+            BufReader::new(curl.stdout.take().context("no output")?).lines().map_while(Result::ok);
+        let line = lines.find(|line| line.starts_with("data: ") || line == "403");
+        curl.kill()?;
+        curl.wait()?;
+        let line = line.with_context(|| format!("{path}: no event"))?;
+        Ok(serde_json::from_str(line.strip_prefix("data: ").unwrap_or("null"))?)
+    }
+
+    fn curl_command(&self, port: u16, path: &str, args: &[&str]) -> Command {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--max-time", "20", "--noproxy", "*"]);
         curl.args(["--cacert", &self.site.authority(), "--write-out", "\n%{http_code}"]);
         curl.args(["--header", &format!("X-Consul-Token:{}", self.caller.token())]).args(args);
         curl.arg(format!("https://{}:{port}{path}", self.node.address()));
-        match printed(curl)?.rsplit_once('\n').context("curl wrote no status")? {
+        curl
+    }
+
+    /// The JSON of a successful response; null if it is empty.
+    pub fn curl(&self, port: u16, path: &str, args: &[&str]) -> Result<Value> {
+        match printed(self.curl_command(port, path, args))?
+            .rsplit_once('\n')
+            .context("curl wrote no status")?
+        {
             ("", "200") => Ok(Value::Null),
             (body, "200") => Ok(serde_json::from_str(body)?),
             (body, "403") => Err(Refused(format!("{path}: {body}")).into()),

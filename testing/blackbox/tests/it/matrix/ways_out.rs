@@ -35,6 +35,7 @@ const ALL: &[Kind] = &[Kind::Plain, Kind::Task, Kind::CloudMap];
 pub const WAYS_OUT: &[WayOut] = &[
     with_tokens("`/v1/health/service`", ALL, health),
     with_tokens("`/v1/catalog/service`", ALL, catalog),
+    with_tokens("stream", ALL, stream),
     with_tokens("prepared query, HTTP", ALL, query),
     open("prepared query, DNS", ALL, query_name),
     open("Consul's DNS", ALL, consul_name),
@@ -97,6 +98,10 @@ fn entries(list: &Value) -> Found {
 
 fn health(client: &Client<'_>, service: &Service) -> Found {
     entries(&client.get(&format!("/v1/health/service/{}?passing", service.name))?)
+}
+
+fn stream(client: &Client<'_>, service: &Service) -> Found {
+    entries(&client.first_event(&format!("/v1/rutter/stream/service/{}?passing", service.name))?)
 }
 
 fn catalog(client: &Client<'_>, service: &Service) -> Found {

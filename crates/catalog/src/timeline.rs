@@ -120,6 +120,7 @@ impl View {
     ) -> Held<impl Iterator<Item = Change> + use<'_>> {
         self.require(subject.interest())?;
         self.require(Interest::History)?;
+        let since = since.max(self.state().window().oldest);
         let since = if self.last_change(subject)? > since { since } else { self.index() };
         let mut walk = Walk::new(self, subject.clone());
         let entries = self.state().history.entries.range(Index(since.0.saturating_add(1))..).rev();

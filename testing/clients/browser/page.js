@@ -111,6 +111,10 @@ const CHAPTERS = {
     await act(page, one, "End draining…", "served again", "End draining");
     await act(page, two, "End maintenance…", "served again", "End maintenance");
     assert.equal(await passing("web"), 2);
+    for (const status of Array(3).fill(["critical", "passing"]).flat()) await register("web", 1, status);
+    await sees(one, "it flapped 3 times");
+    await act(page, one, "Apply the remedy…", "it flapped 3 times", "Apply");
+    await one.getByText("served", { exact: true }).waitFor();
     await register("web", 1, "critical", "disk is full");
     await act(page, one, "Apply the remedy…", 'check "web-ready" is critical', "Apply");
     await act(page, two, "Deregister…", "cannot be undone", "Deregister");

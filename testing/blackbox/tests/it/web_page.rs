@@ -65,7 +65,7 @@ fn the_page_alone_shows_why_a_service_is_not_served_and_mends_it() -> Result<()>
 
 #[test]
 fn each_action_shows_its_effect_before_it_is_taken() -> Result<()> {
-    browse("actions", Launch::dev(), |_| Ok(()))
+    browse("actions", Launch::dev().args(&["-hcl", "flap_damping {}"]), |_| Ok(()))
 }
 
 #[test]

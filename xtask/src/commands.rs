@@ -72,7 +72,8 @@ pub fn sim(seeds: u32) -> Result<()> {
 
 /// Runs the kill test of `testing/blackbox` longer than `make test` does, and tests the log's bounds on disk and memory
 /// after a million overwrites. Then simulates three servers with more seeds, and searches a seed for each planted fault.
-pub fn soak(kills: u32, seeds: u32) -> Result<()> {
+/// The simulation also runs `hours` of churn, during which memory and disk must stay flat.
+pub fn soak(kills: u32, seeds: u32, hours: u32) -> Result<()> {
     let binary = suite::build_the_program()?;
     let mut test = cargo(&["test", "--package", "blackbox", "--", "power_failures", "--nocapture"]);
     run(test.env("RUTTER_SOAK_KILLS", kills.to_string()).env("RUTTER_BIN", binary))?;
@@ -80,6 +81,7 @@ pub fn soak(kills: u32, seeds: u32) -> Result<()> {
         cargo(&["test", "--package", "consensus", "--", "at_full_size", "--nocapture"]);
     run(volume.env("RUTTER_VOLUME", "1000000"))?;
     let mut simulation = cargo(&["test", "--package", "cluster", "--", "sim::", "--nocapture"]);
+    simulation.env("RUTTER_CHURN_HOURS", hours.to_string());
     run(simulation.env("RUTTER_SEARCH", "1").env("RUTTER_CLUSTER_SEEDS", seeds.to_string()))
 }
 

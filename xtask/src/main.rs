@@ -88,6 +88,9 @@ enum Command {
         /// The number of simulated clusters
         #[arg(long, default_value_t = 10_000)]
         seeds: u32,
+        /// The simulated hours of churn
+        #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(12..))]
+        hours: u32,
     },
     /// Run benchmarks next to a peer, which is installed
     Bench {
@@ -136,7 +139,7 @@ fn run(command: Command) -> Result<()> {
             fuzz::fuzz(target.as_deref(), &length, input.as_deref())
         }
         Command::Budgets { update } => budgets::budgets(update),
-        Command::Soak { kills, seeds } => commands::soak(kills, seeds),
+        Command::Soak { kills, seeds, hours } => commands::soak(kills, seeds, hours),
         Command::Bench { names } => commands::bench(&names),
         Command::Package { binary } => package::package(binary.as_deref()),
         Command::Dev { arguments } => commands::dev(&arguments),

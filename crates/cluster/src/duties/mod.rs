@@ -7,7 +7,7 @@
 pub(crate) mod acl;
 mod critical;
 pub(crate) mod damping;
-mod holds;
+pub(crate) mod holds;
 pub(crate) mod members;
 pub(crate) mod own_node;
 mod registration;
@@ -15,7 +15,7 @@ mod renamed;
 pub(crate) mod roster;
 pub(crate) mod servers;
 pub(crate) mod sessions;
-mod tombstones;
+pub(crate) mod tombstones;
 
 use crate::clock::Clock;
 use catalog::{Claim, Command, Watch};

@@ -13,9 +13,11 @@
 //! | what clients do | `clients` |
 //! | one run, and the tests | `world` |
 //! | what must always hold | `invariants/`, one file each; one leader a term is in `consensus` |
+//! | whether memory and disk stay flat for hours | `churn` |
 //! | whether the simulation finds a fault | `bugs` |
 
 mod bugs;
+mod churn;
 mod clients;
 mod invariants;
 mod server;

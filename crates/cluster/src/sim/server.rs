@@ -29,6 +29,22 @@ pub(super) struct Server {
     is_ready: Arc<AtomicBool>,
 }
 
+/// What differs between simulations.
+pub(super) struct Setup {
+    pub limits: Limits,
+    pub timing: Timing,
+    /// They remember every index, so a simulation that measures memory has none.
+    pub invariants: Option<Invariants>,
+}
+
+impl Setup {
+    /// With limits that a short run reaches.
+    pub fn checked(invariants: Invariants) -> Setup {
+        let limits = Limits { leader_wait: Duration::from_secs(2), ..sim::small_limits() };
+        Setup { limits, timing: Timing::default(), invariants: Some(invariants) }
+    }
+}
+
 impl Simulated for Server {
     fn consensus(&self) -> &Consensus {
         &self.consensus
@@ -44,6 +60,11 @@ impl Server {
     /// Waits until it has.
     pub async fn ready(&self) {
         self.consensus.caught_up().await;
+    }
+
+    /// The number of snapshots that it has taken.
+    pub fn snapshots(&self) -> u64 {
+        self.consensus.status().snapshots.0
     }
 
     /// Whether a client can receive a response of it.
@@ -96,11 +117,12 @@ impl Time for Clocks {
 }
 
 /// Starts a server, as [`start`](crate::start()) does without gossip and duties.
-pub(super) async fn start(machine: Machine, invariants: Invariants) -> Result<Server, StartError> {
+pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, StartError> {
     let Machine { nth, address, disk, port, clock_ahead_ms, origin, is_on } = machine;
-    let core = Core::new(Acl::Off, vec![Arc::new(invariants.same_state) as Arc<dyn Projection>]);
+    let Setup { limits, timing, invariants } = setup;
+    let same_state = |all: &Invariants| Arc::new(all.same_state.clone()) as Arc<dyn Projection>;
+    let core = Core::new(Acl::Off, invariants.iter().map(same_state).collect());
     let messenger: Arc<dyn Messenger> = Arc::new(Sender(port.clone()));
-    let limits = Limits { leader_wait: Duration::from_secs(2), ..sim::small_limits() };
     let max_entry_bytes = limits.max_entry_bytes;
     let options = Options {
         data: None,
@@ -109,7 +131,7 @@ pub(super) async fn start(machine: Machine, invariants: Invariants) -> Result<Se
         address,
         origin,
         transport: Some(Arc::new(LogTransport(Arc::clone(&messenger)))),
-        timing: Timing::default(),
+        timing,
         limits,
     };
     let consensus = sim::start(disk, options, Box::new(core.machine())).await?;
@@ -130,13 +152,12 @@ pub(super) async fn start(machine: Machine, invariants: Invariants) -> Result<Se
     }));
     let is_ready = Arc::<AtomicBool>::default();
     let (caught_up, ready) = (consensus.caught_up(), Arc::clone(&is_ready));
-    let (reader, index_never_falls) =
-        (connected.access.reader.clone(), invariants.index_never_falls);
+    let reader = connected.access.reader.clone();
     let is_running = Arc::clone(&is_on);
     sim::spawn(async move {
         caught_up.await;
-        if is_running.load(Relaxed) {
-            index_never_falls.check(nth, reader.view().index().0);
+        if let Some(invariants) = invariants.filter(|_| is_running.load(Relaxed)) {
+            invariants.index_never_falls.check(nth, reader.view().index().0);
         }
         ready.store(true, Relaxed);
     });

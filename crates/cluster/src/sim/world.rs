@@ -2,7 +2,7 @@
 
 use super::clients::{Client, write_last};
 use super::invariants::Invariants;
-use super::server::{Server, start};
+use super::server::{Server, Setup, start};
 use consensus::planted::{Bug, select};
 use consensus::sim::{
     Events, Fleet, Random, Violations, in_parallel, now, number, run, sleep, spawn, within,
@@ -52,7 +52,7 @@ async fn one_world(mut random: Random, violations: Violations) -> Counts {
     let mut fleet: Fleet<Server> = Fleet::new(
         random.split(),
         violations.clone(),
-        Box::new(move |machine| Box::pin(start(machine, shared.clone()))),
+        Box::new(move |machine| Box::pin(start(machine, Setup::checked(shared.clone())))),
     );
     fleet.start_all().await;
     let (stop, busy) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));

@@ -6,7 +6,7 @@
 //! After a mere crash of the process, the next run has everything, but what was not synced still is
 //! not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -196,6 +196,17 @@ impl SimDisk {
     pub fn fill_after(&self, operations: u64) {
         let mut held = self.held();
         held.at = Some((held.operations + operations + 1, Failure::Full));
+    }
+
+    /// The size of all files in bytes. Also frees the memory of removed files that no power failure can bring back; none
+    /// of them may be open.
+    pub fn used(&self) -> u64 {
+        let held = &mut *self.held();
+        let unsynced = held.since.iter().filter_map(|(_, file)| file.as_ref());
+        let named: BTreeSet<&u64> =
+            held.names.values().chain(held.safe.values()).chain(unsynced).collect();
+        held.files.retain(|file, _| named.contains(file));
+        held.names.values().map(|file| held.files[file].bytes.len() as u64).sum()
     }
 
     /// Sets the reported free space.

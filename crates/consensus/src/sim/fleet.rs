@@ -265,6 +265,11 @@ impl<S: Simulated> Fleet<S> {
         spawn(async move { crashed.consensus().shutdown().await });
     }
 
+    /// The disk of a machine.
+    pub fn disk(&self, nth: usize) -> &SimDisk {
+        &self.disks[nth]
+    }
+
     /// Leaves so little space on a disk that its server rejects writes.
     pub fn fill_nearly(&self, nth: usize) {
         self.disks[nth].set_free(RESERVE - 1);

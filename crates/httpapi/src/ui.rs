@@ -1,6 +1,7 @@
 //! The files of the web page, which are in `ui/` and compiled into the program as they are.
 //!
-//! The page has no rights of its own: it calls the API with the token that its user enters. Decision 0032.
+//! The page has no rights of its own: it calls the API with the token that its user enters. Its content security policy
+//! is in `index.html`, so that a policy in `http_config.response_headers` applies as well. Decision 0032.
 
 use crate::answer::{Answer, Content};
 use crate::consul::error;
@@ -31,10 +32,6 @@ const FILES: &[(&str, &str)] = files![
     "timeline.js",
 ];
 
-/// Nothing is loaded from other hosts, no text becomes markup or a script, and no other page may frame this one.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
-
 /// The response to a request for a path that begins with `page`.
 pub fn file(page: &str, head: &Parts) -> Answer {
     if !matches!(head.method, Method::GET | Method::HEAD) {
@@ -57,8 +54,7 @@ pub fn file(page: &str, head: &Parts) -> Answer {
         _ => "text/javascript; charset=utf-8",
     };
     Answer::new(StatusCode::OK, Content::Typed(kind, Bytes::from_static(text.as_bytes())))
-        .with(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY))
-        .with(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"))
+        .with(header::X_FRAME_OPTIONS, HeaderValue::from_static("DENY"))
         .with(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"))
         // After an upgrade, no file of the old page may be mixed with the new ones.
         .with(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"))

@@ -221,6 +221,7 @@ const CHAPTERS = {
       await page.locator("main :is(td, li):visible").first().waitFor();
       assert.equal(await page.locator("main img").count(), 0, path);
     }
+    await assert.rejects(page.evaluate(`document.body.innerHTML = "<b></b>"`), /TrustedHTML/, "the policy forbids markup");
     const long = "n".repeat(10_000);
     await page.setViewportSize({ width: 320, height: 640 });
     await page.goto(`${origin}/ui/#/services?q=${long}`);

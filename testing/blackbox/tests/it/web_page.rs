@@ -113,9 +113,7 @@ fn the_page_is_served_only_where_it_is_enabled() -> Result<()> {
     let mut http = moved.client();
     ensure!(http.get("/")?.expect_status(301)?.header("location") == Some("/tools/rutter/"));
     let page = http.get("/tools/rutter/")?.expect_status(200)?;
-    ensure!(
-        page.header("content-security-policy").is_some_and(|it| it.contains("default-src 'none'"))
-    );
+    ensure!(page.header("x-frame-options") == Some("DENY"));
     http.get("/tools/rutter/app.js")?.expect_status(200)?;
     http.put("/tools/rutter/app.js", "")?.expect_status(405)?;
     http.get("/ui/")?.expect_status(404)?;

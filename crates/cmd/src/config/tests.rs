@@ -210,12 +210,13 @@ fn every_key_of_dns_config_is_accepted() {
 #[test]
 fn the_web_page_is_enabled_by_old_and_new_keys() {
     for (text, path, warnings) in [
-        ("", None, 0),
+        ("", Some("/ui/"), 0),
+        ("ui_config { enabled = false }", None, 0),
         ("ui_config { enabled = true }", Some("/ui/"), 0),
         ("UI_Config { Enabled = true, content_path = \"a//b\" }", Some("/a/b/"), 0),
         ("ui_config { enabled = true, content_path = \"/\" }", Some("/"), 0),
         ("ui_config { enabled = true, content_path = \"/v1/ui\" }", Some("/ui/"), 1),
-        ("ui_config { enabled = \"yes\" }", None, 1),
+        ("ui_config { enabled = \"no\" }", Some("/ui/"), 1),
         ("ui = true\nui_content_path = \"/consul/\"", Some("/consul/"), 2),
     ] {
         let (config, found) = resolved(text).expect(text);

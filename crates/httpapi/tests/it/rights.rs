@@ -69,6 +69,10 @@ fn sample(pattern: &str) -> (String, &'static str) {
         p if p.starts_with("/v1/acl/") && !p.ends_with('/') => return (pattern.to_owned(), "{}"),
         p if p.starts_with("/v1/acl/") => return (format!("{pattern}{SESSION}"), "{}"),
         "/v1/health/state/" => "any",
+        "/v1/rutter/blame" => return (format!("{pattern}?node=n1"), ""),
+        "/v1/rutter/diff" => return (format!("{pattern}?since=0"), ""),
+        "/v1/rutter/overview/" => "services",
+        "/v1/rutter/stream/" => "kv/k",
         p if p.contains("/check/") => "c1",
         p if p.contains("/node") => "n1",
         p if p.contains("deregister/") => "w1",
@@ -130,6 +134,8 @@ fn returns_nothing(reply: &Reply) -> bool {
         || reply.body == r#"{"Node":null,"Services":null}"#
         || reply.body == r#"{"a":[]}"#
         || reply.body == "Intention not found"
+        || reply.body.ends_with(r#""Rows":[]}"#)
+        || reply.body.ends_with(r#""Findings":[]}"#)
         || reply.body.ends_with(r#""Coordinates":[]}]"#);
     match reply.status {
         401 | 500 | 501 => is_absent(reply),

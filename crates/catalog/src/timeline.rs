@@ -7,7 +7,8 @@ mod version;
 
 pub use version::Version;
 
-use crate::tables::RowKey;
+use crate::tables::history::PastRow;
+use crate::tables::{Before, RowKey};
 use crate::{Held, HistoryEntry, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
 use model::{Folded, Index, Instance, NodeName, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
@@ -122,7 +123,7 @@ impl View {
         self.require(Interest::History)?;
         let since = since.max(self.state().window().oldest);
         let since = if self.last_change(subject)? > since { since } else { self.index() };
-        let mut walk = Walk::new(self, subject.clone());
+        let mut walk = Walk::new(self, subject.clone(), since);
         let entries = self.state().history.entries.range(Index(since.0.saturating_add(1))..).rev();
         Ok(entries.flat_map(move |(index, entry)| walk.undo(*index, entry)))
     }
@@ -203,20 +204,50 @@ struct Walk<'v> {
     subject: Subject,
     /// The rows as they were before the entries that were read.
     earlier: BTreeMap<RowKey, Option<Version>>,
-    /// The instances that the subject's service had then; found when the first entry is read.
-    instances: Option<BTreeSet<InstanceKey>>,
+    /// The instances that the subject's service had then.
+    instances: BTreeSet<InstanceKey>,
+    /// The nodes on which it has had any, so that the rows of others cost no lookup.
+    nodes: Option<BTreeSet<Folded>>,
 }
 
 impl<'v> Walk<'v> {
-    fn new(view: &'v View, subject: Subject) -> Walk<'v> {
-        Walk { view, subject, earlier: BTreeMap::new(), instances: None }
+    fn new(view: &'v View, subject: Subject, since: Index) -> Walk<'v> {
+        let (earlier, instances) = Default::default();
+        let mut walk = Walk { view, subject, earlier, instances, nodes: None };
+        let Subject::Service(service, _) = &walk.subject else { return walk };
+        if since >= view.index() {
+            return walk;
+        }
+        let rows = view.state().instances_of_service(service);
+        walk.instances =
+            rows.map(|it| NodeKey::new(service.tenant, &it.node).instance(&it.id)).collect();
+        let entries = view.state().history.entries.range(Index(since.0 + 1)..);
+        let former = entries.flat_map(|(_, entry)| &entry.rows).filter_map(|row| match row {
+            PastRow::Row(Before::Instance(key, Some(row))) => {
+                Folded::same(row.service.as_str(), service.service.as_str()).then_some(key)
+            }
+            _ => None,
+        });
+        walk.nodes =
+            Some(walk.instances.iter().chain(former).map(|key| key.node.clone()).collect());
+        walk
+    }
+
+    fn is_on_other_node(&self, row: &PastRow) -> bool {
+        let Some(nodes) = &self.nodes else { return false };
+        match row {
+            PastRow::Row(Before::Node(key, _)) => !nodes.contains(&key.node),
+            PastRow::Row(Before::Instance(key, _)) => !nodes.contains(&key.node),
+            PastRow::Row(Before::Check(key, _)) => !nodes.contains(&key.node),
+            _ => true,
+        }
     }
 
     /// The changes of the next older entry.
     fn undo(&mut self, index: Index, entry: &Arc<HistoryEntry>) -> Vec<Change> {
         // An entry may write a row several times; its first record is the row before the entry.
         let mut first = BTreeMap::new();
-        for row in &entry.rows {
+        for row in entry.rows.iter().filter(|row| !self.is_on_other_node(row)) {
             let key = row.key();
             if self.subject.may_have(&key) {
                 first.entry(key).or_insert(row);
@@ -239,10 +270,7 @@ impl<'v> Walk<'v> {
     /// A node and its own checks belong to a service while it has an instance there.
     fn keep_those_of_service(&mut self, changes: &mut Vec<Change>) {
         let Subject::Service(service, _) = &self.subject else { return };
-        let instances = self.instances.get_or_insert_with(|| {
-            let rows = self.view.state().instances_of_service(service);
-            rows.map(|row| NodeKey::new(service.tenant, &row.node).instance(&row.id)).collect()
-        });
+        let instances = &mut self.instances;
         let is_of_service = |version: &Option<Version>| {
             let name = version.as_ref().and_then(Version::service);
             name.is_some_and(|name| Folded::same(name, service.service.as_str()))

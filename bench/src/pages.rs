@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::churn::Churn;
 use crate::measure::{self, Spread};
@@ -23,6 +24,9 @@ const TURN: Duration = Duration::from_secs(8);
 
 /// The time in which all pages get their first view.
 const SETTLE: Duration = Duration::from_secs(4);
+
+/// A list that gets no line for this time is not live.
+const LONGEST_SILENCE: Duration = Duration::from_secs(4);
 
 /// The headers of Chromium's requests.
 const HEADERS: &str = "Host: bench\r\nConnection: keep-alive\r\nPragma: no-cache\r\nCache-Control: no-cache\r\n\
@@ -95,13 +99,18 @@ async fn page(port: u16, number: usize) -> Result<()> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(watchers::source(number))?;
     let mut stream = socket.connect(([127, 0, 0, 1], port).into()).await?;
+    if !number.is_multiple_of(5) {
+        let index = get(&mut stream, "overview/services?stale").await?;
+        send(&mut stream, &format!("overview/services?index={index}&follow")).await?;
+        let mut lines = vec![0; 16 << 10];
+        loop {
+            let length = timeout(LONGEST_SILENCE, stream.read(&mut lines)).await??;
+            ensure!(length > 0, "the list is no longer followed");
+        }
+    }
     let (name, mut index) = (service(number as u64 * 7), 0);
     loop {
         let waiting = format!("stale&index={index}&wait=15s");
-        if !number.is_multiple_of(5) {
-            index = get(&mut stream, &format!("overview/services?{waiting}")).await?;
-            continue;
-        }
         let changed =
             get(&mut stream, &format!("history?{waiting}&since={index}&service={name}&limit=30"))
                 .await?;
@@ -112,9 +121,15 @@ async fn page(port: u16, number: usize) -> Result<()> {
     }
 }
 
+async fn send(stream: &mut TcpStream, path: &str) -> Result<()> {
+    Ok(stream
+        .write_all(format!("GET /v1/rutter/{path} HTTP/1.1\r\n{HEADERS}\r\n").as_bytes())
+        .await?)
+}
+
 /// Returns the index of the response.
 async fn get(stream: &mut TcpStream, path: &str) -> Result<u64> {
-    stream.write_all(format!("GET /v1/rutter/{path} HTTP/1.1\r\n{HEADERS}\r\n").as_bytes()).await?;
+    send(stream, path).await?;
     let answer = watchers::receive(stream).await?;
     ensure!(answer.status == 200, "{path}: status {}", answer.status);
     Ok(answer.index)

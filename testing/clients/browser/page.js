@@ -258,13 +258,18 @@ const CHAPTERS = {
     const bytes = (await Promise.all(sizes)).reduce((sum, it) => sum + it.responseBodySize + it.responseHeadersSize, 0);
     assert.ok(bytes <= 150_000, `the first view has ${bytes} bytes`);
     await page.keyboard.type("/live");
-    let [began, updates] = [Date.now(), 0];
-    page.on("response", (/** @type {any} */ it) => (updates += Number(it.url().includes("/rutter/"))));
+    let requests = 0;
+    page.on("request", (/** @type {any} */ it) => (requests += Number(it.url().includes("/rutter/"))));
+    const began = Date.now();
+    await page.evaluate(`window.updates = 0;
+      new MutationObserver(() => updates++).observe(document.querySelector("main"), { childList: true, characterData: true, subtree: true })`);
     for (let round = 0; round < 3; round++) {
       const status = round % 2 ? "passing" : "critical";
       for (let node = 1; node <= 40; node++) await register("live", node, status);
       await sees(page, `40 ${status}`);
     }
+    const updates = await page.evaluate("updates");
+    assert.ok(requests <= 1, `${requests} requests instead of one connection`);
     assert.ok(updates <= (Date.now() - began) / 1000 + 2, `${updates} updates are more than one a second`);
     assert.equal(await page.evaluate("document.activeElement.value"), "live", "the search keeps its text and the focus");
     console.log(`first view: ${bytes} bytes`);

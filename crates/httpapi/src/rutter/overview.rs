@@ -1,23 +1,40 @@
 //! `GET /v1/rutter/overview/services` and `…/nodes`: the lists of the web page, whole or the rows changed after `index`.
 //!
-//! Requests with an index are answered when the next second begins. So all open pages have the same index, and those with
-//! the same rights get the same bytes, which are made and compressed once. Decision 0032.
+//! With `follow`, changed rows are sent as a line whenever a second begins. So all open pages have the same index, and
+//! those with the same rights get the same bytes, which are made once. Decision 0032.
 
-use crate::answer::{Answer, Content, accepts_gzip, compressed, json};
+use crate::answer::{Answer, Content, accepts_gzip, append, compressed};
 use crate::call::Call;
 use crate::consul::{blocking::with_meta, params};
 use crate::overviews::{List, Request};
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadOutput};
+use bytes::Bytes;
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, Health, Held, Interest, NodeKey, ServiceKey, View};
 use http::StatusCode;
 use model::{Folded, Index};
-use seams::{ReadError, Reader};
+use net::http::{NextPiece, PieceSource};
+use seams::{BoxFuture, Consistency};
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{sleep_until, timeout};
+
+/// After this time without a change, a line without rows is sent, which has the age of the list.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Overview {
+    index: u64,
+    known_leader: bool,
+    age_seconds: u64,
+    is_whole: bool,
+    /// Of a removed row there is only the name.
+    rows: Vec<Value>,
+}
 
 /// Returns a list as this node has it, with its age if there is no leader.
 pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
@@ -26,64 +43,106 @@ pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
         b"nodes" => List::Nodes,
         _ => return Err(Problem::Absent("there are overviews of services and nodes".to_owned())),
     };
-    let (since, wait) = (Index(params::index_and_wait(&call.query)?.0), params::wait(&call)?);
-    let gzip = accepts_gzip(&call.request.head.headers);
-    let reader = &*call.access()?.reader;
-    if since.0 > 0 {
-        let ending = call.ending.clone();
-        let waited = ending.run_until_cancelled(next_change(&mut call, reader, since, wait)).await;
-        waited.ok_or(ReadError::Stopped)?;
+    let (since, follows) =
+        (Index(params::index_and_wait(&call.query)?.0), call.query.has("follow"));
+    let gzip = !follows && accepts_gzip(&call.request.head.headers);
+    let reader = call.access()?.reader;
+    if !reader.is_complete() {
+        reader.current(Consistency::Default).await?;
     }
-    let view = if reader.is_complete() {
-        reader.view()
-    } else {
-        reader.current(Default::default()).await?
-    };
-    let rights = view.authorizer(&call.token);
+    let rights = call.authorizer();
     call.must_be_known(&rights)?;
     let site = call.site.as_ref().map(|site| site.name.to_string());
-    // Without a server, a client agent cannot obtain the history.
-    let can_compare = reader.contact().0 || view.require(Interest::History).is_ok();
-    let since = if can_compare { since } else { Index(0) };
     let request = Request { site, list, since, rights, gzip };
-    let find_made = || call.overviews.find(&request);
-    let make = |view: &View| make(view, &request).inspect(|it| call.overviews.keep(&request, it));
-    let found = match find_made() {
-        Some(found) => found,
-        None => Box::pin(call.search(view, find_made, make)).await?,
-    };
-    let Body::Raw(bytes) = found.body else { unreachable!("`make` returns raw bytes") };
-    let answer = Answer::new(StatusCode::OK, Content::Encoded(bytes, gzip));
-    Ok(with_meta(answer, found.index, reader.contact(), false))
+    if !follows {
+        let (bytes, index) = response(&call, &request).await?;
+        let answer = Answer::new(StatusCode::OK, Content::Encoded(bytes, gzip));
+        return Ok(with_meta(answer, index, reader.contact(), false));
+    }
+    let end = super::stream::begin(&mut call).await;
+    Ok(super::stream::answer("application/x-ndjson", Lines { call, request, end }))
 }
 
-/// Waits for the first second that begins after a change, or until the time is over.
-async fn next_change(call: &mut Call, reader: &dyn Reader, since: Index, wait: Duration) {
-    let deadline = Instant::now() + wait;
-    let registry = Subject::Registry(call.authorizer().tenant());
+/// The response that another page got in this second, or a new one.
+async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Problem> {
+    let reader = &*call.here().reader;
+    let find_made = || call.overviews.find(request);
+    let make = |view: &View| {
+        make(view, request, reader.contact()).inspect(|it| call.overviews.keep(request, it))
+    };
+    let found = match find_made() {
+        Some(found) => found,
+        None => Box::pin(call.search(reader.view(), find_made, make)).await?,
+    };
+    let Body::Raw(bytes) = found.body else { unreachable!("`make` returns raw bytes") };
+    Ok((bytes, found.index))
+}
+
+/// A line for each second with changes. They end with any error and when the token's rights change; the page then
+/// requests the whole list.
+struct Lines {
+    call: Call,
+    request: Request,
+    /// Ends with the client or the server.
+    end: BoxFuture<'static, ()>,
+}
+
+impl PieceSource for Lines {
+    fn next(mut self: Box<Self>) -> NextPiece {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = next_change(&self.call, &self.request) => {}
+                () = &mut self.end => return None,
+            }
+            self.call.check_token().transpose().ok()?;
+            if self.call.authorizer() != self.request.rights {
+                return None;
+            }
+            let (line, index) = response(&self.call, &self.request).await.ok()?;
+            self.request.since = index;
+            Some((line, self as Box<dyn PieceSource>))
+        })
+    }
+
+    /// A line may be large, but all pages share it.
+    fn waits(&self) -> bool {
+        true
+    }
+}
+
+/// Waits for the first second that begins after a change, or for a heartbeat.
+async fn next_change(call: &Call, request: &Request) {
+    let (reader, since) = (&call.here().reader, request.since);
+    let registry = Subject::Registry(request.rights.tenant());
     let has_changed = || {
         let view = reader.view();
         since > view.index() || view.last_change(&registry).map_or(true, |last| last > since)
     };
-    sleep_until(call.overviews.next_second().min(deadline)).await;
+    sleep_until(call.overviews.next_second()).await;
     if has_changed() {
         return;
     }
     let mut subscription = reader.subscribe(&registry.watches());
     subscription.extend(&[call.token.watch()]);
-    call.request.waits();
-    if has_changed() || tokio::time::timeout_at(deadline, subscription.changed()).await.is_ok() {
-        sleep_until(call.overviews.next_second()).await;
+    if !has_changed() {
+        let _heartbeat = timeout(HEARTBEAT, subscription.changed()).await;
     }
+    sleep_until(call.overviews.next_second()).await;
 }
 
-fn make(view: &View, request: &Request) -> Result<ReadOutput, Stop> {
+fn make(
+    view: &View,
+    request: &Request,
+    (has_leader, age): (bool, Duration),
+) -> Result<ReadOutput, Stop> {
     let (rights, since, tenant) = (&request.rights, request.since, request.rights.tenant());
     view.require(Interest::Registry(tenant))?;
-    let is_whole = since.0 == 0 || {
+    // Without a server, a client agent cannot obtain the history.
+    let is_whole = since.0 == 0 || !has_leader && view.require(Interest::History).is_err() || {
         view.require(Interest::History)?;
         let window = view.state().window();
-        !(window.oldest..=window.newest).contains(&since) || view.tables().acl > since
+        !(window.oldest..=window.newest).contains(&since)
     };
     let names: BTreeSet<Folded> = match (is_whole, request.list) {
         (true, List::Services) => {
@@ -104,8 +163,14 @@ fn make(view: &View, request: &Request) -> Result<ReadOutput, Stop> {
         rows.extend(row.or_else(|| (!is_whole).then(|| json!([name.as_str()]))));
     }
     let index = view.index().max(Index(1));
-    let text = json(&json!({ "Index": index.0, "IsWhole": is_whole, "Rows": rows }));
-    let body = Body::Raw(if request.gzip { compressed(&text) } else { text });
+    let mut text = Vec::new();
+    let age_seconds = if has_leader { 0 } else { age.as_secs() };
+    append(
+        &mut text,
+        &Overview { index: index.0, known_leader: has_leader, age_seconds, is_whole, rows },
+    );
+    text.push(b'\n');
+    let body = Body::Raw(if request.gzip { compressed(&text) } else { text.into() });
     Ok(ReadOutput { body, index, watches: Vec::new(), filtered: false })
 }
 

@@ -47,16 +47,10 @@ const LARGEST_COPIED: usize = 8 << 10;
 pub async fn stream(mut call: Call) -> Result<Answer, Problem> {
     let (seen, interval) = (seen(&call)?, interval(&call.query)?);
     let read = redirect(&mut call)?;
-    // The connection frees its buffers only for a request that has not been answered yet.
-    call.request.waits();
-    tokio::task::yield_now().await;
-    let (gone, ending) = (call.request.gone(), call.ending.clone());
+    let end = begin(&mut call).await;
     let (follower, found) = Follower::start(Box::new(call), read, seen).await?;
     // An index that this catalog has not reached is from another one.
     let is_known = (found.index..=follower.reader().view().index()).contains(&seen) && seen.0 > 0;
-    let end = Box::pin(async move {
-        ending.run_until_cancelled(gone).await;
-    });
     let first = Step::First((!is_known).then_some(found));
     let last = if is_known { seen } else { Index(0) };
     let events = Events {
@@ -68,11 +62,27 @@ pub async fn stream(mut call: Call) -> Result<Answer, Problem> {
         had_leader: true,
         end,
     };
-    Ok(Answer::new(StatusCode::OK, Content::Stream(Stream::new(events)))
-        .with(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"))
+    Ok(answer("text/event-stream", events))
+}
+
+/// Prepares a connection for a response without an end. The result ends with the client or the server.
+pub async fn begin(call: &mut Call) -> BoxFuture<'static, ()> {
+    // The connection frees its buffers only for a request that has not been answered yet.
+    call.request.waits();
+    tokio::task::yield_now().await;
+    let (gone, ending) = (call.request.gone(), call.ending.clone());
+    Box::pin(async move {
+        ending.run_until_cancelled(gone).await;
+    })
+}
+
+/// Such a response.
+pub fn answer(kind: &'static str, source: impl PieceSource + 'static) -> Answer {
+    Answer::new(StatusCode::OK, Content::Stream(Stream::new(source)))
+        .with(CONTENT_TYPE, HeaderValue::from_static(kind))
         .with(CACHE_CONTROL, HeaderValue::from_static("no-store"))
         // Otherwise nginx holds events back until its buffer is full.
-        .with(HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no")))
+        .with(HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"))
 }
 
 /// The index that the client has. A browser that reconnects repeats its URL, so the header counts first.

@@ -74,18 +74,47 @@ export const place = (section, name = "", parameters = {}) =>
  */
 export const url = (path, name = "", parameters = {}) => `/v1/${path}${encodeURIComponent(name)}${query(parameters)}`;
 
+/** @type {() => RequestInit} */
+function withToken() {
+  const token = tab.get("token");
+  return { cache: "no-store", headers: token ? { "X-Consul-Token": token } : {} };
+}
+
+/**
+ * The lines of JSON of a response without an end. They end with any error, and after a long silence.
+ * @type {(target: string, signal: AbortSignal) => AsyncGenerator<any>}
+ */
+export async function* lines(target, signal) {
+  const silence = new AbortController();
+  let timer = setTimeout(() => silence.abort(), TIME_LIMIT_MS);
+  try {
+    const response = await fetch(target, { ...withToken(), signal: AbortSignal.any([signal, silence.signal]) });
+    const reader = response.ok && response.body?.pipeThrough(new TextDecoderStream()).getReader();
+    let rest = "";
+    for (let piece; reader && !(piece = await reader.read()).done;) {
+      clearTimeout(timer);
+      timer = setTimeout(() => silence.abort(), TIME_LIMIT_MS);
+      const whole = (rest + piece.value).split("\n");
+      rest = whole.pop() ?? "";
+      for (const line of whole) yield JSON.parse(line);
+    }
+  } catch {
+    // The next ordinary request finds the cause.
+  } finally {
+    clearTimeout(timer);
+    silence.abort();
+  }
+}
+
 /**
  * Sends a request. Throws a `Failure` unless the status is 200, or 404 for a read.
  * @type {(method: string, target: string, body?: BodyInit, signal?: AbortSignal) => Promise<{ text: string, headers: Headers }>}
  */
 export async function send(method, target, body, signal) {
-  const token = tab.get("token");
   const limit = AbortSignal.timeout(TIME_LIMIT_MS);
-  /** @type {RequestInit} */
-  const options = { method, body, cache: "no-store", headers: token ? { "X-Consul-Token": token } : {} };
   let response, text;
   try {
-    response = await fetch(target, { ...options, signal: signal ? AbortSignal.any([signal, limit]) : limit });
+    response = await fetch(target, { ...withToken(), method, body, signal: signal ? AbortSignal.any([signal, limit]) : limit });
     text = await response.text();
   } catch {
     throw new Failure(0, "The agent does not respond");

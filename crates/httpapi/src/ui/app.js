@@ -94,7 +94,7 @@ async function follow(signal) {
 
 /** @type {(failure?: Failure) => void} */
 function report(failure) {
-  const kept = updatedAt ? ` What you see is from ${new Date(updatedAt).toLocaleTimeString()}; nothing that you typed is lost.` : "";
+  const kept = updatedAt && failure ? ` What you see is from ${new Date(updatedAt).toLocaleTimeString()}; nothing that you typed is lost.` : "";
   let message;
   if (failure?.status === 403) {
     const what = tab.get("token") ? "The token is not accepted for this" : "This needs a token";

@@ -8,7 +8,7 @@
 const LONGEST_NAME = 200;
 
 /** The rows that a long list shows at first, and adds with each click. */
-export const PAGE = 100;
+const PAGE = 50;
 
 /**
  * An element. Attributes that begin with `on` are handlers; `key` identifies it among its siblings for `update`.
@@ -76,8 +76,11 @@ function adapt(old, fresh) {
   update(old, ...fresh.childNodes);
 }
 
+// `toLocaleString` would load the data of locales, which delays the first view.
+const digits = (/** @type {number} */ count) => String(count).replace(/(?<!\.\d*)\B(?=(\d{3})+(\.|$))/g, ",");
+
 /** @type {(count: number, word: string) => string} */
-export const counted = (count, word) => `${count.toLocaleString("en")} ${word}${count === 1 ? "" : "s"}`;
+export const counted = (count, word) => `${digits(count)} ${word}${count === 1 ? "" : "s"}`;
 
 /**
  * A user's text on one line: cut off if it is long, with invisible characters as escapes.
@@ -150,7 +153,7 @@ export function searchable({ word, text, render, isUnhealthy }, parameters) {
     if (!all) return;
     const words = search.value.toLowerCase().split(/\s+/).filter(Boolean);
     const found = all.filter((item) => (!only.checked || isUnhealthy?.(item)) && words.every((it) => text(item).includes(it)));
-    update(count, found.length < all.length && `${found.length.toLocaleString("en")} of `, counted(all.length, word));
+    update(count, found.length < all.length && `${digits(found.length)} of `, counted(all.length, word));
     const more = found.length > most && h("p", { key: "more" }, button(`Show ${Math.min(PAGE, found.length - most)} more`, () => { most += PAGE; show(); }));
     update(rows, render(found.slice(0, most), search.value.trim()), more);
   };

@@ -1,7 +1,7 @@
 // The lists of services, nodes and sessions.
 
 import { propose } from "./actions.js";
-import { WAIT, following, place, read, url } from "./api.js";
+import { contact, following, lines, place, read, url } from "./api.js";
 import { badge, button, counted, h, searchable, short, table } from "./dom.js";
 
 /** @typedef {import("./api.js").View} View */
@@ -20,10 +20,18 @@ function overview(title, list, shown) {
   const rows = new Map();
   /** @type {string[]} */
   let order = [];
-  let index = 0;
+  /** @type {AsyncGenerator<any> | undefined} */
+  let changes;
   /** @type {View["update"]} */
   const update = async (isFirst, signal) => {
-    const { data } = await read("rutter/overview/", list, isFirst ? {} : { index, wait: WAIT }, signal);
+    let data = isFirst ? null : (await changes?.next())?.value;
+    if (!data) {
+      if (!isFirst) await new Promise((resolve) => setTimeout(resolve, 1000));
+      data = (await read("rutter/overview/", list, {}, signal)).data;
+      void changes?.return(null);
+      changes = lines(url("rutter/overview/", list, { stale: true, index: data.Index, follow: true }), signal);
+    }
+    [contact.hasLeader, contact.ageSeconds] = [data.KnownLeader, data.AgeSeconds];
     let hasOtherNames = data.IsWhole;
     if (data.IsWhole) rows.clear();
     for (const row of data.Rows) {
@@ -32,7 +40,6 @@ function overview(title, list, shown) {
       else rows.set(row[0], row);
     }
     if (hasOtherNames) order = [...rows.keys()].sort();
-    index = data.Index;
     if (data.IsWhole || data.Rows.length) shown.set(order.map((name) => /** @type {Row} */ (rows.get(name))));
   };
   return { title, content: [h("h1", {}, title), shown.element], update, pause: 0 };

@@ -134,7 +134,7 @@ fn returns_nothing(reply: &Reply) -> bool {
         || reply.body == r#"{"Node":null,"Services":null}"#
         || reply.body == r#"{"a":[]}"#
         || reply.body == "Intention not found"
-        || reply.body.ends_with(r#""Rows":[]}"#)
+        || reply.body.trim_end().ends_with(r#""Rows":[]}"#)
         || reply.body.ends_with(r#""Findings":[]}"#)
         || reply.body.ends_with(r#""Coordinates":[]}]"#);
     match reply.status {

@@ -1,36 +1,29 @@
-//! Reads, and blocking queries that wait for their result to change (law 2).
+//! Reads: functions of one view, whose results are cached until a key that they depend on changes.
 //!
-//! A read returns the catalog keys that its result depends on. If the request has an index that is not older
-//! than the result's, it waits until one of those keys changes, evaluates the read again, and responds only
-//! if the result differs. When its time is over, it evaluates the read once more with the requested
-//! consistency. An unchanged result keeps its index, so that changes of unrelated rows do not affect it. The
-//! exception is an empty list of keys, see [`Body::NothingBelow`].
+//! `blocking` waits for a result to change, `follow` does so repeatedly for a stream, and `past` reads an earlier state.
 
+mod blocking;
 mod follow;
 mod options;
 mod past;
 
+pub use blocking::jitter;
 pub use follow::Follower;
 pub use options::ReadOptions;
 pub use past::{At, time_text};
 
 use crate::answer::{Answer, Content};
-use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache, WaiterGroup};
+use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache};
 use crate::call::Call;
-use crate::imported::{FOREIGN_WAIT, catch_up, is_imported};
-use crate::long::{LongList, Recipients};
-use crate::meters::Wake;
+use crate::long::LongList;
 use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
 use bytes::Bytes;
 use catalog::{Authorizer, View, Watch};
 use http::StatusCode;
 use model::{Index, Tenant};
-use seams::{CatalogAccess, Consistency, Marks, ReadError, Reader};
+use seams::{CatalogAccess, Consistency, Marks, Reader};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
-use uuid::Uuid;
 
 /// The input of a read.
 pub struct ReadInput<'c> {
@@ -198,24 +191,6 @@ pub fn answer_at_once(call: Box<Call>, read: &Read) -> Result<Answer, Box<Call>>
     request.answer_at_once().ok_or(request.call)
 }
 
-/// What a blocking query remembers of its previous result. The result itself may be large and is dropped.
-struct PreviousResult {
-    fingerprint: u64,
-    index: Index,
-    watches: Vec<Watch>,
-    /// The index of the view that it was evaluated on.
-    at: Index,
-    /// Whether the response is large enough to be shared.
-    is_large: bool,
-}
-
-impl PreviousResult {
-    fn of(found: ReadOutput, fingerprint: u64, at: Index) -> PreviousResult {
-        let is_large = is_large(&found.body);
-        PreviousResult { fingerprint, index: found.index, watches: found.watches, at, is_large }
-    }
-}
-
 /// Responses of at least this size are shared by concurrent requests for them.
 const LARGE: usize = 64 << 10;
 
@@ -237,13 +212,11 @@ struct ReadRequest<'d> {
     /// What happens if there is no permit. A request that has waited for a change is not rejected because of a
     /// full queue.
     on_overload: OnOverload,
-    /// The index of the view of the last evaluation.
-    evaluated_at: Index,
 }
 
 impl<'d> ReadRequest<'d> {
     fn new(call: Box<Call>, read: &'d Read, options: ReadOptions) -> ReadRequest<'d> {
-        ReadRequest { call, read, options, on_overload: OnOverload::Reject, evaluated_at: Index(0) }
+        ReadRequest { call, read, options, on_overload: OnOverload::Reject }
     }
 
     fn answer_at_once(&self) -> Option<Answer> {
@@ -266,128 +239,6 @@ impl<'d> ReadRequest<'d> {
         Some(self.found(self.store(found, &view, since, reader), reader))
     }
 
-    async fn wait(&mut self, reader: &dyn Reader) -> Result<ReadOutput, Problem> {
-        if self.options.consistency.is_none() && self.options.index > reader.view().index().0 {
-            // The client got this index from another server, so an older result would go back in time.
-            Box::pin(catch_up(reader, Index(self.options.index), self.options.wait)).await;
-        }
-        let (found, at) = self.evaluate_current(reader).await?;
-        if self.options.index == 0 || found.index.0 > self.options.index {
-            return Ok(found);
-        }
-        self.on_overload = OnOverload::Wait;
-        self.call.request.waits();
-        let fingerprint = self.fingerprint(&found.body, Recipients::None).await;
-        let previous = PreviousResult::of(found, fingerprint, at);
-        // The client may have its index from the system that was imported. It would miss all changes while it waits.
-        if previous.index.0 < self.options.index && Box::pin(is_imported(reader)).await {
-            self.options.wait = self.options.wait.min(FOREIGN_WAIT);
-        }
-        self.wait_on(reader, previous).await
-    }
-
-    async fn wait_on(
-        &mut self,
-        reader: &dyn Reader,
-        mut previous: PreviousResult,
-    ) -> Result<ReadOutput, Problem> {
-        let deadline = Instant::now() + self.options.wait + jitter(self.options.wait);
-        let shared = Arc::clone(&self.call.shared);
-        let meters = &shared.context.meters;
-        let mut waiting = None;
-        loop {
-            // The order is subscribe, evaluate, wait, so that no change is missed. If no view was published
-            // since the last evaluation, that one is still valid.
-            let mut subscription = reader.subscribe(&previous.watches);
-            if self.call.caller.is_some() {
-                subscription.extend(&[self.call.token.watch()]);
-            }
-            let mut must_evaluate = reader.view().index() != previous.at;
-            let mut is_touched = false;
-            let mut group = self.join_group(&previous, reader);
-            // The metric counts the request only from here on, because now only a change of its keys wakes
-            // it.
-            waiting.get_or_insert_with(|| meters.track_waiting());
-            loop {
-                if must_evaluate {
-                    let (now, at) = self.evaluate_current(reader).await?;
-                    if let Some(group) = &group {
-                        group.set(&now.body);
-                    }
-                    let others = group.as_ref().is_some_and(|group| Arc::strong_count(group) > 1);
-                    let recipients = if others { Recipients::Many } else { Recipients::One };
-                    let fingerprint = self.fingerprint(&now.body, recipients).await;
-                    let returns_unchanged = is_touched && now.body == Body::NothingBelow;
-                    if returns_unchanged || self.has_changed(&previous, &now, fingerprint) {
-                        meters.count_wake(Wake::Changed);
-                        return Ok(now);
-                    }
-                    meters.count_wake(Wake::Unchanged);
-                    if self.update_previous(&mut previous, now, at) {
-                        break;
-                    }
-                    group = self.join_group(&previous, reader);
-                }
-                tokio::select! {
-                    () = subscription.changed() => (must_evaluate, is_touched) = (true, true),
-                    () = sleep_until(deadline) => return self.evaluate_at_timeout(reader, &previous).await,
-                    () = self.call.ending.cancelled() => return Err(ReadError::Stopped.into()),
-                }
-            }
-        }
-    }
-
-    /// Joins the requests that wait for the same read, if its response is large enough to be shared.
-    fn join_group(
-        &self,
-        previous: &PreviousResult,
-        reader: &dyn Reader,
-    ) -> Option<Arc<WaiterGroup>> {
-        let auth = reader.view().authorizer(&self.call.token);
-        previous.is_large.then(|| self.call.cache.join(&self.read_key(&auth)))
-    }
-
-    /// Updates what is remembered of an unchanged result. Returns whether its keys changed, which requires a
-    /// new subscription.
-    fn update_previous(&self, previous: &mut PreviousResult, now: ReadOutput, at: Index) -> bool {
-        previous.at = at;
-        // Otherwise the index may be that of a whole table, which unrelated changes increase.
-        if self.read.format.follows_rows() {
-            previous.index = now.index;
-        }
-        let moved = now.watches != previous.watches;
-        previous.watches = now.watches;
-        moved
-    }
-
-    /// Whether the result has changed. If the request's index is higher than the catalog's, the client has
-    /// seen another history, and the query waits until the catalog has reached it.
-    fn has_changed(&self, previous: &PreviousResult, now: &ReadOutput, fingerprint: u64) -> bool {
-        now.index.0 >= self.options.index && fingerprint != previous.fingerprint
-    }
-
-    /// A hash of the body, by which changes are detected.
-    async fn fingerprint(&self, body: &Body, recipients: Recipients) -> u64 {
-        match body {
-            Body::Long(list) => list.fingerprint(recipients).await,
-            body => self.call.cache.fingerprint(body),
-        }
-    }
-
-    /// Evaluates the read when the time is over. An unchanged result keeps its index. If the required
-    /// consistency needs a leader and there is none, this is an error.
-    async fn evaluate_at_timeout(
-        &mut self,
-        reader: &dyn Reader,
-        previous: &PreviousResult,
-    ) -> Result<ReadOutput, Problem> {
-        self.call.context.meters.count_wake(Wake::TimedOut);
-        let (now, _) = self.evaluate_current(reader).await?;
-        let is_same = self.fingerprint(&now.body, Recipients::One).await == previous.fingerprint;
-        let index = if is_same { previous.index } else { now.index };
-        Ok(ReadOutput { index, ..now })
-    }
-
     /// Evaluates the read with the required consistency. Also returns the index of the view.
     async fn evaluate_current(
         &mut self,
@@ -395,9 +246,7 @@ impl<'d> ReadRequest<'d> {
     ) -> Result<(ReadOutput, Index), Problem> {
         let since = reader.marks().map_or(0, Marks::shown);
         let view = self.options.view(reader).await?;
-        let (found, at) = self.evaluate_at(view, since, reader).await?;
-        self.evaluated_at = at;
-        Ok((found, at))
+        self.evaluate_at(view, since, reader).await
     }
 
     /// Takes the result from the cache or evaluates the read, and obtains data that this node does not have.
@@ -541,11 +390,4 @@ impl<'d> ReadRequest<'d> {
         self.call.context.meters.count_rejection(problem);
         self.read.format.failed(&self.call, &self.options, problem)
     }
-}
-
-/// A random duration of up to a sixteenth of `wait`, so that requests that began together do not end
-/// together.
-pub fn jitter(wait: Duration) -> Duration {
-    let random = Uuid::new_v4().as_u64_pair().1 & 0xffff;
-    wait / 16 * u32::try_from(random).unwrap_or(0) / 0x1_0000
 }

@@ -136,14 +136,17 @@ impl Request {
             && self.watch.as_ref().is_some_and(Watch::has_gone)
     }
 
-    /// Waits until the client disconnects, for a response that has begun and may have nothing to send for long.
-    pub fn gone(&self) -> impl Future<Output = ()> + Send + use<> {
+    /// Waits until the client disconnects or `ending` is cancelled, for a response that has begun and may have nothing
+    /// to send for long.
+    pub fn ended(&self, ending: CancellationToken) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let watch = self.watch.clone();
-        async move {
-            let Some(watch) = watch else { return std::future::pending().await };
-            watch.delay().await;
-            watch.gone().await;
-        }
+        Box::pin(async move {
+            let Some(watch) = watch else { return ending.cancelled().await };
+            tokio::select! {
+                () = ending.cancelled() => {}
+                _ = async { watch.delay().await; watch.gone().await } => {}
+            }
+        })
     }
 
     /// Marks the request as waiting, so that its connection frees memory. Of the head, only the method and the
@@ -397,19 +400,23 @@ async fn engine(
 impl Shared {
     /// Waits for the first byte of a request. Returns `None` after an error, at shutdown, or after
     /// `header_timeout`.
-    async fn wait_for_request<T>(
+    ///
+    /// Boxed, so that a connection needs no memory for this while its request waits.
+    fn wait_for_request<T>(
         &self,
         byte: impl Future<Output = std::io::Result<T>>,
-    ) -> Option<T> {
-        tokio::select! {
-            biased;
-            byte = byte => byte.ok(),
-            () = self.ending.cancelled() => None,
-            () = tokio::time::sleep(self.limits.header_timeout) => {
-                self.traffic.refuse(Limit::HeadTime);
-                None
+    ) -> Pin<Box<impl Future<Output = Option<T>>>> {
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                byte = byte => byte.ok(),
+                () = self.ending.cancelled() => None,
+                () = tokio::time::sleep(self.limits.header_timeout) => {
+                    self.traffic.refuse(Limit::HeadTime);
+                    None
+                }
             }
-        }
+        })
     }
 
     /// Waits until the grace period at shutdown is over.

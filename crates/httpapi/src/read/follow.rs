@@ -2,7 +2,8 @@
 //!
 //! It is a series of blocking queries. Results between two calls are skipped, so a slow client needs no queue.
 
-use super::{PreviousResult, Read, ReadOptions, ReadOutput, ReadRequest};
+use super::blocking::PreviousResult;
+use super::{Read, ReadOptions, ReadOutput, ReadRequest};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::long::Recipients;
@@ -17,7 +18,7 @@ use std::time::Duration;
 pub struct Follower {
     request: ReadRequest<'static>,
     reader: Arc<dyn Reader>,
-    previous: Option<PreviousResult>,
+    previous: PreviousResult,
 }
 
 impl Follower {
@@ -34,34 +35,30 @@ impl Follower {
         let options = ReadOptions { index: 0, cached: !is_consistent, ..options };
         let mut request = ReadRequest::new(call, read, options);
         reader.reached(seen).await;
-        let (found, _) = request.evaluate_current(&*reader).await?;
+        let (found, at) = request.evaluate_current(&*reader).await?;
         request.on_overload = OnOverload::Wait;
         if !is_consistent {
             // The views of this node only move forward from here.
             (request.options.consistency, request.options.cached) = (None, false);
         }
-        let mut follower = Follower { request, reader, previous: None };
-        follower.remember(&found).await;
-        Ok((follower, found))
+        let fingerprint = request.fingerprint(&found.body, Recipients::One).await;
+        let previous = PreviousResult::of(&found, fingerprint, at);
+        Ok((Follower { request, reader, previous }, found))
     }
 
     /// Waits for a different result; `None` if there is none in this time. After an error it must not be called again.
     pub async fn next(&mut self, wait: Duration) -> Result<Option<ReadOutput>, Problem> {
+        let had_token = self.request.call.caller.is_some();
         // The token may have expired, or the leader may be gone for too long.
         self.request.call.check_token().transpose()?;
-        let previous = self.previous.take().expect("each result is remembered");
-        let known = previous.fingerprint;
+        if !had_token && self.request.call.caller.is_some() {
+            // ACLs have been enabled, so the token must be watched too.
+            self.previous.subscription = None;
+        }
+        let known = self.previous.fingerprint;
         self.request.options.wait = wait;
-        let found = self.request.wait_on(&*self.reader, previous).await?;
-        Ok((self.remember(&found).await != known).then_some(found))
-    }
-
-    /// Returns the result's fingerprint.
-    async fn remember(&mut self, found: &ReadOutput) -> u64 {
-        let fingerprint = self.request.fingerprint(&found.body, Recipients::One).await;
-        let at = self.request.evaluated_at;
-        self.previous = Some(PreviousResult::of(found.clone(), fingerprint, at));
-        fingerprint
+        let found = self.request.wait_on(&*self.reader, &mut self.previous).await?;
+        Ok((self.previous.fingerprint != known).then_some(found))
     }
 
     /// The catalog that it reads.

@@ -70,10 +70,7 @@ pub async fn begin(call: &mut Call) -> BoxFuture<'static, ()> {
     // The connection frees its buffers only for a request that has not been answered yet.
     call.request.waits();
     tokio::task::yield_now().await;
-    let (gone, ending) = (call.request.gone(), call.ending.clone());
-    Box::pin(async move {
-        ending.run_until_cancelled(gone).await;
-    })
+    call.request.ended(call.ending.clone())
 }
 
 /// Such a response.

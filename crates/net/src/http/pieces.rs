@@ -29,8 +29,8 @@ pub trait PieceSource: Send {
         false
     }
 
-    /// Whether the next piece is small and may take any time. No space is reserved for such a piece, because thousands
-    /// of clients may wait for one.
+    /// Whether the next piece may take any time. No space is reserved for such a piece, because thousands of clients
+    /// may wait for one. So it must be small, or the same bytes for all of them.
     fn waits(&self) -> bool {
         false
     }

@@ -43,33 +43,37 @@ impl ResponseFormat {
 
     /// Writes a response, and closes the connection if `ends` is set. Returns whether the connection stays
     /// open.
-    pub async fn write(self, stream: &mut Stream, answer: Response, ends: bool) -> Result<bool> {
+    ///
+    /// The future keeps nothing of the head once that is sent, because the body of a stream may take days.
+    pub fn write(
+        self,
+        stream: &mut Stream,
+        answer: Response,
+        ends: bool,
+    ) -> impl Future<Output = Result<bool>> {
         let (head, body) = answer.into_parts();
         let length = body.length();
         // HTTP/1.0 clients recognise the end of a body without a length by the end of the connection.
         let is_bounded = length.is_some() || !self.is_http_10;
         let stays_open =
             self.stays_open && !ends && is_bounded && !connection_has(&head.headers, "close");
-        let head_bytes = Bytes::from(self.head(&head, length, stays_open));
-        let has_body = self.has_body(head.status);
-        drop(head);
-        match body.into_whole() {
-            Ok(body) => {
-                let body = if has_body { body } else { Bytes::new() };
-                stream.write_all_buf(&mut head_bytes.chain(body)).await?;
-            }
-            Err(pieces) => {
-                stream.write_all(&head_bytes).await?;
-                if has_body {
+        let body = if self.has_body(head.status) { body } else { Body::whole(Bytes::new()) };
+        let head = Bytes::from(self.head(&head, length, stays_open));
+        async move {
+            match body.into_whole() {
+                Ok(body) => stream.write_all_buf(&mut head.chain(body)).await?,
+                Err(pieces) => {
+                    stream.write_all(&head).await?;
+                    drop(head);
                     self.write_pieces(stream, pieces).await?;
                 }
             }
+            stream.flush().await?;
+            if !stays_open {
+                stream.shutdown().await?;
+            }
+            Ok(stays_open)
         }
-        stream.flush().await?;
-        if !stays_open {
-            stream.shutdown().await?;
-        }
-        Ok(stays_open)
     }
 
     /// Writes a body in pieces, with chunked encoding for HTTP/1.1.

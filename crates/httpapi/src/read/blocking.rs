@@ -1,0 +1,191 @@
+//! Blocking queries, which wait for their result to change (law 2).
+//!
+//! A read returns the catalog keys that its result depends on. If the request has an index that is not older
+//! than the result's, it waits until one of those keys changes, evaluates the read again, and responds only
+//! if the result differs. When its time is over, it evaluates the read once more with the requested
+//! consistency. An unchanged result keeps its index, so that changes of unrelated rows do not affect it. The
+//! exception is an empty list of keys, see [`Body::NothingBelow`].
+
+use super::{Body, ReadOutput, ReadRequest, is_large};
+use crate::cache::WaiterGroup;
+use crate::imported::{FOREIGN_WAIT, catch_up, is_imported};
+use crate::long::Recipients;
+use crate::meters::Wake;
+use crate::problem::Problem;
+use crate::scheduler::OnOverload;
+use catalog::Watch;
+use model::Index;
+use seams::{ReadError, Reader, Subscription};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// What a waiting request remembers of its previous result. The result itself may be large and is dropped.
+pub(super) struct PreviousResult {
+    pub fingerprint: u64,
+    index: Index,
+    watches: Vec<Watch>,
+    /// The index of the view that it was evaluated on.
+    at: Index,
+    /// Whether the response is large enough to be shared.
+    is_large: bool,
+    /// The subscription to these keys and to the token. It is kept as long as they stay the same.
+    pub subscription: Option<Subscription>,
+}
+
+impl PreviousResult {
+    pub fn of(found: &ReadOutput, fingerprint: u64, at: Index) -> PreviousResult {
+        let (index, watches, is_large) =
+            (found.index, found.watches.clone(), is_large(&found.body));
+        PreviousResult { fingerprint, index, watches, at, is_large, subscription: None }
+    }
+
+    /// Remembers a result that is sent.
+    fn replace(&mut self, now: &ReadOutput, fingerprint: u64, at: Index) {
+        (self.fingerprint, self.index, self.is_large) =
+            (fingerprint, now.index, is_large(&now.body));
+        self.evaluated(now, at);
+    }
+
+    /// Remembers the keys and the view of any later evaluation.
+    fn evaluated(&mut self, now: &ReadOutput, at: Index) {
+        self.at = at;
+        if now.watches != self.watches {
+            (self.watches, self.subscription) = (now.watches.clone(), None);
+        }
+    }
+}
+
+impl ReadRequest<'_> {
+    /// The result, once it is newer than the request's index or the time is over.
+    pub(super) async fn wait(&mut self, reader: &dyn Reader) -> Result<ReadOutput, Problem> {
+        if self.options.consistency.is_none() && self.options.index > reader.view().index().0 {
+            // The client got this index from another server, so an older result would go back in time.
+            Box::pin(catch_up(reader, Index(self.options.index), self.options.wait)).await;
+        }
+        let mut previous = {
+            let (found, at) = Box::pin(self.evaluate_current(reader)).await?;
+            if self.options.index == 0 || found.index.0 > self.options.index {
+                return Ok(found);
+            }
+            self.on_overload = OnOverload::Wait;
+            self.call.request.waits();
+            PreviousResult::of(&found, self.fingerprint(&found.body, Recipients::None).await, at)
+        };
+        // The client may have its index from the system that was imported. It would miss all changes while it waits.
+        if previous.index.0 < self.options.index && Box::pin(is_imported(reader)).await {
+            self.options.wait = self.options.wait.min(FOREIGN_WAIT);
+        }
+        self.wait_on(reader, &mut previous).await
+    }
+
+    /// Waits for a result that differs from the previous one, which it then replaces.
+    ///
+    /// Evaluations are boxed, so that a request needs no memory for them while it waits.
+    pub(super) async fn wait_on(
+        &mut self,
+        reader: &dyn Reader,
+        previous: &mut PreviousResult,
+    ) -> Result<ReadOutput, Problem> {
+        let deadline = Instant::now() + self.options.wait + jitter(self.options.wait);
+        let shared = Arc::clone(&self.call.shared);
+        let mut waiting = None;
+        loop {
+            // The order is subscribe, evaluate, wait, so that no change is missed. If no view was published
+            // since the last evaluation, that one is still valid.
+            let is_new = previous.subscription.is_none();
+            let subscription = previous.subscription.get_or_insert_with(|| {
+                let mut subscription = reader.subscribe(&previous.watches);
+                if self.call.caller.is_some() {
+                    subscription.extend(&[self.call.token.watch()]);
+                }
+                subscription
+            });
+            let is_valid = !is_new || reader.view().index() == previous.at;
+            let group = previous.is_large.then(|| self.join_group(reader));
+            // The metric counts the request only from here on, because now only a change of its keys wakes it.
+            waiting.get_or_insert_with(|| shared.context.meters.track_waiting());
+            if is_valid {
+                tokio::select! {
+                    biased;
+                    () = subscription.changed(), if Instant::now() < deadline => {}
+                    () = sleep_until(deadline) => break,
+                    () = shared.ending.cancelled() => return Err(ReadError::Stopped.into()),
+                }
+            }
+            let changed = self.evaluate_changed(reader, previous, group.as_ref(), is_valid);
+            if let Some(now) = Box::pin(changed).await? {
+                return Ok(now);
+            }
+        }
+        Box::pin(self.evaluate_at_timeout(reader, previous)).await
+    }
+
+    /// Joins the requests that wait for the same read, to share its response.
+    fn join_group(&self, reader: &dyn Reader) -> Arc<WaiterGroup> {
+        self.call.cache.join(&self.read_key(&reader.view().authorizer(&self.call.token)))
+    }
+
+    /// Evaluates the read again, and returns the result if it has changed. `is_touched` is whether one of its keys has.
+    async fn evaluate_changed(
+        &mut self,
+        reader: &dyn Reader,
+        previous: &mut PreviousResult,
+        group: Option<&Arc<WaiterGroup>>,
+        is_touched: bool,
+    ) -> Result<Option<ReadOutput>, Problem> {
+        let (now, at) = self.evaluate_current(reader).await?;
+        if let Some(group) = group {
+            group.set(&now.body);
+        }
+        let others = group.is_some_and(|group| Arc::strong_count(group) > 1);
+        let recipients = if others { Recipients::Many } else { Recipients::One };
+        let fingerprint = self.fingerprint(&now.body, recipients).await;
+        // If the request's index is higher than the catalog's, the client has seen another history, and the query
+        // waits until the catalog has reached it.
+        let has_changed = now.index.0 >= self.options.index && fingerprint != previous.fingerprint;
+        let meters = &self.call.context.meters;
+        if has_changed || is_touched && now.body == Body::NothingBelow {
+            meters.count_wake(Wake::Changed);
+            previous.replace(&now, fingerprint, at);
+            return Ok(Some(now));
+        }
+        meters.count_wake(Wake::Unchanged);
+        // Otherwise the index may be that of a whole table, which unrelated changes increase.
+        if self.read.format.follows_rows() {
+            previous.index = now.index;
+        }
+        previous.evaluated(&now, at);
+        Ok(None)
+    }
+
+    /// Evaluates the read when the time is over. An unchanged result keeps its index. If the required
+    /// consistency needs a leader and there is none, this is an error.
+    async fn evaluate_at_timeout(
+        &mut self,
+        reader: &dyn Reader,
+        previous: &mut PreviousResult,
+    ) -> Result<ReadOutput, Problem> {
+        self.call.context.meters.count_wake(Wake::TimedOut);
+        let (mut now, at) = self.evaluate_current(reader).await?;
+        let fingerprint = self.fingerprint(&now.body, Recipients::One).await;
+        if fingerprint == previous.fingerprint {
+            now.index = previous.index;
+        }
+        previous.replace(&now, fingerprint, at);
+        Ok(now)
+    }
+
+    /// A hash of the body, by which changes are detected.
+    pub(super) async fn fingerprint(&self, body: &Body, recipients: Recipients) -> u64 {
+        match body {
+            Body::Long(list) => Box::pin(list.fingerprint(recipients)).await,
+            body => self.call.cache.fingerprint(body),
+        }
+    }
+}
+
+/// A random duration of up to a sixteenth of `wait`, so that requests that began together do not end together.
+pub fn jitter(wait: Duration) -> Duration {
+    wait / 16 * u32::from(fastrand::u16(..)) / 0x1_0000
+}

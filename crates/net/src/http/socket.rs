@@ -6,6 +6,7 @@
 
 use super::{Limit, Limits, Traffic};
 use bytes::BufMut;
+use socket2::SockRef;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::net::Shutdown;
 use std::pin::{Pin, pin};
@@ -85,7 +86,7 @@ impl Socket {
         if self.shared.socket.writable().await.is_ok()
             && self.shared.socket.try_write(response).is_ok()
         {
-            let _closed = socket2::SockRef::from(&self.shared.socket).shutdown(Shutdown::Write);
+            let _closed = SockRef::from(&self.shared.socket).shutdown(Shutdown::Write);
             crate::tls::drain(&self.shared.socket).await;
         }
     }
@@ -137,9 +138,18 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<Result<()>> {
+        let (socket, most) = (&self.shared.socket, buffer.remaining().min(LARGEST_READ));
         loop {
-            ready!(self.shared.socket.poll_read_ready(context))?;
-            match self.shared.socket.try_read_buf(&mut (&mut *buffer).limit(LARGEST_READ)) {
+            ready!(socket.poll_read_ready(context))?;
+            let mut read = Err(ErrorKind::WouldBlock.into());
+            // A short read has emptied the socket. `WouldBlock` makes the runtime forget that it was readable, unless
+            // more has arrived meanwhile, which saves a read that finds nothing. tokio's own `poll_read` does the same.
+            let _emptied = socket.try_io(Interest::READABLE, || {
+                read = socket.try_read_buf(&mut (&mut *buffer).limit(most));
+                let is_short = read.as_ref().is_ok_and(|bytes| (1..most).contains(bytes));
+                if is_short { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
+            });
+            match read {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 read => return Poll::Ready(read.map(|_| ())),
             }
@@ -161,7 +171,12 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
-        self.get_mut().poll_send(context, |socket| socket.try_write_vectored(parts))
+        // Unlike `writev`, `sendmsg` does not pass through the kernel's checks for files.
+        let send = |socket: &TcpStream| {
+            SockRef::from(socket).send_vectored_with_flags(parts, libc::MSG_NOSIGNAL)
+        };
+        self.get_mut()
+            .poll_send(context, |socket| socket.try_io(Interest::WRITABLE, || send(socket)))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -177,7 +192,7 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<()>> {
-        Poll::Ready(socket2::SockRef::from(&self.shared.socket).shutdown(Shutdown::Write))
+        Poll::Ready(SockRef::from(&self.shared.socket).shutdown(Shutdown::Write))
     }
 }
 

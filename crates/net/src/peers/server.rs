@@ -276,8 +276,13 @@ async fn answer_all(
                 }
             },
             Some(ended) = handlers.tasks.join_next() => {
-                if let Some(response) = handlers.end(ended)? {
-                    link.outgoing.push(response);
+                // The writes of one batch end together, and their responses share a packet.
+                let mut next = Some(ended);
+                while let Some(ended) = next {
+                    if let Some(response) = handlers.end(ended)? {
+                        link.outgoing.push(response);
+                    }
+                    next = handlers.tasks.try_join_next();
                 }
                 if link.outgoing.waiting_bytes() > UNREAD_RESPONSES {
                     return Err(io::Error::other("the client does not read its responses"));

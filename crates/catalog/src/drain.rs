@@ -5,7 +5,7 @@
 //! owner is the HTTP API, so no reconciler removes it. A proxy must not treat such an instance as gone: open
 //! connections remain, and only new ones go elsewhere.
 
-use crate::{Health, View};
+use crate::View;
 use model::{Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text};
 use std::sync::Arc;
 
@@ -57,16 +57,12 @@ impl View {
     pub fn is_draining(&self, tenant: Tenant, instance: &Instance) -> bool {
         self.draining(tenant, instance).is_some()
     }
-
-    /// The health of an instance as if it were not draining.
-    pub fn health_besides_draining(&self, tenant: Tenant, instance: &Instance) -> Health {
-        Health::worst(self.checks_for(tenant, instance).filter(|check| !is_drain(check)))
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Health;
     use crate::entry::Command;
     use crate::tables::rig::{Rig, put_check, put_instance, put_node};
 
@@ -85,25 +81,24 @@ mod tests {
     }
 
     #[track_caller]
-    fn assert_state(rig: &Rig, reason: Option<&str>, health: Health, besides: Health) {
+    fn assert_state(rig: &Rig, reason: Option<&str>, health: Health) {
         let instance = rig.instance("n1", "web-1").expect("written");
         let draining = rig.view.draining(Tenant::DEFAULT, instance);
         assert_eq!(draining.map(|check| check.output.as_str()), reason);
         assert_eq!(rig.view.is_draining(Tenant::DEFAULT, instance), reason.is_some());
         assert_eq!(rig.view.health(Tenant::DEFAULT, instance), health);
-        assert_eq!(rig.view.health_besides_draining(Tenant::DEFAULT, instance), besides);
     }
 
     #[test]
-    fn a_draining_instance_is_critical_only_because_of_that() {
+    fn a_draining_instance_is_critical() {
         let mut rig = rig();
-        assert_state(&rig, None, Health::Passing, Health::Passing);
+        assert_state(&rig, None, Health::Passing);
         drain(&mut rig);
-        assert_state(&rig, Some("new kernel"), Health::Critical, Health::Passing);
+        assert_state(&rig, Some("new kernel"), Health::Critical);
         rig.does(put_check("n1", "node", "", "critical"));
-        assert_state(&rig, Some("new kernel"), Health::Critical, Health::Critical);
+        assert_state(&rig, Some("new kernel"), Health::Critical);
         rig.does(Command::RemoveCheck("n1".into(), check_id(&"WEB-1".into())));
-        assert_state(&rig, None, Health::Critical, Health::Critical);
+        assert_state(&rig, None, Health::Critical);
     }
 
     #[test]
@@ -111,12 +106,12 @@ mod tests {
         let mut rig = rig();
         drain(&mut rig);
         rig.reconciles("source:marathon/main", put_instance("n1", "web-1", "web"));
-        assert_state(&rig, Some("new kernel"), Health::Critical, Health::Passing);
+        assert_state(&rig, Some("new kernel"), Health::Critical);
         rig.reconciles(
             "source:marathon/main",
             Command::RemoveInstance("n1".into(), "web-1".into()),
         );
         rig.does(put_instance("n1", "web-1", "web"));
-        assert_state(&rig, None, Health::Passing, Health::Passing);
+        assert_state(&rig, None, Health::Passing);
     }
 }

@@ -36,6 +36,23 @@ pub struct Entry {
     pub commands: Vec<Command>,
 }
 
+impl Entry {
+    /// An explicit write of the HTTP API, without an author, a request key or a lease.
+    pub fn new(time: Timestamp, commands: Vec<Command>) -> Entry {
+        Entry {
+            time,
+            author: Author::default(),
+            owner: Owner::http(),
+            claim: Claim::Explicit,
+            tenant: Tenant::DEFAULT,
+            request: None,
+            first_tried: None,
+            fence: None,
+            commands,
+        }
+    }
+}
+
 /// Which rows of other owners an entry may change (law 1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Claim {

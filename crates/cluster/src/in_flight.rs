@@ -60,17 +60,7 @@ mod tests {
 
     #[test]
     fn an_entry_is_found_once_by_its_own_bytes_while_the_guard_exists() {
-        let entry = Entry {
-            time: Timestamp(7),
-            author: Author::default(),
-            owner: Owner::http(),
-            claim: Claim::Explicit,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            first_tried: None,
-            fence: None,
-            commands: vec![Command::EnsureNode("n1".into())],
-        };
+        let entry = Entry::new(Timestamp(7), vec![Command::EnsureNode("n1".into())]);
         let (in_flight, bytes) = (InFlight::default(), format::encode_entry(&entry));
         let copied = Bytes::copy_from_slice(&bytes);
         let guard = in_flight.insert(entry.clone(), &bytes);

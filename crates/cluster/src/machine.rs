@@ -203,20 +203,8 @@ mod tests {
     }
 
     fn put_node(index: u64) -> Command {
-        let entry = Entry {
-            time: Timestamp(index),
-            author: Author::default(),
-            owner: Owner::http(),
-            claim: Claim::Explicit,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            first_tried: None,
-            fence: None,
-            commands: vec![Change::PutNode(Node {
-                name: format!("n{index}").as_str().into(),
-                ..Node::default()
-            })],
-        };
+        let node = Node { name: format!("n{index}").as_str().into(), ..Node::default() };
+        let entry = Entry::new(Timestamp(index), vec![Change::PutNode(node)]);
         Command { index, bytes: format::encode_entry(&entry) }
     }
 

@@ -26,17 +26,7 @@ use tokio::time::Instant;
 
 /// An entry as the HTTP API writes it, with a constant time.
 pub fn entry(commands: Vec<Command>) -> Entry {
-    Entry {
-        time: Timestamp(1_000),
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Default::default(),
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands,
-    }
+    Entry::new(Timestamp(1_000), commands)
 }
 
 /// The keys that a write of this KV key touches.

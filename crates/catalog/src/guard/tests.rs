@@ -41,17 +41,7 @@ impl World {
     }
 
     fn write(&mut self, claim: Claim, owner: Owner, commands: Vec<Command>) {
-        let entry = Entry {
-            time: Timestamp(self.seconds * 1_000),
-            author: Author::default(),
-            owner,
-            claim,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            first_tried: None,
-            fence: None,
-            commands,
-        };
+        let entry = Entry { owner, claim, ..Entry::new(Timestamp(self.seconds * 1_000), commands) };
         let applied = apply(&self.view, [(Index(self.view.index().0 + 1), entry)]);
         assert!(matches!(applied.outcomes[0], Outcome::Done(_)), "{:?}", applied.outcomes);
         self.view = applied.view;

@@ -23,17 +23,7 @@ fn remove(id: &str) -> Command {
 
 /// Applies one entry; returns the view, and what it touched.
 fn write(view: &View, commands: Vec<Command>) -> (View, Touched) {
-    let entry = Entry {
-        time: Timestamp(1_000),
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Claim::Explicit,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands,
-    };
+    let entry = Entry::new(Timestamp(1_000), commands);
     let applied = apply(view, [(Index(view.index().0 + 1), entry)]);
     (applied.view, applied.touched)
 }

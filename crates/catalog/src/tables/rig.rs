@@ -45,15 +45,10 @@ impl Rig {
         commands: impl IntoIterator<Item = Command>,
     ) -> Outcome {
         let entry = Entry {
-            time: Timestamp(self.now),
-            author: Author::default(),
             owner,
             claim,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            first_tried: None,
             fence,
-            commands: commands.into_iter().collect(),
+            ..Entry::new(Timestamp(self.now), commands.into_iter().collect())
         };
         let mut applied = apply(&self.view, [(Index(self.view.index().0 + 1), entry)]);
         self.view = applied.view;

@@ -211,17 +211,7 @@ fn a_transaction_without_changes_changes_no_index_and_no_history() {
         does(put_node("n1", 1, "10.0.0.1")),
         does(delete_kv("absent", None)),
     ];
-    let entry = crate::Entry {
-        time: Timestamp(rig.now),
-        author: Default::default(),
-        owner: model::Owner::http(),
-        claim: Default::default(),
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands: vec![Command::Transact(operations)],
-    };
+    let entry = crate::Entry::new(Timestamp(rig.now), vec![Command::Transact(operations)]);
     let applied = apply(&rig.view, [(Index(99), entry)]);
     assert!(applied.touched.is_empty());
     assert_eq!((applied.view.tables(), &applied.view.state().history), (tables, &history));
@@ -239,17 +229,7 @@ fn a_transaction_is_one_entry_of_history_and_wakes_the_readers_of_its_keys() {
         does(put_kv("a", "2", Always)),
         does(Command::RemoveNode("n1".into())),
     ];
-    let entry = |commands| crate::Entry {
-        time: Timestamp(1_000),
-        author: Default::default(),
-        owner: model::Owner::http(),
-        claim: Default::default(),
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands,
-    };
+    let entry = |commands| crate::Entry::new(Timestamp(1_000), commands);
     let applied = apply(&rig.view, [(Index(50), entry(vec![Command::Transact(operations)]))]);
     rig.view = applied.view;
     for watch in [

@@ -15,15 +15,8 @@ use uuid::Uuid;
 
 fn entry(time: u64, sequence: u64, command: Command) -> Entry {
     Entry {
-        time: Timestamp(time),
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Claim::Explicit,
-        tenant: Tenant::DEFAULT,
         request: Some(RequestKey { client: Uuid::from_u128(1), sequence }),
-        first_tried: None,
-        fence: None,
-        commands: vec![command],
+        ..Entry::new(Timestamp(time), vec![command])
     }
 }
 

@@ -50,15 +50,9 @@ fn node_entry(number: usize) -> Entry {
         })));
     }
     Entry {
-        time: Timestamp(1_000_000),
-        author: Author::default(),
         owner: Owner::agent(&name.fold()),
         claim: Claim::Reconcile,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands,
+        ..Entry::new(Timestamp(1_000_000), commands)
     }
 }
 

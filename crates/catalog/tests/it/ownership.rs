@@ -16,17 +16,7 @@ const SOURCE: &str = "source/marathon/main";
 const CLIENT: &str = "http";
 
 fn entry(owner: &str, claim: Claim, commands: Vec<Command>) -> Entry {
-    Entry {
-        time: Timestamp(1),
-        author: Author::default(),
-        owner: Owner::new(owner),
-        claim,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands,
-    }
+    Entry { owner: Owner::new(owner), claim, ..Entry::new(Timestamp(1), commands) }
 }
 
 fn step(view: &View, entry: Entry) -> Applied {

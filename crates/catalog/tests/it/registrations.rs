@@ -252,17 +252,7 @@ fn check_read(view: &View, node: &Node, instance: &Instance, checks: &[Check]) {
 
 /// An entry for a client's explicit write.
 pub fn explicit(commands: Vec<Command>) -> Entry {
-    Entry {
-        time: Timestamp(1),
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Claim::Explicit,
-        tenant: Tenant::DEFAULT,
-        request: None,
-        first_tried: None,
-        fence: None,
-        commands,
-    }
+    Entry::new(Timestamp(1), commands)
 }
 
 proptest! {

@@ -22,17 +22,7 @@ impl World {
     #[track_caller]
     fn write(&mut self, owner: &Owner, commands: Vec<Command>) {
         let claim = if owner.reconciles() { Claim::Reconcile } else { Claim::Explicit };
-        let entry = Entry {
-            time: Timestamp(1),
-            author: Author::default(),
-            owner: owner.clone(),
-            claim,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            first_tried: None,
-            fence: None,
-            commands,
-        };
+        let entry = Entry { owner: owner.clone(), claim, ..Entry::new(Timestamp(1), commands) };
         let applied = apply(&self.0, [(model::Index(self.0.index().0 + 1), entry)]);
         assert!(matches!(applied.outcomes[0], Outcome::Done(_)), "{:?}", applied.outcomes);
         self.0 = applied.view;

@@ -122,17 +122,7 @@ mod tests {
         fn write(&mut self, owner: &str, command: Command) {
             let owner = Owner::new(owner);
             let claim = if owner.reconciles() { Claim::Reconcile } else { Claim::Explicit };
-            let entry = Entry {
-                time: Timestamp(1),
-                author: Author::default(),
-                owner,
-                claim,
-                tenant: Tenant::DEFAULT,
-                request: None,
-                first_tried: None,
-                fence: None,
-                commands: vec![command],
-            };
+            let entry = Entry { owner, claim, ..Entry::new(Timestamp(1), vec![command]) };
             let index = Index(self.view.index().0 + 1);
             self.view = apply(&self.view, [(index, entry)]).view;
         }

@@ -245,15 +245,8 @@ async fn a_writer_whose_clock_is_slow_continues_from_the_time_of_the_catalog() {
     let ahead = Timestamp(Clock::new().now(Timestamp(0)).0 + 3_600_000);
     // More entries than are remembered, as a leader with a fast clock left them.
     let entries = (0..=catalog::REQUESTS_KEPT as u64).map(|sequence| Entry {
-        time: Timestamp(ahead.0 + sequence),
-        author: Author::default(),
-        owner: Owner::http(),
-        claim: Claim::Explicit,
-        tenant: Tenant::DEFAULT,
         request: Some(RequestKey { client: Uuid::from_u128(1), sequence }),
-        first_tried: None,
-        fence: None,
-        commands: vec![node("n")],
+        ..Entry::new(Timestamp(ahead.0 + sequence), vec![node("n")])
     });
     let commands = (1..).zip(entries);
     let commands = commands

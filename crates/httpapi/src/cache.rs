@@ -171,10 +171,11 @@ impl ResponseCache {
             _ => None,
         });
         let cached = cached.or_else(|| self.shared.find(hash, key));
-        let is_valid = |of: &ReadInfo| {
-            of.until_changed && of.at < at && marks.untouched(&of.watches, of.since)
+        let is_valid = |of: &ReadInfo| match of.at == at {
+            true => !marks.is_replaced(of.since),
+            false => of.until_changed && of.at < at && marks.untouched(&of.watches, of.since),
         };
-        cached.filter(|read| read.info.at == at || is_valid(&read.info))
+        cached.filter(|read| is_valid(&read.info))
     }
 
     /// Locks a read, so that concurrent requests for it make only one response. The next holder finds it in

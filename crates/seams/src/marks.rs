@@ -70,8 +70,14 @@ impl Marks {
 
     /// Whether none of these keys was changed since the publication count was `since`.
     pub fn untouched(&self, watches: &[Watch], since: u64) -> bool {
-        self.replaced.load(Ordering::SeqCst) <= since
+        !self.is_replaced(since)
             && watches.iter().all(|watch| self.slot(watch).load(Ordering::SeqCst) <= since)
+    }
+
+    /// Whether all rows were replaced since then. A client agent does that without a new index, when it hides rows to
+    /// find out whether they are still needed.
+    pub fn is_replaced(&self, since: u64) -> bool {
+        self.replaced.load(Ordering::SeqCst) > since
     }
 
     fn slot(&self, watch: &Watch) -> &AtomicU64 {

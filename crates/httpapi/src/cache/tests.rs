@@ -81,6 +81,18 @@ fn a_change_of_a_key_invalidates_the_response() {
     assert_eq!(rig.read("/a", "", Acl::Off), None);
 }
 
+/// Otherwise nobody would request the rows again, and a client agent would release them while a query waits.
+#[test]
+fn a_view_that_replaces_all_rows_invalidates_responses_at_the_same_index() {
+    let rig = Rig::of(1 << 20);
+    rig.store("/a", "", Acl::Off, "k", "one");
+    let (query, auth, at) = (Query::default(), authorizer(Acl::Off), rig.at());
+    let key = ReadKey { path: "/a", query: &query, ignored: &IGNORED, auth: &auth };
+    assert!(rig.cache.find_read(&key, &rig.marks, at).is_some());
+    rig.marks.publish(&Touched::everything(), || {});
+    assert!(rig.cache.find_read(&key, &rig.marks, at).is_none());
+}
+
 #[test]
 fn the_size_is_limited_and_used_entries_stay_longest() {
     let rig = Rig::of(100_000);

@@ -90,6 +90,11 @@ impl Side {
 
 /// Fills both servers, then measures them alternately.
 pub fn run() -> Result<()> {
+    in_rounds(ROUNDS)
+}
+
+/// The same with this number of turns for each.
+pub fn in_rounds(rounds: usize) -> Result<()> {
     let mut sides = [Side(protected()?, true), Side(Server::rutter()?, false)];
     let questions = Queries::mixed(1 << 14, SERVICES, service_name);
     for Side(server, _) in &mut sides {
@@ -98,7 +103,7 @@ pub fn run() -> Result<()> {
     }
     let compare = |operation: &str, turn: &dyn Fn(&Side, u64) -> Result<Turn>| -> Result<()> {
         let (mut with, mut without) = (Vec::new(), Vec::new());
-        for round in 0..ROUNDS as u64 {
+        for round in 0..rounds as u64 {
             with.push(turn(&sides[0], round)?);
             without.push(turn(&sides[1], round)?);
         }
@@ -114,12 +119,6 @@ pub fn run() -> Result<()> {
     })?;
     compare("query", &|side, _| dns_load::turn(&side.0, &questions, TURN, &(3..=3)))?;
     compare("write", &|side, round| {
-        side.turn(None, |number, out| {
-            http::put(
-                out,
-                "/v1/catalog/register",
-                register::registration(round, number).as_bytes(),
-            );
-        })
+        side.turn(None, |number, out| register::request(round, number, out))
     })
 }

@@ -1,27 +1,22 @@
-//! Client agents: how soon a registration is in their DNS, what an idle one and its DNS cost compared with a server, and
-//! what many of them do to a server that restarts.
+//! Client agents: how soon a registration is in their DNS, and what many of them do to a server that restarts.
 
-mod fleet;
+pub mod fleet;
 
-use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
 use crate::http::Connection;
-use crate::measure::{self, ROUNDS, Spread};
+use crate::measure::Spread;
 use crate::metrics::Scrape;
 use crate::process::Server;
-use crate::queries::{Queries, service_name};
-use crate::{dns_load, load, memory};
+use crate::{load, memory};
 use fleet::{Fleet, until_all_have};
 
 /// Runs each part with processes of its own.
 pub fn run() -> Result<()> {
     propagation()?;
-    idle()?;
-    dns()?;
     repeated_outputs()?;
     restart()
 }
@@ -67,64 +62,6 @@ fn propagation() -> Result<()> {
         p99 / alone_p99,
         p99 / LIMIT_MS
     );
-    Ok(())
-}
-
-/// An agent that holds one service of 100 instances, while the cluster has 100,000.
-fn idle() -> Result<()> {
-    const TURN: Duration = Duration::from_secs(20);
-    let fleet = Fleet::start(1, &[])?;
-    let agent = &fleet.agents[0];
-    load::fill(fleet.server.http_port, 100_000, memory::registration)?;
-    ensure!(Connection::open(agent.http_port)?.get("/v1/health/service/svc-001")?.0 == 200);
-    let mut shares = Vec::new();
-    for _ in 0..3 {
-        let turn = measure::turn(agent.pid(), || {
-            std::thread::sleep(TURN);
-            Ok(1)
-        })?;
-        shares.push(turn.cpu_seconds / turn.took.as_secs_f64() * 100.0);
-    }
-    let shares = Spread::of(shares);
-    let (own, of_server) =
-        (measure::resident_bytes(agent.pid())?, measure::resident_bytes(fleet.server.pid())?);
-    println!(
-        "  idle beside 100,000 instances: {:.1} MB, to the server's × {:.2}, to the limit of 20 MB × {:.2}",
-        own / 1e6,
-        own / of_server,
-        own / 20e6
-    );
-    println!(
-        "  % of a core {}, to the limit of 0.2 % × {:.2}",
-        shares.show(2),
-        shares.median / 0.2
-    );
-    Ok(())
-}
-
-/// The same queries for 1,000 services, alternately to an agent that holds them and to its server.
-fn dns() -> Result<()> {
-    const SERVICES: u64 = 1_000;
-    const TURN: Duration = Duration::from_secs(2);
-    const RECORDS: RangeInclusive<u16> = 3..=3;
-    let fleet = Fleet::start(1, &[])?;
-    load::fill(fleet.server.http_port, 3 * SERVICES, |number| {
-        let (service, node) = (service_name(number % SERVICES), number % 3);
-        let instance = format!(r#"{{"Service":"{service}","Port":80}}"#);
-        format!(r#"{{"Node":"node-{node}","Address":"10.0.0.{node}","Service":{instance}}}"#)
-    })?;
-    let (agent, questions) = (&fleet.agents[0], Queries::mixed(1 << 14, SERVICES, service_name));
-    // The agent fetches each name at its first query.
-    for question in questions.take(0, 1 << 14) {
-        fleet::ask(agent, question)?;
-    }
-    let (mut of_agent, mut of_server) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        of_agent.push(dns_load::turn(agent, &questions, TURN, &RECORDS)?);
-        of_server.push(dns_load::turn(&fleet.server, &questions, TURN, &RECORDS)?);
-    }
-    println!("  DNS on an agent; the limit for its CPU is × 1.05:");
-    measure::compare("query", &of_agent, "server", &of_server);
     Ok(())
 }
 

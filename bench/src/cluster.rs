@@ -1,10 +1,9 @@
-//! Three servers on one machine: registrations next to three etcd, the time without a leader, and stale reads.
+//! Three servers on one machine: registrations and keys next to three etcd, and stale reads.
 //!
-//! All servers write to the same disk and share the processors with the load generator. The leader is killed
-//! 50 times; each time a write is sent at once to another server, and queries and stale reads go on there.
+//! All servers write to the same disk and share the processors with the load generator.
 
-mod failover;
-mod members;
+pub mod failover;
+pub mod members;
 pub mod snapshots;
 
 use std::time::Duration;
@@ -13,6 +12,7 @@ use anyhow::Result;
 
 use crate::grpc;
 use crate::http;
+use crate::kv;
 use crate::load;
 use crate::measure::{self, ROUNDS, Spread, Turn};
 use crate::register;
@@ -24,33 +24,35 @@ const TURN: Duration = Duration::from_secs(4);
 /// The most CPU time of a stale read on a follower, relative to the leader's.
 const LIMIT_READ: f64 = 1.1;
 
-/// Writes, then reads, then kills.
+/// Appends the write with a round and a number.
+pub type Write = fn(u64, u64, &mut Vec<u8>);
+
+/// Writes, then reads. The connections are distributed over all servers, as with clients that use the nearest one.
 pub fn run() -> Result<()> {
-    let mut ours = Members::rutter()?;
-    let etcd = Members::etcd()?;
-    writes(&ours, &etcd)?;
+    let (mut ours, etcd) = (Members::rutter()?, Members::etcd()?);
+    println!("  three servers, {CONNECTIONS} connections distributed over them; CPU is the sum");
+    let kinds: [(&str, Write, Write); 2] = [
+        ("registration", register::request, register::put_request),
+        ("put", kv::request, kv::put_request),
+    ];
+    for (name, our_write, their_write) in kinds {
+        let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+        for round in 0..ROUNDS as u64 {
+            our_turns.push(write(&ours, round, our_write)?);
+            let put = |number, out: &mut Vec<u8>| their_write(round, number, out);
+            let clients = (0..CONNECTIONS).map(|_| grpc::Caller::new("/etcdserverpb.KV/Put", put));
+            their_turns.push(turn(&etcd, clients)?);
+        }
+        measure::compare(name, &our_turns, "etcd", &their_turns);
+    }
     drop(etcd);
-    stale_reads(&mut ours)?;
-    failover::run(&mut ours)
+    stale_reads(&mut ours)
 }
 
-/// The connections are distributed over all servers, as with clients that use the nearest one.
-fn writes(ours: &Members, etcd: &Members) -> Result<()> {
-    let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
-    for round in 0..ROUNDS as u64 {
-        let register = |number, out: &mut Vec<u8>| {
-            let body = register::registration(round, number);
-            http::put(out, "/v1/catalog/register", body.as_bytes());
-        };
-        let clients = (0..CONNECTIONS).map(|_| http::Pusher::new(register));
-        our_turns.push(turn(ours, clients)?);
-        let put = |number, out: &mut Vec<u8>| register::put_request(round, number, out);
-        let clients = (0..CONNECTIONS).map(|_| grpc::Caller::new("/etcdserverpb.KV/Put", put));
-        their_turns.push(turn(etcd, clients)?);
-    }
-    println!("  three servers, {CONNECTIONS} connections distributed over them; CPU is the sum");
-    measure::compare("write", &our_turns, "etcd", &their_turns);
-    Ok(())
+/// Writes to all of rutter's servers for one turn.
+pub fn write(ours: &Members, round: u64, write: Write) -> Result<Turn> {
+    let write = |number, out: &mut Vec<u8>| write(round, number, out);
+    turn(ours, (0..CONNECTIONS).map(|_| http::Pusher::new(write)))
 }
 
 fn turn<C: load::Client>(members: &Members, clients: impl Iterator<Item = C>) -> Result<Turn> {

@@ -1,4 +1,5 @@
-//! CPU per DNS query while the catalog changes, against Knot with the same names in a static zone.
+//! CPU per DNS query on a server and on an agent while the catalog changes, against Knot with the same names in a
+//! static zone.
 //!
 //! 10,000 services with 3 instances each on 1,000 nodes; 70 % A, 20 % SRV, 10 % NXDOMAIN, with EDNS, in mixed case.
 //! Meanwhile 100 registrations and 100 removals a second change the services that are queried. The CPU time of the
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
+use crate::agents::fleet::{self, Fleet};
 use crate::churn::Churn;
 use crate::dns_load;
 use crate::load;
@@ -33,37 +35,48 @@ const RECORDS: RangeInclusive<u16> = 3..=4;
 /// The minimal share of responses that the hot path must make.
 const HOT: f64 = 0.999;
 
-/// Fills both servers, then measures them alternately.
+/// Fills rutter and Knot, then measures the server, Knot and the agent in turn.
 pub fn run() -> Result<()> {
-    let mut ours = Server::rutter()?;
-    load::fill(ours.http_port, SERVICES * INSTANCES, registration)?;
+    let (fleet, questions) = filled()?;
     let mut knot = Server::knot("consul", &zone())?;
-    let questions = Queries::mixed(QUESTIONS, SERVICES, service_name);
-    for server in [&mut ours, &mut knot] {
-        dns_load::until_ready(server, &questions, &RECORDS)?;
-    }
-    let before = Scrape::of(ours.http_port)?;
-    let (mut our_turns, mut their_turns, mut costs) = (Vec::new(), Vec::new(), Vec::new());
+    dns_load::until_ready(&mut knot, &questions, &RECORDS)?;
+    let ours = [("server", &fleet.server), ("agent", &fleet.agents[0])];
+    let before = ours.map(|(_, node)| Scrape::of(node.http_port));
+    let (mut our_turns, mut their_turns) = (ours.map(|_| Vec::new()), Vec::new());
     for _ in 0..ROUNDS {
-        let (turn, cost_us) = our_turn(&ours, &questions)?;
-        our_turns.push(turn);
-        costs.push(cost_us);
+        our_turns[0].push(our_turn(&fleet, &fleet.server, &questions)?);
         their_turns.push(dns_load::turn(&knot, &questions, TURN, &RECORDS)?);
+        our_turns[1].push(our_turn(&fleet, &fleet.agents[0], &questions)?);
     }
-    let after = Scrape::of(ours.http_port)?;
-    let costs = Spread::of(costs).show(0);
-    println!(
-        "  {CHANGES} registrations and as many removals a second: CPU µs a change {costs}, subtracted"
-    );
-    measure::compare("query", &our_turns, "knot", &their_turns);
-    hot_path(&before, &after)
+    for (((name, node), before), turns) in ours.into_iter().zip(before).zip(our_turns) {
+        let (turns, costs): (Vec<Turn>, Vec<f64>) = turns.into_iter().unzip();
+        let costs = Spread::of(costs).show(0);
+        println!(
+            "  {name}, {CHANGES} registrations and removals a second each: CPU µs a change {costs}, subtracted"
+        );
+        measure::compare("query", &turns, "knot", &their_turns);
+        hot_path(&before?, &Scrape::of(node.http_port)?)?;
+    }
+    Ok(())
+}
+
+/// A server with all instances, an agent that holds them, and the queries.
+pub fn filled() -> Result<(Fleet, Queries)> {
+    let fleet = Fleet::start(1, &[])?;
+    load::fill(fleet.server.http_port, SERVICES * INSTANCES, registration)?;
+    let questions = Queries::mixed(QUESTIONS, SERVICES, service_name);
+    // The agent fetches each name at its first query.
+    for question in questions.take(0, QUESTIONS as usize) {
+        fleet::ask(&fleet.agents[0], question)?;
+    }
+    Ok((fleet, questions))
 }
 
 /// Measures queries during changes. Returns the turn without the CPU time of the changes, and that time for one change
 /// in microseconds.
-fn our_turn(server: &Server, questions: &Queries) -> Result<(Turn, f64)> {
+pub fn our_turn(fleet: &Fleet, server: &Server, questions: &Queries) -> Result<(Turn, f64)> {
     let churn = Churn {
-        http_port: server.http_port,
+        http_port: fleet.server.http_port,
         each: CHANGES,
         register: extra_registration,
         deregister: extra_removal,

@@ -3,15 +3,14 @@
 //! ECS is the fake of the tests, in this process and without TLS. There is no peer: the limit is what a server may spend
 //! every ten seconds beside its queries.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use fakes::Ecs;
 use fakes::ecs::{ACCESS_KEY_ID, REGION, SECRET_ACCESS_KEY};
 
 use crate::measure::{self, Spread};
-use crate::process::{Server, free_port, private_directory};
+use crate::process::{Server, free_port, private_directory, program};
 use crate::sources::last_index;
 
 const TASKS: usize = 5_000;
@@ -73,10 +72,9 @@ fn next_poll(ecs: &Ecs) -> Result<()> {
 }
 
 fn start(ecs: &Ecs) -> Result<Server> {
-    let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
     let (directory, http_port) = (private_directory()?, free_port()?);
     let keys = r#"interval = "3s" services_interval = "1h" calls_per_second = 1000"#;
-    let mut command = Command::new(binary);
+    let mut command = program()?;
     command
         .args([
             "agent",

@@ -45,6 +45,14 @@ pub fn run() -> Result<()> {
     Ok(())
 }
 
+/// Fills a server and reads from it, without a peer.
+pub fn train(server: &Server) -> Result<()> {
+    SIZES.into_iter().try_for_each(|size| {
+        load::fill(server.http_port, size, |number| registration(size, number))?;
+        one_turn(server, &path(size), &ask_once(server, &path(size))?.into()).map(drop)
+    })
+}
+
 fn one_turn(server: &Server, path: &str, body: &Arc<[u8]>) -> Result<Turn> {
     let client = |_| http::Pusher::new(|_, out| http::get(out, path)).expecting(body);
     let clients = (0..CONNECTIONS).map(client);

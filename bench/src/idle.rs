@@ -1,66 +1,52 @@
-//! CPU time and memory of an idle server: `rutter dev` for a minute compared with its limits, then a server with 10,000
-//! instances compared with an empty etcd at the same time.
+//! CPU time and memory of idle processes: a server and an agent compared with their limits, and with an empty etcd.
+//!
+//! All are measured at the same time, because idle processes do not disturb each other.
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
-use crate::load;
-use crate::measure;
-use crate::memory;
+use crate::agents::fleet::Fleet;
+use crate::http::Connection;
+use crate::measure::{self, ROUNDS, Spread};
 use crate::process::Server;
+use crate::{load, memory};
 
-const LIMIT_SHARE: f64 = 0.003;
-const LIMIT_BYTES: f64 = 30e6;
-const WATCHED: Duration = Duration::from_secs(60);
+const LIMIT_PERCENT: f64 = 0.05;
+const LIMIT_MB: f64 = 20.0;
+const SETTLE: Duration = Duration::from_secs(15);
+const TURN: Duration = Duration::from_secs(12);
 
-const INSTANCES: u64 = 10_000;
-const WATCHED_TOGETHER: Duration = Duration::from_secs(15);
-const SETTLE: Duration = Duration::from_secs(3);
-
-/// First compares with the limits, then with the peer.
+/// The agent holds one service of 100 instances, while its cluster has 100,000.
 pub fn run() -> Result<()> {
-    alone()?;
-    beside_etcd()
-}
-
-fn alone() -> Result<()> {
-    let dev = Server::dev()?;
+    let (server, etcd, fleet) = (Server::rutter()?, Server::etcd()?, Fleet::start(1, &[])?);
+    let agent = &fleet.agents[0];
+    load::fill(fleet.server.http_port, 100_000, memory::registration)?;
+    ensure!(Connection::open(agent.http_port)?.get("/v1/health/service/svc-001")?.0 == 200);
     std::thread::sleep(SETTLE);
-    let before = measure::cpu_seconds(dev.pid())?;
-    std::thread::sleep(WATCHED);
-    let share = (measure::cpu_seconds(dev.pid())? - before) / WATCHED.as_secs_f64();
-    let resident = measure::resident_bytes(dev.pid())?;
-    let seconds = WATCHED.as_secs();
-    println!(
-        "  rutter dev for {seconds} s: {:.2} % of a core, × {:.2} of the limit of {:.1} %",
-        share * 1e2,
-        share / LIMIT_SHARE,
-        LIMIT_SHARE * 1e2
-    );
-    println!(
-        "  resident {:.1} MB, × {:.2} of the limit of {:.0} MB",
-        resident / 1e6,
-        resident / LIMIT_BYTES,
-        LIMIT_BYTES / 1e6
-    );
-    Ok(())
-}
-
-/// Measures both at the same time: idle processes do not disturb each other.
-fn beside_etcd() -> Result<()> {
-    let (ours, etcd) = (Server::rutter()?, Server::etcd()?);
-    load::fill(ours.http_port, INSTANCES, memory::registration)?;
-    std::thread::sleep(SETTLE);
-    let pids = [ours.pid(), etcd.pid()];
-    let before = [measure::cpu_seconds(pids[0])?, measure::cpu_seconds(pids[1])?];
-    std::thread::sleep(WATCHED_TOGETHER);
-    for (index, name) in ["rutter", "etcd"].into_iter().enumerate() {
-        let cpu = measure::cpu_seconds(pids[index])? - before[index];
-        let resident = measure::resident_bytes(pids[index])? / 1e6;
-        let per_second = cpu * 1e3 / WATCHED_TOGETHER.as_secs_f64();
-        println!("  {name:8} CPU {per_second:.2} ms a second, {resident:.1} MB resident");
+    let all = [("server", &server), ("agent", agent), ("etcd", &etcd)];
+    let mut shares = all.map(|_| Vec::new());
+    for _ in 0..ROUNDS {
+        let before = all.map(|(_, process)| measure::exact_seconds(process.pid()));
+        std::thread::sleep(TURN);
+        for (((_, process), before), shares) in all.iter().zip(before).zip(&mut shares) {
+            let used = measure::exact_seconds(process.pid())? - before?;
+            shares.push(used / TURN.as_secs_f64() * 100.0);
+        }
     }
-    println!("  rutter holds {INSTANCES} instances, etcd holds nothing");
+    for ((name, process), shares) in all.into_iter().zip(shares) {
+        let shares = Spread::of(shares);
+        let resident = measure::resident_bytes(process.pid())? / 1e6;
+        let own = measure::anonymous_bytes(process.pid())? / 1e6;
+        println!(
+            "  {name:8} {} % of a core, to the limit of {LIMIT_PERCENT} % × {:.2}",
+            shares.show(3),
+            shares.median / LIMIT_PERCENT
+        );
+        println!(
+            "  {name:8} {resident:.1} MB resident, {own:.1} without files; to the limit of {LIMIT_MB} MB × {:.2}",
+            resident / LIMIT_MB
+        );
+    }
     Ok(())
 }

@@ -58,13 +58,24 @@ fn value(round: u64, number: u64) -> [u8; VALUE] {
     value
 }
 
-fn put(server: &Server, round: u64) -> Result<Turn> {
-    push(server, move |number, out| {
-        http::put(out, &format!("/v1/kv/{}", key(number)), &value(round, number));
-    })
+/// Sets keys for one turn.
+pub fn put(server: &Server, round: u64) -> Result<Turn> {
+    push(server, move |number, out| request(round, number, out))
 }
 
-fn get(server: &Server, _: u64) -> Result<Turn> {
+/// Appends the request that sets a key.
+pub fn request(round: u64, number: u64, out: &mut Vec<u8>) {
+    http::put(out, &format!("/v1/kv/{}", key(number)), &value(round, number));
+}
+
+/// Appends etcd's `PutRequest`: field 1 is the key, field 2 the value.
+pub fn put_request(round: u64, number: u64, out: &mut Vec<u8>) {
+    grpc::put_bytes(out, 1, key(number).as_bytes());
+    grpc::put_bytes(out, 2, &value(round, number));
+}
+
+/// Reads the keys for one turn.
+pub fn get(server: &Server, _: u64) -> Result<Turn> {
     push(server, |number, out| http::get(out, &format!("/v1/kv/{}", key(number))))
 }
 
@@ -74,11 +85,7 @@ fn push(server: &Server, write: impl FnMut(u64, &mut Vec<u8>) + Clone) -> Result
 }
 
 fn etcd_put(server: &Server, round: u64) -> Result<Turn> {
-    // `PutRequest`: field 1 the key, field 2 the value.
-    call(server, "/etcdserverpb.KV/Put", move |number, out| {
-        grpc::put_bytes(out, 1, key(number).as_bytes());
-        grpc::put_bytes(out, 2, &value(round, number));
-    })
+    call(server, "/etcdserverpb.KV/Put", move |number, out| put_request(round, number, out))
 }
 
 fn etcd_get(server: &Server, _: u64) -> Result<Turn> {

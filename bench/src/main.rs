@@ -41,6 +41,7 @@ mod storm;
 mod streams;
 mod templates;
 mod tls;
+mod training;
 mod turns;
 mod vip;
 mod waiters;
@@ -67,7 +68,7 @@ const ETCD: (&str, &str) = ("etcd", "etcd-server");
 
 /// All benchmarks. To add one: a file next to this one, and a line here.
 const BENCHES: &[Bench] = &[
-    Bench { name: "dns", run: dns::run, seconds: 60, needs: &[KNOT] },
+    Bench { name: "dns", run: dns::run, seconds: 100, needs: &[KNOT] },
     Bench { name: "dns-large", run: dns_large::run, seconds: 60, needs: &[] },
     Bench { name: "register", run: register::run, seconds: 45, needs: &[ETCD] },
     Bench { name: "kv", run: kv::run, seconds: 45, needs: &[ETCD] },
@@ -76,7 +77,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "tls", run: tls::run, seconds: 60, needs: &[NGINX] },
     Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
     Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },
-    Bench { name: "idle", run: idle::run, seconds: 120, needs: &[ETCD] },
+    Bench { name: "idle", run: idle::run, seconds: 100, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },
     Bench { name: "streams", run: streams::run, seconds: 30, needs: &[] },
     Bench { name: "pages", run: pages::run, seconds: 130, needs: &[] },
@@ -90,9 +91,10 @@ const BENCHES: &[Bench] = &[
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
-    Bench { name: "cluster", run: cluster::run, seconds: 400, needs: &[ETCD] },
+    Bench { name: "cluster", run: cluster::run, seconds: 110, needs: &[ETCD] },
+    Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
-    Bench { name: "agents", run: agents::run, seconds: 240, needs: &[] },
+    Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
@@ -101,6 +103,9 @@ const BENCHES: &[Bench] = &[
 
 fn main() -> Result<()> {
     let names: Vec<String> = std::env::args().skip(1).collect();
+    if names == ["--train"] {
+        return training::run();
+    }
     if let Some(unknown) = names.iter().find(|name| !BENCHES.iter().any(|held| held.name == **name))
     {
         let all: Vec<_> = BENCHES.iter().map(|held| held.name).collect();

@@ -34,6 +34,17 @@ pub fn tree_seconds(pid: u32) -> Result<f64> {
     Ok(seconds)
 }
 
+/// CPU seconds of a process to the nanosecond, for one that uses less than a tick in seconds.
+pub fn exact_seconds(pid: u32) -> Result<f64> {
+    let clock = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(pid.try_into()?))?;
+    Ok(Duration::from(clock.now()?).as_secs_f64())
+}
+
+/// Resident memory without pages of files, which the kernel can drop and other processes share.
+pub fn anonymous_bytes(pid: u32) -> Result<f64> {
+    status_bytes(pid, "RssAnon:")
+}
+
 /// Resident memory of a process in bytes.
 pub fn resident_bytes(pid: u32) -> Result<f64> {
     status_bytes(pid, "VmRSS:")

@@ -17,7 +17,7 @@ use crate::process::Server;
 const NODES: u64 = 10_000;
 const PER_NODE: u64 = 10;
 const SERVICES: u64 = 1_000;
-const LIMIT_BYTES: f64 = 130e6;
+const LIMIT_BYTES: f64 = 120e6;
 const READY_LIMIT_SECONDS: f64 = 3.0;
 
 /// The number of restarts.

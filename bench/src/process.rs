@@ -6,6 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tempfile::TempDir;
 
 use crate::http::Connection;
@@ -51,31 +53,14 @@ impl Server {
     }
 
     fn rutter_in(directory: TempDir, arguments: &[String]) -> Result<Self> {
-        let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
         let (http_port, dns_port) = (free_port()?, free_port()?);
-        let mut command = Command::new(binary);
+        let mut command = program()?;
         command
             .args(["agent", "-server", "-bootstrap-expect=1", "-node=bench", "-server-port=0"])
             .arg(format!("-data-dir={}", directory.path().join("data").display()))
             .arg(format!("-http-port={http_port}"))
             .arg(format!("-dns-port={dns_port}"))
             .args(arguments);
-        let child = start(&mut command, directory.path())?;
-        let mut server = Self { child, directory, http_port, dns_port };
-        server.wait(|server| has_leader(server.http_port))?;
-        Ok(server)
-    }
-
-    /// `rutter dev`: in memory, with its sample service.
-    pub fn dev() -> Result<Self> {
-        let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
-        let (http_port, dns_port) = (free_port()?, free_port()?);
-        let directory = private_directory()?;
-        let mut command = Command::new(binary);
-        command
-            .arg("dev")
-            .arg(format!("-http-port={http_port}"))
-            .arg(format!("-dns-port={dns_port}"));
         let child = start(&mut command, directory.path())?;
         let mut server = Self { child, directory, http_port, dns_port };
         server.wait(|server| has_leader(server.http_port))?;
@@ -229,8 +214,20 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        // An instrumented program writes its profile when it exits.
+        if std::env::var_os("LLVM_PROFILE_FILE").is_some()
+            && let (Ok(None), Ok(pid)) = (self.child.try_wait(), i32::try_from(self.pid()))
+            && kill(Pid::from_raw(pid), Signal::SIGTERM).is_ok()
+        {
+            drop(self.child.wait());
+        }
         self.end();
     }
+}
+
+/// A command that runs the measured program.
+pub fn program() -> Result<Command> {
+    std::env::var_os("RUTTER_BIN").map(Command::new).context("RUTTER_BIN names no binary")
 }
 
 fn has_leader(port: u16) -> Result<bool> {

@@ -33,12 +33,16 @@ pub fn run() -> Result<()> {
     Ok(())
 }
 
-fn register(server: &Server, round: u64) -> Result<Turn> {
-    let write = |number, out: &mut Vec<u8>| {
-        http::put(out, "/v1/catalog/register", registration(round, number).as_bytes());
-    };
+/// Registers instances for one turn.
+pub fn register(server: &Server, round: u64) -> Result<Turn> {
+    let write = |number, out: &mut Vec<u8>| request(round, number, out);
     let clients = (0..CONNECTIONS).map(|_| http::Pusher::new(write));
     measure::turn(server.pid(), || load::push(server.http_port, clients, TURN))
+}
+
+/// Appends the request for a registration.
+pub fn request(round: u64, number: u64, out: &mut Vec<u8>) {
+    http::put(out, "/v1/catalog/register", registration(round, number).as_bytes());
 }
 
 /// Appends etcd's `PutRequest` with a registration as its value: field 1 is the key, field 2 the value.
@@ -54,7 +58,7 @@ fn put(server: &Server, round: u64) -> Result<Turn> {
 }
 
 /// The body of a registration.
-pub fn registration(round: u64, number: u64) -> String {
+fn registration(round: u64, number: u64) -> String {
     let (key, port) = (number % KEYS, 10_000 + (number / KEYS + round * 1000) % 50_000);
     let node = key % 1000;
     format!(

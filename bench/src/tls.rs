@@ -4,11 +4,10 @@
 //! session.
 
 use std::net::TcpStream;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -16,7 +15,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::http::Connection;
 use crate::measure::{self, ROUNDS};
-use crate::process::{Server, free_port};
+use crate::process::{Server, free_port, program};
 use crate::{health, load};
 
 const CONNECTIONS: usize = 16;
@@ -28,8 +27,7 @@ const PATH: &str = "/v1/health/service/of-3";
 pub fn run() -> Result<()> {
     let directory = tempfile::tempdir()?;
     for words in ["tls ca create", "tls cert create -server"] {
-        let mut command =
-            Command::new(std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?);
+        let mut command = program()?;
         ensure!(
             command.args(words.split(' ')).current_dir(&directory).output()?.status.success(),
             "{words}"

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use crate::http::Connection;
-use crate::process::{Server, free_port, private_directory};
+use crate::process::{Server, free_port, private_directory, program};
 use crate::queries::{self, A};
 
 /// How long the server is away when it restarts: long enough for all agents to notice.
@@ -25,9 +25,8 @@ pub struct Fleet {
 
 /// Starts a member with these arguments.
 fn member(name: &str, arguments: &[&str]) -> Result<(Server, Command)> {
-    let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
     let (directory, http, dns) = (private_directory()?, free_port()?, free_port()?);
-    let mut command = Command::new(binary);
+    let mut command = program()?;
     command
         .args(["agent", "-bind=127.0.0.1", "-node", name])
         .arg(format!("-data-dir={}", directory.path().join("data").display()))

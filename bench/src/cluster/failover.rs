@@ -1,4 +1,6 @@
 //! How long writes wait after the leader was killed, and whether the other servers keep answering.
+//!
+//! After each kill a write is sent at once to another server, and queries and stale reads go on there.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -22,7 +24,13 @@ const LIMIT_LONGEST: f64 = 2.5;
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// Kills leaders and prints how long writes waited.
-pub fn run(ours: &mut Members) -> Result<()> {
+pub fn run() -> Result<()> {
+    let ours = &mut Members::rutter()?;
+    until("the servers in the catalog", || {
+        let (_, body) = Connection::open(ours.http_ports()[0])?.get("/v1/health/service/consul")?;
+        ensure!(body.windows(7).filter(|part| part == b"passing").count() == COUNT, "not all");
+        Ok(())
+    })?;
     let (mut gaps, reads) = (Vec::new(), AtomicU64::new(0));
     for kill in 0..KILLS {
         let leader = ours.leader()?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::http::Connection;
-use crate::process::{Server, found_in_sbin, free_port, is_healthy, private_directory};
+use crate::process::{Server, found_in_sbin, free_port, is_healthy, private_directory, program};
 
 /// The number of servers.
 pub const COUNT: usize = 3;
@@ -109,10 +109,9 @@ impl Members {
 
 impl Member {
     fn rutter(number: usize, gossip_port: u16, others: &[u16]) -> Result<Member> {
-        let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
         let (directory, http, dns, peer) =
             (private_directory()?, free_port()?, free_port()?, free_port()?);
-        let mut command = Command::new(&binary);
+        let mut command = program()?;
         command
             .args(["agent", "-server", "-bootstrap-expect=3", "-bind=127.0.0.1"])
             .args(["-retry-interval=1s", "-hcl", "performance { raft_multiplier = 1 }"])

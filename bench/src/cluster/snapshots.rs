@@ -3,17 +3,16 @@
 //! Meanwhile a client writes at the leader at fixed times. A write's latency is counted from the time at which it was
 //! due, so a pause of the cluster counts for every write that it delays.
 
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::members::{COUNT, Members, until};
 use crate::http::Connection;
 use crate::load;
 use crate::measure;
-use crate::process::private_directory;
+use crate::process::{private_directory, program};
 
 const INSTANCES: u64 = 1_000_000;
 
@@ -44,13 +43,12 @@ pub fn run() -> Result<()> {
     members.all.pop();
     let directory = private_directory()?;
     let file = directory.path().join("backup.snap");
-    let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
     let pid = members.all[members.leader()?].server.pid();
     for verb in ["save", "restore"] {
         let before = measure::resident_bytes(pid)?;
         measure::forget_peak(pid)?;
         while_writing(&format!("snapshot {verb}"), port, || {
-            let mut command = Command::new(&binary);
+            let mut command = program()?;
             command.args(["snapshot", verb]).arg(format!("-http-addr=127.0.0.1:{port}")).arg(&file);
             let output = command.output()?;
             ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -3,7 +3,6 @@
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
@@ -11,7 +10,7 @@ use fakes::fixtures;
 use serde_json::{Value, json};
 
 use crate::measure::{ROUNDS, Spread};
-use crate::process::private_directory;
+use crate::process::{private_directory, program};
 
 const APPS: u16 = 5_000;
 const TASKS: u16 = 3;
@@ -50,7 +49,7 @@ pub fn run() -> Result<()> {
 
 /// The milliseconds of one run.
 fn once(marathon: SocketAddr, directory: &Path, flags: &[&str]) -> Result<f64> {
-    let mut command = Command::new(std::env::var_os("RUTTER_BIN").context("no RUTTER_BIN")?);
+    let mut command = program()?;
     command.args(["marathon-lb", "-m", &marathon.to_string(), "--group=external", "-H"]);
     command.args(["--haproxy-config=haproxy.cfg", "--ssl-certs=cert.pem", "--root=."]);
     command.args(flags).current_dir(directory).env("TMPDIR", directory);

@@ -4,10 +4,9 @@
 //! reports in its metrics; the time from an event is seen by connecting.
 
 use std::net::SocketAddr;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use super::namespace::Namespace;
 use super::traffic::{Endpoint, exchange};
@@ -16,7 +15,7 @@ use crate::http::Connection;
 use crate::load;
 use crate::measure::Spread;
 use crate::metrics::Scrape;
-use crate::process::{Server, private_directory};
+use crate::process::{Server, private_directory, program};
 
 const VIPS: u64 = 1_000;
 const ENDPOINTS: u64 = 5;
@@ -130,9 +129,8 @@ impl Node {
 }
 
 fn member(name: &str, address: &str, arguments: &[&str]) -> Result<Server> {
-    let binary = std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?;
     let directory = private_directory()?;
-    let mut command = Command::new(binary);
+    let mut command = program()?;
     command
         .args(["agent", "-bind", address, "-node", name])
         .arg(format!("-data-dir={}", directory.path().join("data").display()))

@@ -15,7 +15,7 @@ TOOLS += strip=binutils /usr/bin/python3=python3
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev test check fix fuzz fuzzer budgets bench soak package image ci cargo packages tools
+.PHONY: dev test check fix fuzz fuzzer budgets bench soak dist package image ci cargo packages tools
 
 dev: cargo
 	@exec cargo run --bin rutter -- dev
@@ -24,7 +24,7 @@ test: cargo packages
 	@cargo xtask test
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
-check fix bench soak: cargo
+check fix bench soak dist: cargo
 	@cargo xtask $@
 
 # `make fuzz SEED=1` uses the same random numbers each time; `DURATION=5` runs each target for 5 seconds instead of 20.
@@ -48,7 +48,7 @@ package: cargo
 
 # `make image IMAGE=NAME` names the container image; `BINARY=FILE` takes a program that is built already.
 image: $(if $(BINARY),,cargo)
-	@$(if $(BINARY),,cargo build --locked --profile=dist --features=ecs --bin rutter)
+	@$(if $(BINARY),,cargo xtask dist)
 	@packaging/image/root "$(or $(BINARY),$(or $(CARGO_TARGET_DIR),target)/dist/rutter)"
 	docker build --tag "$(or $(IMAGE),rutter)" .
 

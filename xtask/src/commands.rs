@@ -1,8 +1,9 @@
 //! The short commands, each a list of steps.
 
+use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 
 use crate::shell::{cargo, run, target_directory};
 use crate::{linters, suite, tidy};
@@ -10,29 +11,6 @@ use crate::{linters, suite, tidy};
 /// The programs that the benchmarks call, each with its Debian package.
 const PEERS: &[&str] =
     &["knotd=knot", "etcd=etcd-server", "nginx=nginx-light", "haproxy=haproxy", "wrk=wrk"];
-
-/// The benchmarks in the order in which they run; each is a file in `bench/src`.
-const BENCHES: &[&str] = &[
-    "dns",
-    "dns-large",
-    "register",
-    "kv",
-    "health",
-    "memory",
-    "idle",
-    "waiters",
-    "shared",
-    "checks",
-    "storm",
-    "sources",
-    "mesos",
-    "mesos-dns",
-    "ecs",
-    "haproxy",
-    "cluster",
-    "cloud-map",
-    "turns",
-];
 
 const CLIPPY: [&str; 4] = ["clippy", "--workspace", "--features=ecs", "--all-targets"];
 
@@ -70,33 +48,18 @@ pub fn sim(seeds: u32) -> Result<()> {
     run(test.env("RUTTER_SIM_SEEDS", seeds.to_string()))
 }
 
-/// Runs the kill test of `testing/blackbox` longer than `make test` does, and tests the log's bounds on disk and memory
-/// after a million overwrites. Then simulates three servers with more seeds, and searches a seed for each planted fault.
-/// The simulation also runs `hours` of churn, during which memory and disk must stay flat.
-pub fn soak(kills: u32, seeds: u32, hours: u32) -> Result<()> {
-    let binary = suite::build_the_program()?;
-    let mut test = cargo(&["test", "--package", "blackbox", "--", "power_failures", "--nocapture"]);
-    run(test.env("RUTTER_SOAK_KILLS", kills.to_string()).env("RUTTER_BIN", binary))?;
-    let mut volume =
-        cargo(&["test", "--package", "consensus", "--", "at_full_size", "--nocapture"]);
-    run(volume.env("RUTTER_VOLUME", "1000000"))?;
-    let mut simulation = cargo(&["test", "--package", "cluster", "--", "sim::", "--nocapture"]);
-    simulation.env("RUTTER_CHURN_HOURS", hours.to_string());
-    run(simulation.env("RUTTER_SEARCH", "1").env("RUTTER_CLUSTER_SEEDS", seeds.to_string()))
-}
-
-/// Builds for release, installs the peers and runs these benchmarks.
-pub fn bench(names: &[String]) -> Result<()> {
-    if let Some(unknown) = names.iter().find(|name| !BENCHES.contains(&name.as_str())) {
-        bail!("no benchmark {unknown}; there are {}", BENCHES.join(", "));
-    }
+/// Installs the peers and runs these benchmarks with this program, or with one that is built for release first.
+pub fn bench(names: &[String], program: Option<PathBuf>) -> Result<()> {
     run(Command::new(".ci/need").args(PEERS))?;
-    let has_ecs = names.is_empty() || names.iter().any(|name| name == "ecs");
-    let mut build = cargo(&["build", "--release", "--package", "rutter", "--package", "bench"]);
-    run(build.args(has_ecs.then_some("--features=rutter/ecs")))?;
+    let mut build = cargo(&["build", "--release", "--package", "bench"]);
+    if program.is_none() {
+        let has_ecs = names.is_empty() || names.iter().any(|name| name == "ecs");
+        build.args(["--package", "rutter"]).args(has_ecs.then_some("--features=rutter/ecs"));
+    }
+    run(&mut build)?;
     let built = target_directory()?.join("release");
-    let mut bench = Command::new(built.join("bench"));
-    run(bench.args(names).env("RUTTER_BIN", built.join("rutter")))
+    let program = program.unwrap_or_else(|| built.join("rutter"));
+    run(Command::new(built.join("bench")).args(names).env("RUTTER_BIN", program))
 }
 
 /// Runs one server on this machine, with a sample service, until Ctrl-C.

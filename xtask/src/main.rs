@@ -1,4 +1,5 @@
-//! The project's own commands: check, fix, tidy, lint, test, golden, sim, fuzz, budgets, soak, bench, package, dev, ci.
+//! The project's own commands: check, fix, tidy, lint, test, golden, sim, fuzz, budgets, soak, bench, dist, package,
+//! dev, ci.
 //!
 //! Most commands only run cargo with the right arguments. [`tidy`] has the project's own rules, which no compiler
 //! checks.
@@ -6,6 +7,7 @@
 mod budgets;
 mod clients;
 mod commands;
+mod dist;
 mod executables;
 mod failures;
 mod fuzz;
@@ -14,6 +16,7 @@ mod metadata;
 mod package;
 mod packages;
 mod shell;
+mod soak;
 mod suite;
 mod tidy;
 
@@ -80,23 +83,18 @@ enum Command {
         #[arg(long)]
         update: bool,
     },
-    /// Kill a real server repeatedly on a disk that loses everything that was not synced, and simulate three servers
-    Soak {
-        /// The number of kills
-        #[arg(long, default_value_t = 1000)]
-        kills: u32,
-        /// The number of simulated clusters
-        #[arg(long, default_value_t = 10_000)]
-        seeds: u32,
-        /// The simulated hours of churn
-        #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(12..))]
-        hours: u32,
-    },
+    /// Run the tests of endurance: kills on disks that lose what was not synced, and long simulations
+    Soak(soak::Soak),
     /// Run benchmarks next to a peer, which is installed
     Bench {
         /// The benchmarks to run; default: all
         names: Vec<String>,
+        /// Measure this program, such as target/dist/rutter, instead of building one
+        #[arg(long)]
+        binary: Option<std::path::PathBuf>,
     },
+    /// Build the program as it is released, with a profile of the benchmarks, as `target/dist/rutter`
+    Dist,
     /// Build the Debian package in `target/package`, without installing it
     Package {
         /// Package this program instead of building one
@@ -139,8 +137,9 @@ fn run(command: Command) -> Result<()> {
             fuzz::fuzz(target.as_deref(), &length, input.as_deref())
         }
         Command::Budgets { update } => budgets::budgets(update),
-        Command::Soak { kills, seeds, hours } => commands::soak(kills, seeds, hours),
-        Command::Bench { names } => commands::bench(&names),
+        Command::Soak(soak) => soak.run(),
+        Command::Bench { names, binary } => commands::bench(&names, binary),
+        Command::Dist => dist::build().map(drop),
         Command::Package { binary } => package::package(binary.as_deref()),
         Command::Dev { arguments } => commands::dev(&arguments),
         Command::Ci => commands::ci(),

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-use crate::shell::{self, cargo};
+use crate::{dist, shell};
 
 /// The files for debhelper, and the configuration that is installed.
 const SOURCES: &str = "packaging/debian";
@@ -23,16 +23,7 @@ pub fn package(program: Option<&Path>) -> Result<()> {
     let target = shell::target_directory()?;
     let program = match program {
         Some(program) => program.to_owned(),
-        None => {
-            shell::run(&mut cargo(&[
-                "build",
-                "--profile=dist",
-                "--features=ecs",
-                "--bin",
-                "rutter",
-            ]))?;
-            target.join("dist/rutter")
-        }
+        None => dist::build()?,
     };
     let home = target.join("package");
     anew(&home)?;
@@ -46,7 +37,7 @@ pub fn package(program: Option<&Path>) -> Result<()> {
 }
 
 /// Creates an empty directory, and removes the one of an earlier run.
-fn anew(directory: &Path) -> Result<()> {
+pub fn anew(directory: &Path) -> Result<()> {
     if directory.exists() {
         std::fs::remove_dir_all(directory)
             .with_context(|| format!("remove {}", directory.display()))?;

@@ -139,7 +139,7 @@ pub fn cargo_test(krate: Option<&str>) -> Command {
 }
 
 /// Builds the program and returns where it is.
-pub fn build_the_program() -> Result<PathBuf> {
+fn build_the_program() -> Result<PathBuf> {
     shell::run(&mut cargo(&["build", "--features=ecs", "--bin", "rutter"]))?;
     Ok(shell::target_directory()?.join("debug/rutter"))
 }

@@ -1,6 +1,6 @@
 //! Servers that lose power, and disks that are wiped, full or slow.
 //!
-//! `RUTTER_SEED` repeats the choices of a run.
+//! `RUTTER_SOAK_KILLS` sets how often the leader is killed; `RUTTER_SEED` repeats the choices of a run.
 
 use std::net::SocketAddr;
 
@@ -14,9 +14,6 @@ use serde_json::json;
 use super::{has, register_web, write};
 use crate::older_data::copy;
 use crate::power_failures::setting;
-
-/// How many times the leader is killed.
-const KILLS: u64 = 20;
 
 /// Waits until the load's clients have made progress.
 fn acknowledges(load: &Load, writes: usize) -> Result<()> {
@@ -60,11 +57,14 @@ fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
             register_web(&cluster.nodes[0])?;
             load.prepare(cluster.nodes[0].server().http)?;
             cluster.settled()?;
-            (0..KILLS).try_for_each(|kill| {
+            let kills = setting("RUTTER_SOAK_KILLS").unwrap_or(20);
+            for kill in 0..kills {
                 let killed = kill_the_leader(cluster, &load, seed + kill);
                 let refused = load.take_refused();
-                killed.with_context(|| format!("kill {kill}, RUTTER_SEED={seed}; {refused:?}"))
-            })
+                killed.with_context(|| format!("kill {kill}, RUTTER_SEED={seed}; {refused:?}"))?;
+            }
+            println!("{kills} kills, {} writes acknowledged, none lost", load.acknowledged());
+            Ok(())
         })
     })
 }

@@ -1,0 +1,62 @@
+//! Builds the program as it is released: optimised across crates, and by a profile of the benchmarks' load.
+//!
+//! Source: the rustc book, "Profile-guided Optimization". Decision 0035.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result};
+
+use crate::package::anew;
+use crate::shell::{self, cargo, run};
+
+/// Builds the program with counters, runs the load, builds it again, and returns its path.
+pub fn build() -> Result<PathBuf> {
+    let (merger, target) = (profile_merger()?, shell::target_directory()?);
+    let home = target.join("profiled");
+    let (counts, profile) = (home.join("counts"), home.join("rutter.profdata"));
+    run(&mut cargo(&["build", "--locked", "--release", "--package", "bench"]))?;
+    let counting = compile(&home.join("counting"), "-Cprofile-generate")?;
+    anew(&counts)?;
+    let mut train = Command::new(target.join("release/bench"));
+    train.arg("--train").env("RUTTER_BIN", counting).stdout(Stdio::null());
+    run(train.env("LLVM_PROFILE_FILE", counts.join("%m.profraw")))?;
+    run(Command::new(merger).arg("merge").arg("--output").arg(&profile).arg(&counts))?;
+    // Cargo does not notice that a profile has changed.
+    anew(&home.join("optimised"))?;
+    let built = compile(&home.join("optimised"), &format!("-Cprofile-use={}", profile.display()))?;
+    let program = target.join("dist/rutter");
+    std::fs::create_dir_all(target.join("dist")).context("create target/dist")?;
+    std::fs::copy(built, &program).with_context(|| format!("write {}", program.display()))?;
+    println!("{}", program.display());
+    Ok(program)
+}
+
+/// Builds the program in this directory with one flag for the compiler.
+fn compile(directory: &Path, flag: &str) -> Result<PathBuf> {
+    let host = print("host-tuple")?;
+    let mut build =
+        cargo(&["build", "--locked", "--profile=dist", "--features=ecs", "--bin=rutter"]);
+    // With a target, the flag does not apply to build scripts and macros.
+    build.args(["--target", &host]).arg("--target-dir").arg(directory);
+    // Unlike `RUSTFLAGS`, this is not split at the spaces of a path.
+    run(build.env("CARGO_ENCODED_RUSTFLAGS", flag))?;
+    Ok(directory.join(host).join("dist/rutter"))
+}
+
+/// `llvm-profdata` of the compiler's own version, which is installed if it is missing.
+fn profile_merger() -> Result<PathBuf> {
+    let merger = Path::new(&print("target-libdir")?).with_file_name("bin").join("llvm-profdata");
+    if !merger.is_file() {
+        let added = run(Command::new("rustup").args(["component", "add", "llvm-tools"]));
+        added.context(
+            "this build needs rustup's component llvm-tools; `cargo build --profile=dist --features=ecs` builds a \
+             slower program without it",
+        )?;
+    }
+    Ok(merger)
+}
+
+fn print(what: &str) -> Result<String> {
+    Ok(shell::output(Command::new("rustc").args(["--print", what]))?.trim().to_owned())
+}

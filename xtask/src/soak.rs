@@ -1,0 +1,99 @@
+//! The tests of endurance: tests of `make test`, optimised and run much longer.
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::UNIX_EPOCH;
+
+use anyhow::Result;
+
+use crate::shell::{cargo, run, target_directory};
+
+/// What is run, and how long.
+#[derive(clap::Args)]
+pub struct Soak {
+    /// The parts to run; default: all
+    parts: Vec<Part>,
+    /// The number of kills, for one server and again for three
+    #[arg(long, default_value_t = 1000)]
+    kills: u64,
+    /// The number of clusters that share these kills, and run at the same time
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    jobs: u64,
+    /// Kill this program instead of building one
+    #[arg(long)]
+    binary: Option<PathBuf>,
+    /// The number of simulated clusters
+    #[arg(long, default_value_t = 10_000)]
+    seeds: u32,
+    /// The simulated hours of churn
+    #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(12..))]
+    hours: u32,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Part {
+    /// Kill one server on a disk that loses everything that was not synced
+    Kills,
+    /// The same with the leader of three servers, and each fifth time with all three
+    LeaderKills,
+    /// The log's bounds on disk and memory after a million overwrites
+    Overwrites,
+    /// Simulate three servers with faults, once for each seed
+    Seeds,
+    /// Search a seed for each planted fault
+    Faults,
+    /// Simulate churn, during which memory and disk must stay flat
+    Churn,
+}
+
+impl Soak {
+    /// Runs the parts one after another, until one fails.
+    pub fn run(&self) -> Result<()> {
+        let all = <Part as clap::ValueEnum>::value_variants();
+        let parts = if self.parts.is_empty() { all } else { &self.parts };
+        parts.iter().try_for_each(|part| match part {
+            Part::Kills => self.kill("nothing_acknowledged_is_lost_by_kills"),
+            Part::LeaderKills => self.kill("nothing_acknowledged_is_lost_when_leaders_lose_power"),
+            Part::Overwrites => {
+                run(test("consensus", "at_full_size").env("RUTTER_VOLUME", "1000000"))
+            }
+            Part::Seeds => {
+                run(test("cluster", "sim::world")
+                    .env("RUTTER_CLUSTER_SEEDS", self.seeds.to_string()))
+            }
+            Part::Faults => run(test("cluster", "sim::bugs").env("RUTTER_SEARCH", "1")),
+            Part::Churn => {
+                run(test("cluster", "sim::churn").env("RUTTER_CHURN_HOURS", self.hours.to_string()))
+            }
+        })
+    }
+
+    /// Runs a kill test once for each job, with seeds that no other job has.
+    fn kill(&self, name: &str) -> Result<()> {
+        let program = match &self.binary {
+            Some(program) => std::path::absolute(program)?,
+            None => {
+                run(&mut cargo(&["build", "--profile=soak", "--bin", "rutter"]))?;
+                target_directory()?.join("soak/rutter")
+            }
+        };
+        let (kills, first) = (self.kills.div_ceil(self.jobs), UNIX_EPOCH.elapsed()?.as_secs());
+        let job = &|number: u64| {
+            // The kill test of one server has up to ten times as many cycles on a slow machine.
+            let seed = first + number * 10 * kills;
+            let mut test = test("blackbox", name);
+            test.env("RUTTER_SOAK_KILLS", kills.to_string()).env("RUTTER_SEED", seed.to_string());
+            run(test.env("RUTTER_BIN", &program).env("REQUIRE_ALL", "1"))
+        };
+        std::thread::scope(|scope| {
+            let jobs: Vec<_> =
+                (0..self.jobs).map(|number| scope.spawn(move || job(number))).collect();
+            jobs.into_iter().try_for_each(|job| job.join().expect("a job does not panic"))
+        })
+    }
+}
+
+/// The command that runs a crate's tests with this name.
+fn test(krate: &str, name: &str) -> Command {
+    cargo(&["test", "--quiet", "--profile=soak", "--package", krate, "--", name, "--nocapture"])
+}

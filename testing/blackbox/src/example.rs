@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use crate::binary::{rutter, workspace};
+use crate::manual::{Example, Page, fits};
 use crate::server::{Launch, Process};
 use crate::tools::{present, skip};
 
@@ -24,40 +25,63 @@ fn fakes() -> Result<PathBuf> {
     Ok(built)
 }
 
-/// Starts a script, if these programs are installed and network namespaces are allowed here. Its files are in a directory
-/// of the test.
-pub fn play(test: &str, script: &str, tools: &[&str]) -> Result<Option<(Launch, Process)>> {
-    play_with(test, script, tools, |launch| launch)
+/// A script that runs. Its files are in a directory of the test.
+pub struct Play {
+    /// How it was started.
+    pub launch: Launch,
+    /// Its first process.
+    pub process: Process,
+    script: PathBuf,
 }
 
-/// The same for a script that needs more, such as a variable.
-pub fn play_with(
-    test: &str,
-    script: &str,
-    tools: &[&str],
-    prepare: impl FnOnce(Launch) -> Launch,
-) -> Result<Option<(Launch, Process)>> {
-    if !present(test, tools) {
-        return Ok(None);
+impl Play {
+    /// Starts a script, if these programs are installed and network namespaces are allowed here. `prepare` adds what else
+    /// it needs, such as a variable.
+    pub fn start(
+        test: &str,
+        script: &str,
+        tools: &[&str],
+        prepare: impl FnOnce(Launch) -> Launch,
+    ) -> Result<Option<Play>> {
+        if !present(test, tools) {
+            return Ok(None);
+        }
+        let network = Command::new("unshare")
+            .args(["--net", "--mount", "--pid", "--fork", "true"])
+            .output()?;
+        if !network.status.success() {
+            skip(test, "no private network");
+            return Ok(None);
+        }
+        let script = workspace().join(script);
+        let launch = Launch::bare(&[])
+            .program(&script)
+            .env("RUTTER_BIN", rutter())
+            .env("FAKES_BIN", fakes()?);
+        let temporary = launch.dir().join("tmp");
+        std::fs::create_dir(&temporary)?;
+        let launch = prepare(launch.env("TMPDIR", temporary));
+        Ok(Some(Play { process: launch.spawn()?, launch, script }))
     }
-    let network =
-        Command::new("unshare").args(["--net", "--mount", "--pid", "--fork", "true"]).output()?;
-    if !network.status.success() {
-        skip(test, "no private network");
-        return Ok(None);
-    }
-    let launch = Launch::bare(&[])
-        .program(&workspace().join(script))
-        .env("RUTTER_BIN", rutter())
-        .env("FAKES_BIN", fakes()?);
-    let temporary = launch.dir().join("tmp");
-    std::fs::create_dir(&temporary)?;
-    let launch = prepare(launch.env("TMPDIR", temporary));
-    let process = launch.spawn()?;
-    Ok(Some((launch, process)))
-}
 
-/// The number of files that a script left in its temporary directory.
-pub fn left(launch: &Launch) -> Result<usize> {
-    Ok(std::fs::read_dir(launch.dir().join("tmp"))?.count())
+    /// Waits for its end and returns its output. It must succeed, print each command of its README, and leave no file.
+    pub fn finish(mut self, limit: Duration) -> Result<String> {
+        let status = self.process.wait_end(limit)?;
+        let output = self.process.output();
+        ensure!(status.success(), "{status}:\n{output}");
+        let readme = std::fs::read_to_string(self.script.with_file_name("README.md"))?;
+        for Example { command, .. } in Page::read(&readme).examples {
+            let mut commands = output.lines().filter_map(|line| line.strip_prefix("$ "));
+            let is_run = command == "./play" || commands.any(|run| fits(&command, run));
+            ensure!(is_run, "the README has `{command}`, which is not in:\n{output}");
+        }
+        self.left_no_file()?;
+        Ok(output)
+    }
+
+    /// Requires that its temporary directory is empty.
+    pub fn left_no_file(&self) -> Result<()> {
+        ensure!(std::fs::read_dir(self.launch.dir().join("tmp"))?.count() == 0, "files are left");
+        Ok(())
+    }
 }

@@ -1,4 +1,7 @@
-//! The number of files that this process may open, for tests that open many connections.
+//! Copies directories, and raises the limit of open files for tests that open many connections.
+
+use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -16,4 +19,19 @@ pub fn allow_many() -> Result<()> {
     );
     let raised = ENOUGH.min(hard).max(soft);
     setrlimit(Resource::RLIMIT_NOFILE, raised, hard).context("raising the limit of open files")
+}
+
+/// Copies a directory with all that is below it.
+pub fn copy_directory(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let to = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_directory(&entry.path(), &to)?;
+        } else {
+            fs::copy(entry.path(), to)?;
+        }
+    }
+    Ok(())
 }

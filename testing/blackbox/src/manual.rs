@@ -11,6 +11,7 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 
 use crate::binary::rutter;
+use crate::files::copy_directory;
 
 /// A command of a page and its output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,15 +22,26 @@ pub struct Example {
     pub prints: Vec<String>,
 }
 
-/// The examples of a page.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The code blocks of a page, by what a test can do with them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
     /// The command of the server that runs during the examples, if any.
     pub server: Option<String>,
     /// The commands in their order.
     pub examples: Vec<Example>,
-    /// Indented lines that look like commands but have no `$`.
-    pub unrun: Vec<String>,
+    /// Configuration files of an agent.
+    pub configurations: Vec<String>,
+    /// Blocks that are none of these, and neither output nor a synopsis.
+    pub others: Vec<String>,
+}
+
+/// An indented or fenced block.
+struct Block<'t> {
+    /// The word after the fence; empty if the block is indented.
+    language: &'t str,
+    /// The title of its section.
+    section: &'t str,
+    lines: Vec<&'t str>,
 }
 
 /// Separates the outputs of two commands.
@@ -41,61 +53,31 @@ const LIMIT: &str = "120";
 impl Page {
     /// Reads a page.
     pub fn read(text: &str) -> Page {
-        let named = between(text, "<!-- server: ", " -->");
-        let server = named.unwrap_or("rutter dev");
-        let mut page = Page {
-            server: (server != "none").then(|| server.to_owned()),
-            examples: Vec::new(),
-            unrun: Vec::new(),
-        };
-        let (mut inside, mut fenced, mut synopsis) = (false, false, false);
-        for line in text.lines() {
-            if let Some(fence) = line.strip_prefix("```") {
-                fenced = fence == "sh" || fence == "console";
-                inside = false;
-                continue;
-            }
-            if let Some(title) = line.strip_prefix("## ") {
-                synopsis = title == "Synopsis";
-            }
-            let code = if fenced { Some(line) } else { line.strip_prefix("    ") };
-            match code {
-                _ if page.goes_on() => page.go_on(code.unwrap_or(line)),
-                Some(line) if line.starts_with("$ ") => {
-                    let command = line[2..].to_owned();
-                    page.examples.push(Example { command, prints: Vec::new() });
-                    inside = true;
-                }
-                Some(line) if inside => {
-                    let example = page.examples.last_mut().expect("a command precedes it");
-                    example.prints.push(line.to_owned());
-                }
-                Some(line) if !synopsis && is_command(line) => page.unrun.push(line.to_owned()),
-                _ => inside &= fenced,
+        let server = (!text.contains("<!-- server: none -->")).then(|| "rutter dev".to_owned());
+        let mut page = Page { server, ..Page::default() };
+        let is_setting = |line: &&str| line.contains(" = ") && !line.starts_with("rutter ");
+        for Block { language, section, lines } in blocks(text) {
+            let text = lines.join("\n").trim_end().to_owned();
+            match language {
+                "server" => page.server = Some(text),
+                "hcl" => page.configurations.push(text),
+                "text" => {}
+                "" | "sh" if text.starts_with("$ ") => page.examples.extend(examples(&text)),
+                "" if section == "Synopsis" && !lines.iter().any(is_setting) => {}
+                _ => page.others.push(text),
             }
         }
         page
     }
 
-    /// Whether the last command is unfinished.
-    fn goes_on(&self) -> bool {
-        let last = self.examples.last();
-        last.is_some_and(|last| last.prints.is_empty() && is_open(&last.command))
-    }
-
-    fn go_on(&mut self, line: &str) {
-        let last = self.examples.last_mut().expect("a command is unfinished");
-        last.command.push('\n');
-        last.command.push_str(line);
-    }
-
-    /// Runs the examples and returns the output of each, in order.
-    pub fn run(&self) -> Result<Vec<String>> {
+    /// Runs the examples, in a copy of the directory `files` or in an empty one. Returns the output of each, in order.
+    pub fn run(&self, files: Option<&Path>) -> Result<Vec<String>> {
         let home = TempDir::with_prefix("rutter-manual-")?;
         let bin = home.path().join("bin");
         let here = home.path().join("here");
         std::fs::create_dir(&bin)?;
         std::fs::create_dir(&here)?;
+        files.map_or(Ok(()), |files| copy_directory(files, &here))?;
         for name in ["rutter", "consul"] {
             std::os::unix::fs::symlink(std::path::absolute(rutter())?, bin.join(name))?;
         }
@@ -139,6 +121,43 @@ impl Page {
         }
         script
     }
+}
+
+fn blocks(text: &str) -> Vec<Block<'_>> {
+    let (mut blocks, mut section, mut previous) = (Vec::new(), "", "");
+    let mut rest = text.lines().peekable();
+    while let Some(line) = rest.next() {
+        if let Some(language) = line.trim_start().strip_prefix("```") {
+            let lines = rest.by_ref().take_while(|line| line.trim() != "```").collect();
+            blocks.push(Block { language, section, lines });
+        } else if let Some(first) = line.strip_prefix("    ").filter(|_| previous.is_empty()) {
+            let mut lines = vec![first];
+            while let Some(line) = rest.next_if(|line| line.is_empty() || line.starts_with("    "))
+            {
+                lines.push(line.get(4..).unwrap_or_default());
+            }
+            blocks.push(Block { language: "", section, lines });
+        } else if let Some(title) = line.strip_prefix("## ") {
+            section = title;
+        }
+        previous = line;
+    }
+    blocks
+}
+
+/// The commands of a block that begins with one.
+fn examples(block: &str) -> Vec<Example> {
+    let mut examples: Vec<Example> = Vec::new();
+    for line in block.lines() {
+        match (examples.last_mut(), line.strip_prefix("$ ")) {
+            (Some(last), _) if is_open(&last.command) => last.command += &format!("\n{line}"),
+            (_, Some(command)) => {
+                examples.push(Example { command: command.to_owned(), prints: Vec::new() });
+            }
+            (last, None) => last.expect("a command precedes it").prints.push(line.to_owned()),
+        }
+    }
+    examples
 }
 
 /// Runs a script in its own namespaces, which end with it.
@@ -187,12 +206,6 @@ fn quote_is_open(text: &str) -> bool {
     open.is_some()
 }
 
-fn is_command(line: &str) -> bool {
-    let first = line.split_whitespace().next().unwrap_or_default();
-    let name = first.rsplit('/').next().unwrap_or_default();
-    !line.starts_with(' ') && ["curl", "dig", "rutter", "consul"].contains(&name)
-}
-
 impl Example {
     /// Whether the output matches the page. White space within lines is ignored, and records of `dig` may be in any
     /// order.
@@ -215,7 +228,7 @@ impl Example {
 }
 
 /// Whether the text has the pieces between `…` in this order, and additional text only at `…`.
-fn fits(wanted: &str, text: &str) -> bool {
+pub(crate) fn fits(wanted: &str, text: &str) -> bool {
     let pieces: Vec<&str> = wanted.split('…').collect();
     let [first, rest @ ..] = &pieces[..] else { return false };
     let Some(mut left) = text.strip_prefix(first) else { return false };
@@ -225,11 +238,6 @@ fn fits(wanted: &str, text: &str) -> bool {
         left = &left[at + piece.len()..];
     }
     left.ends_with(last)
-}
-
-fn between<'t>(text: &'t str, before: &str, after: &str) -> Option<&'t str> {
-    let rest = &text[text.find(before)? + before.len()..];
-    Some(&rest[..rest.find(after)?])
 }
 
 #[cfg(test)]
@@ -244,9 +252,9 @@ mod tests {
     #[test]
     fn a_page_is_read_into_commands_and_what_they_print() {
         let page = Page::read(
-            "<!-- server: rutter agent -dev -->\nText.\n\n    not an example\n\n    $ a b\n    x y\n    z\n    $ c \\\n      \
-             -d '{\n    }'\n    true\n\n    curl forgotten\n```sh\n$ cat > f <<'END'\n$ not\n\nEND\n$ d\n\nout\n```\n\
-             ```json\n$ e\n```\n## Synopsis\n\n    curl known\n",
+            "Text.\n\n```server\nrutter agent -dev\n```\n\n    $ a b\n    x y\n    z\n    $ c \\\n      \
+             -d '{\n    }'\n    true\nOr\n\n    curl forgotten\n```sh\n$ cat > f <<'END'\n$ not\n\nEND\n$ d\n\nout\n```\n\
+             ```json\n$ e\n```\n```text\noutput\n```\n```hcl\na = 1\n```\n## Synopsis\n\n    curl known\nOr\n\n    b = 2\n",
         );
         assert_eq!(page.server.as_deref(), Some("rutter agent -dev"));
         assert_eq!(
@@ -258,7 +266,8 @@ mod tests {
                 example("d", &["", "out"]),
             ]
         );
-        assert_eq!(page.unrun, ["curl forgotten"]);
+        assert_eq!(page.configurations, ["a = 1"]);
+        assert_eq!(page.others, ["curl forgotten", "$ e", "b = 2"]);
         assert_eq!(Page::read("<!-- server: none -->").server, None);
         assert_eq!(Page::read("").server.as_deref(), Some("rutter dev"));
     }

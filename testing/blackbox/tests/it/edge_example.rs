@@ -1,7 +1,7 @@
 //! `examples/edge/play` moves two nginx behind HAProxy while clients send requests.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::example::{PLAY, left, play};
+use blackbox::example::{PLAY, Play};
 
 const TOOLS: &[&str] =
     &["curl", "dig", "haproxy", "ip", "nginx", "nsenter", "setpriv", "unshare", "wrk"];
@@ -9,17 +9,14 @@ const TOOLS: &[&str] =
 #[test]
 fn h4_two_nginx_move_between_ports_and_no_request_fails() -> Result<()> {
     let test = "h4_two_nginx_move_between_ports_and_no_request_fails";
-    let Some((launch, mut process)) = play(test, "examples/edge/play", TOOLS)? else {
+    let Some(play) = Play::start(test, "examples/edge/play", TOOLS, |launch| launch)? else {
         return Ok(());
     };
-    let status = process.wait_end(PLAY)?;
-    let output = process.output();
-    ensure!(status.success(), "{status}:\n{output}");
+    let output = play.finish(PLAY)?;
     let moves = output.lines().filter(|line| line.starts_with("the ports were "));
     ensure!(moves.count() == 5, "{output}");
     let result = output.lines().find_map(|line| line.strip_suffix(" requests, none has failed"));
     let requests: u64 = result.with_context(|| output.clone())?.parse()?;
     ensure!(requests > 100, "{output}");
-    ensure!(left(&launch)? == 0, "files are left");
     Ok(())
 }

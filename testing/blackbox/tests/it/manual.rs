@@ -1,78 +1,182 @@
-//! Runs the examples of the manual and the README as they are printed.
+//! Runs the README, the manual and the READMEs of `examples/` as they are printed, and requires that whatever is not run
+//! here is run by another test or has a reason.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::manual::Page;
-use blackbox::tools::{installed, present};
+use blackbox::server::Launch;
+use blackbox::tools::{installed, present, run};
 
-/// The README and the pages of the manual, in order.
-fn pages() -> Result<Vec<PathBuf>> {
-    let root = workspace();
-    let mut pages = vec![root.join("README.md")];
-    for entry in std::fs::read_dir(root.join("docs/manual"))? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|ending| ending == "md") && !path.ends_with("README.md") {
-            pages.push(path);
-        }
+use Run::{By, Never};
+
+/// What runs a block that this file cannot run.
+enum Run {
+    /// The test whose name begins with this. It may use its own paths and addresses.
+    By(&'static str),
+    /// Nothing, for this reason.
+    Never(&'static str),
+}
+
+/// Stands for all blocks of a page.
+const ALL: &str = "";
+
+/// A page, how its block begins, and what runs that.
+const ELSEWHERE: &[(&str, &str, Run)] = &[
+    ("README.md", "cargo install", Never("it builds the whole program again")),
+    ("README.md", "make dev", By("the_printed_commands_work_as_soon_as_they_are_printed")),
+    ("README.md", "make test", Never("it runs this test")),
+    ("README.md", "# rutter agent", By("all_data_survives_a_restart_on_other_ports")),
+    ("cluster.md", "# rutter agent", By("k5_k6_only_the_first_server")),
+    ("cluster.md", "# rutter operator allow-join", By("data_of_the_first_release_grows")),
+    ("containers.md", "# docker run -d --name", By("k1_the_image_runs_as_printed")),
+    ("containers.md", "# docker run -d -h", By("k2_k8_k9_k10_k11_k12_the_tutorial")),
+    ("containers.md", "# docker run --dns", By("k2_k8_k9_k10_k11_k12_the_tutorial")),
+    ("dns.md", "consul.example.net.", By("resolvers_with_qname_minimisation")),
+    ("install.md", "# apt install", By("the_package_is_installed_run_upgraded")),
+    ("install.md", "# systemctl", Never("the machines of the tests have no service manager")),
+    ("matrix.md", ALL, By("every_way_in_is_found_through_every_way_out")),
+    ("resolvers.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
+    ("resolvers.md", "# /etc/dnsmasq.d", By("dnsmasq_forwards_as_printed")),
+    ("resolvers.md", "# /etc/systemd", By("systemd_resolved_forwards_as_printed")),
+    ("resolvers.md", "# /etc/unbound", By("a_validating_unbound_forwards_as_printed")),
+    ("resolvers.md", "# /etc/bind", By("a_validating_bind_forwards_as_printed")),
+    ("resolvers.md", "# /etc/rutter", By("port_53_needs_no_root")),
+    ("secure.md", "# rutter operator secure -prepare", By("the_manual_protects_a_cluster")),
+    ("sink-haproxy.md", "haproxy -W", By("h11_a_reload_by_hand_keeps_connections")),
+    ("sink-vip.md", "[Service]", Never("the machines of the tests have no service manager")),
+    ("source-docker.md", "# docker run", By("instances_follow_the_events_of_containers")),
+    ("source-ecs.md", "\"dockerLabels\"", By("haproxy_balances_over_the_tasks_that_have")),
+    ("source-ecs.md", "{ \"source\"", Never("it is a rule for EventBridge, which needs AWS")),
+    ("examples/cluster", ALL, By("k2_k8_k9_k10_k11_k12_the_tutorial")),
+    ("examples/compose", ALL, By("k1_the_image_runs_as_printed")),
+    ("examples/distributed_app", ALL, By("elements_under_uwsgi_register_themselves")),
+    ("examples/ecs", ALL, By("the_tutorial_of_the_example_works_as_it_is_printed")),
+    ("examples/edge", ALL, By("h4_two_nginx_move_between_ports")),
+    ("examples/grafana", ALL, By("prometheus_has_data_for_every_panel")),
+    ("examples/mesos", ALL, By("v3_the_tutorials_lines_work_as_printed")),
+    ("examples/patroni", ALL, By("patroni_keeps_one_leader")),
+];
+
+/// The sorted names in a directory of the workspace that `selects` accepts.
+fn names(directory: &str, selects: fn(&Path) -> bool) -> Result<Vec<String>> {
+    let entries = fs::read_dir(workspace().join(directory))?.flatten();
+    let selected = entries.filter(|entry| selects(&entry.path()));
+    let mut names: Vec<_> = selected.map(|it| it.file_name().display().to_string()).collect();
+    names.sort();
+    Ok(names)
+}
+
+/// The pages of the manual, without its index.
+fn manual() -> Result<Vec<String>> {
+    let is_page =
+        |path: &Path| path.extension() == Some("md".as_ref()) && !path.ends_with("README.md");
+    names("docs/manual", is_page)
+}
+
+/// All pages, with the names that they have in [`ELSEWHERE`].
+fn pages() -> Result<Vec<(String, Page)>> {
+    let mut paths = vec![("README.md".to_owned(), "README.md".to_owned())];
+    paths.extend(manual()?.into_iter().map(|name| (name.clone(), format!("docs/manual/{name}"))));
+    for name in names("examples", Path::is_dir)? {
+        paths.push((format!("examples/{name}"), format!("examples/{name}/README.md")));
     }
-    pages[1..].sort();
-    Ok(pages)
+    let read = |(name, path): (String, String)| {
+        Ok((name, Page::read(&fs::read_to_string(workspace().join(&path)).context(path)?)))
+    };
+    paths.into_iter().map(read).collect()
+}
+
+/// How the blocks of a page begin that are not run here.
+fn listed(name: &str) -> Vec<&'static str> {
+    ELSEWHERE.iter().filter(|(page, ..)| *page == name).map(|(_, start, _)| *start).collect()
 }
 
 #[test]
 fn every_example_works_as_printed() -> Result<()> {
-    let tools = ["curl", "dig", "ip", "openssl", "sh", "timeout", "unshare"];
+    let tools = ["curl", "dig", "haproxy", "ip", "openssl", "python3", "sh", "timeout", "unshare"];
     let test = "every_example_works_as_printed";
     if !present(test, &tools) || installed(test, "aws").is_none() {
         return Ok(());
     }
-    let (mut wrong, mut run) = (Vec::new(), 0);
-    for path in pages()? {
-        let shown = path.strip_prefix(workspace())?.display();
-        let page = Page::read(&std::fs::read_to_string(&path)?);
-        wrong.extend(page.unrun.iter().map(|line| format!("{shown}: not run, no `$`: {line}")));
-        if page.examples.is_empty() {
+    let mut wrong = Vec::new();
+    for (name, page) in pages()? {
+        if page.examples.is_empty() || listed(&name).contains(&ALL) {
             continue;
         }
-        match page.run() {
-            Err(error) => wrong.push(format!("{shown}: {error:#}")),
-            Ok(output) => {
-                for (example, output) in page.examples.iter().zip(output) {
-                    run += 1;
-                    if !example.fits(&output) {
-                        let (command, prints) = (&example.command, example.prints.join("\n"));
-                        wrong.push(format!(
-                            "{shown}: {command}\n--- the page\n{prints}\n--- the output\n{output}"
-                        ));
-                    }
+        let files = name.starts_with("examples/").then(|| workspace().join(&name));
+        match page.run(files.as_deref()) {
+            Err(error) => wrong.push(format!("{name}: {error:#}")),
+            Ok(outputs) => {
+                let results = page.examples.iter().zip(outputs);
+                for (example, output) in results.filter(|(example, output)| !example.fits(output)) {
+                    let (command, prints) = (&example.command, example.prints.join("\n"));
+                    wrong.push(format!(
+                        "{name}: {command}\n--- the page\n{prints}\n--- the output\n{output}"
+                    ));
                 }
             }
         }
     }
     ensure!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-    ensure!(run > 10, "only {run} examples were found");
     Ok(())
 }
 
 #[test]
-fn the_index_names_every_page() -> Result<()> {
-    let index = std::fs::read_to_string(workspace().join("docs/manual/README.md"))?;
-    for path in pages()?.iter().skip(1) {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        ensure!(index.contains(&format!("]({name})")), "docs/manual/README.md lacks {name}");
+fn every_configuration_is_valid() -> Result<()> {
+    let validate = Launch::bare(&["validate", "."]);
+    fs::write(validate.dir().join("agent.hcl"), "data_dir = \"data\"")?;
+    let mut wrong = Vec::new();
+    for (name, page) in pages()? {
+        for configuration in page.configurations {
+            fs::write(validate.dir().join("page.hcl"), configuration)?;
+            let (status, output) = validate.run()?;
+            wrong.extend((!status.success()).then(|| format!("{name}: {output}")));
+        }
+    }
+    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn every_page_and_block_is_run_or_listed() -> Result<()> {
+    let mut wrong = Vec::new();
+    for (name, page) in pages()? {
+        let listed = listed(&name);
+        if page.examples.is_empty() && page.configurations.is_empty() && listed.is_empty() {
+            wrong.push(format!("{name}: nothing runs this page"));
+        }
+        let is_listed = |block: &&String| listed.iter().any(|start| block.starts_with(start));
+        let unlisted = page.others.iter().filter(|block| !is_listed(block));
+        wrong.extend(unlisted.map(|block| format!("{name}: nothing runs\n{block}")));
+    }
+    ensure!(wrong.is_empty(), "{}\n\nSee docs/manual/README.md.", wrong.join("\n\n"));
+    Ok(())
+}
+
+#[test]
+fn what_is_listed_exists() -> Result<()> {
+    let (pages, executable) = (pages()?, std::env::current_exe()?);
+    let tests = run(&[&executable.to_string_lossy(), "--list"])?;
+    for (name, start, how) in ELSEWHERE {
+        let (_, page) = pages.iter().find(|(page, _)| page == name).context(*name)?;
+        let has_block = *start == ALL || page.others.iter().any(|block| block.starts_with(start));
+        ensure!(has_block, "{name} has no block that begins with {start}");
+        match how {
+            By(test) => ensure!(tests.contains(&format!("::{test}")), "{name}: no test {test}"),
+            Never(reason) => println!("{name}: `{start}` is not run: {reason}"),
+        }
     }
     Ok(())
 }
 
 #[test]
-fn a_page_that_needs_another_agent_shows_its_command() -> Result<()> {
-    for path in pages()? {
-        let text = std::fs::read_to_string(&path)?;
-        let Some(server) = Page::read(&text).server else { continue };
-        let is_shown = text.lines().any(|line| line == server);
-        ensure!(server == "rutter dev" || is_shown, "{}: {server}", path.display());
+fn the_index_names_every_page() -> Result<()> {
+    let index = fs::read_to_string(workspace().join("docs/manual/README.md"))?;
+    for name in manual()? {
+        ensure!(index.contains(&format!("]({name})")), "docs/manual/README.md lacks {name}");
     }
     Ok(())
 }

@@ -1,8 +1,7 @@
 //! `examples/mesos/play` runs the commands of the tutorials in network namespaces.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::example::{PLAY, left, play_with};
-use blackbox::server::{Launch, Process};
+use blackbox::example::{PLAY, Play};
 use blackbox::tools::installed;
 use blackbox::wait::until;
 use nix::sys::signal::Signal;
@@ -13,9 +12,9 @@ const TOOLS: &[&str] =
     &["curl", "dig", "ip", "nginx", "nsenter", "python3", "redis-server", "setpriv", "unshare"];
 
 /// Starts the script with the Python packages that are installed for the tests.
-fn play(test: &str) -> Result<Option<(Launch, Process)>> {
+fn play(test: &str) -> Result<Option<Play>> {
     let Some(packages) = installed(test, "python") else { return Ok(None) };
-    play_with(test, SCRIPT, TOOLS, |launch| launch.env("PYTHONPATH", packages))
+    Play::start(test, SCRIPT, TOOLS, |launch| launch.env("PYTHONPATH", packages))
 }
 
 /// The output of one command of the script, with single spaces.
@@ -30,14 +29,15 @@ fn printed(output: &str, line: &str) -> Result<String> {
 #[test]
 fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() -> Result<()> {
     let test = "v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths";
-    let Some((launch, mut process)) = play(test)? else { return Ok(()) };
-    let status = process.wait_end(PLAY)?;
-    let output = process.output();
-    ensure!(status.success(), "{status}:\n{output}");
+    let Some(play) = play(test)? else { return Ok(()) };
+    let output = play.finish(PLAY)?;
     let dug = printed(&output, "dig redis-tutorial.marathon.mesos")?;
     ensure!(dug.contains("status: NOERROR") && dug.contains(" 60 IN A 10.0.1."), "{dug}");
     let dug = printed(&output, "dig srv _redis-tutorial._tcp.marathon.mesos")?;
     ensure!(dug.contains(" 60 IN SRV 0 1 31") && dug.contains("ANSWER: 1"), "{dug}");
+    for api in ["curl 127.0.0.1:8123/", "curl 127.0.0.1:8500/"] {
+        ensure!(printed(&output, api)?.contains("\"10.0.1."), "{output}");
+    }
     let pages: Vec<&str> =
         output.lines().filter(|line| line.starts_with("Welcome to nginx!")).collect();
     let [first, second] = pages[..] else { panic!("two pages are shown:\n{output}") };
@@ -51,32 +51,30 @@ fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() ->
         printed(&output, "on_agent \"$RUTTER_BIN\"")?.ends_with("11.202.66.36 1/1 user"),
         "{output}"
     );
-    ensure!(left(&launch)? == 0, "files are left");
     Ok(())
 }
 
 #[test]
 fn nothing_is_left_of_a_play_that_is_interrupted() -> Result<()> {
     let test = "nothing_is_left_of_a_play_that_is_interrupted";
-    let Some((launch, mut process)) = play(test)? else { return Ok(()) };
+    let Some(mut play) = play(test)? else { return Ok(()) };
     let marked = |pid: &str| {
         let words = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        let mark = launch.dir().display().to_string().into_bytes();
+        let mark = play.launch.dir().display().to_string().into_bytes();
         words.windows(mark.len()).any(|part| part == mark)
     };
     let running = || -> Result<usize> {
         let all = std::fs::read_dir("/proc")?.flatten();
         Ok(all.filter(|one| one.file_name().to_str().is_some_and(marked)).count())
     };
-    process.wait_for_output(&["$ curl"])?;
+    play.process.wait_for_output(&["$ curl"])?;
     ensure!(running()? > 3, "rutter, the fakes and the script run");
-    process.signal(Signal::SIGTERM)?;
-    process.wait_end(PLAY)?;
+    play.process.signal(Signal::SIGTERM)?;
+    play.process.wait_end(PLAY)?;
     until("the end of all its processes", PLAY, || {
         let count = running()?;
         ensure!(count == 0, "{count} run");
         Ok(())
     })?;
-    ensure!(left(&launch)? == 0, "files are left");
-    Ok(())
+    play.left_no_file()
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::docker::{TOOLS, is_available};
-use blackbox::example::{left, play_with};
+use blackbox::example::Play;
 use blackbox::tools::clients;
 use serde_json::Value;
 
@@ -131,16 +131,13 @@ fn k2_k8_k9_k10_k11_k12_the_tutorial_runs_on_three_docker_hosts() -> Result<()> 
         return Ok(());
     }
     let tools = [TOOLS, &["dnsmasq", "ip", "setpriv", "unshare", "uwsgi_python3"]].concat();
-    let played = play_with(test, "examples/cluster/play", &tools, |launch| {
+    let play = Play::start(test, "examples/cluster/play", &tools, |launch| {
         launch.env("RUTTER_CLIENTS", clients(""))
     })?;
-    let Some((launch, mut process)) = played else { return Ok(()) };
-    let status = process.wait_end(PLAY)?;
-    let played = Played(process.output());
-    ensure!(status.success(), "{status}:\n{}", played.0);
+    let Some(play) = play else { return Ok(()) };
+    let played = Played(play.finish(PLAY)?);
     for claim in [Played::k2, Played::k8, Played::k9, Played::k10, Played::k11, Played::k12] {
         claim(&played).with_context(|| played.0.clone())?;
     }
-    ensure!(left(&launch)? == 0, "files are left");
     Ok(())
 }

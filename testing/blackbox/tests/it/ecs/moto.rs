@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::Context;
 use blackbox::aws::{Clients, CloudMap, endpoint, text, with_cloud_map};
 use blackbox::binary::workspace;
-use blackbox::example::{left, play_with};
+use blackbox::example::Play;
 use blackbox::server::Process;
 use blackbox::tools::installed;
 
@@ -120,13 +120,11 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     let Some(packages) = installed(test, "aws") else { return Ok(()) };
     let tools = ["curl", "dig", "ip", "python3", "setpriv", "unshare"];
     let prepare = |launch: Launch| launch.env("AWS_PACKAGES", packages);
-    let Some((launch, mut process)) = play_with(test, "examples/ecs/play", &tools, prepare)? else {
+    let Some(play) = Play::start(test, "examples/ecs/play", &tools, prepare)? else {
         return Ok(());
     };
     // Twenty starts of Python.
-    let status = process.wait_end(LONG * 3)?;
-    let output = process.output();
-    ensure!(status.success(), "{status}:\n{output}");
+    let output = play.finish(LONG * 3)?;
     // The lines that each run of a command has printed.
     let printed = |command: &str| -> Vec<Vec<&str>> {
         let runs = output.split("\n$ ").filter(|run| run.contains(command));
@@ -164,6 +162,5 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     );
     let health = printed("get-instances-health-status").concat().join(" ");
     ensure!(health.contains("\"HEALTHY\"") && health.contains("\"UNHEALTHY\""), "{output}");
-    ensure!(left(&launch)? == 0, "files are left");
     Ok(())
 }

@@ -7,12 +7,18 @@ use anyhow::{Result, anyhow};
 /// Long enough for anything that should happen at once, on a busy machine too.
 pub const SOON: Duration = Duration::from_secs(15);
 
+/// What the pause between two probes grows to.
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+
 /// Calls `probe` until it succeeds or `limit` has passed; the error then has the last failure.
+///
+/// The pause is a tenth of the time waited so far: many probes start a program, and would otherwise take a processor
+/// from other tests for as long as a timer of the server runs.
 pub fn until<T>(what: &str, limit: Duration, probe: impl FnMut() -> Result<T>) -> Result<T> {
     until_at_ease(what, limit, Duration::from_millis(10), probe)
 }
 
-/// Like [`until`], with a `pause` between two calls, for a probe that would slow down what it waits for.
+/// Like [`until`], with at least `pause` between two calls, for a probe that would slow down what it waits for.
 pub fn until_at_ease<T>(
     what: &str,
     limit: Duration,
@@ -26,7 +32,7 @@ pub fn until_at_ease<T>(
             Err(seen) if began.elapsed() > limit => {
                 return Err(anyhow!("{what}: not within {limit:?}; last result: {seen:#}"));
             }
-            Err(_) => std::thread::sleep(pause),
+            Err(_) => std::thread::sleep((began.elapsed() / 10).min(LONGEST_PAUSE).max(pause)),
         }
     }
 }

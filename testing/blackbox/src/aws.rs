@@ -27,9 +27,7 @@ pub fn with_cloud_map(launch: Launch, keys: &str) -> Launch {
 
 /// The port of a server for Cloud Map and Route 53.
 pub fn endpoint(server: &Server) -> Result<SocketAddr> {
-    let output = server.process.output();
-    let address = output.split_whitespace().find_map(|word| word.strip_prefix("cloud_map="));
-    Ok(address.context("the server has no port for Cloud Map")?.parse()?)
+    server.address_of("cloud_map")
 }
 
 /// Writes a program that runs the `aws` command, for shell scripts. It does not depend on their `PATH` and `HOME`.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 
 use crate::binary::rutter;
+use crate::server::{Launch, Server};
 use crate::wait::until;
 
 /// The longest that a command may take, on a busy machine too.
@@ -134,6 +135,13 @@ impl Default for Cli {
     fn default() -> Cli {
         Cli::new()
     }
+}
+
+/// Starts an agent in memory, and returns it with commands that query it.
+pub fn dev_agent() -> Result<(Server, Cli)> {
+    let server = Launch::dev().start()?;
+    let cli = Cli::of(server.http);
+    Ok((server, cli))
 }
 
 type Reader = std::thread::JoinHandle<Vec<u8>>;

@@ -91,6 +91,12 @@ impl Http {
         self.put(path, body)?.expect_status(200).with_context(|| format!("PUT {path}"))
     }
 
+    /// Creates a session and returns its id.
+    pub fn create_session(&mut self, session: &Value) -> Result<String> {
+        let created = self.put_ok("/v1/session/create", session.to_string())?.json()?;
+        Ok(created["ID"].as_str().context("no ID")?.to_owned())
+    }
+
     /// DELETE.
     pub fn delete(&mut self, path: &str) -> Result<Response> {
         self.send("DELETE", path, b"")

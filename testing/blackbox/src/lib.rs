@@ -13,6 +13,7 @@ pub mod disk;
 pub mod docker;
 pub mod edge;
 pub mod example;
+pub mod expect;
 pub mod files;
 pub mod golang;
 pub mod golden;

@@ -17,6 +17,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::binary::rutter;
+use crate::expect::contains;
 use crate::http::Http;
 use crate::tools::{self, Dug};
 use crate::trio::Company;
@@ -203,8 +204,7 @@ pub struct Listening {
 impl Listening {
     /// Finds the line with the ports in the output of a process.
     pub fn read(output: &str) -> Result<Listening> {
-        let line = output.lines().find(|l| l.trim_start().starts_with("ports:"));
-        let line = line.context("no line with ports")?;
+        let line = ports(output)?;
         Ok(Listening {
             http: address(line, "http=")?,
             dns: address(line, "dns=")?,
@@ -215,6 +215,13 @@ impl Listening {
             gossip: address(line, "gossip=")?,
         })
     }
+}
+
+fn ports(output: &str) -> Result<&str> {
+    output
+        .lines()
+        .find(|line| line.trim_start().starts_with("ports:"))
+        .context("no line with ports")
 }
 
 fn address(line: &str, name: &str) -> Result<SocketAddr> {
@@ -262,6 +269,12 @@ impl Died {
     }
 }
 
+/// Whether a process exists and has not ended; it need not be a child of the test.
+pub fn is_running(pid: impl std::fmt::Display) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
+}
+
 /// A started process, which is killed when this value is dropped.
 #[derive(Debug)]
 pub struct Process {
@@ -288,10 +301,7 @@ impl Process {
     pub fn wait_for_output(&self, words: &[&str]) -> Result<String> {
         until("its output", SOON, || {
             let output = self.output();
-            match words.iter().find(|word| !output.contains(**word)) {
-                Some(missing) => Err(anyhow!("{missing:?} is not in:\n{output}")),
-                None => Ok(output),
-            }
+            contains(&output, words).map(|()| output)
         })
     }
 
@@ -387,6 +397,23 @@ impl Server {
         let (body, status) = tools::curl(self.http, path, args)?;
         ensure!(status == 200, "curl {args:?} {path}: {status} {body}");
         Ok(body)
+    }
+
+    /// The address that its line of ports has for this name, such as `https`.
+    pub fn address_of(&self, name: &str) -> Result<SocketAddr> {
+        address(ports(&self.process.output())?, &format!("{name}="))
+    }
+
+    /// The value of a metric, whose name includes its labels.
+    pub fn metric(&self, name: &str) -> Result<u64> {
+        let text = self.client().get("/metrics")?.expect_status(200)?.text();
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.with_context(|| format!("no {name} in\n{text}"))?.parse()?)
+    }
+
+    /// Requires a response to a request on a new connection.
+    pub fn still_responds(&self) -> Result<()> {
+        self.client().timeout(SOON).get("/v1/status/leader")?.expect_status(200).map(drop)
     }
 
     /// Waits until it leads and shows itself as alive. Other checks of its node may be critical.

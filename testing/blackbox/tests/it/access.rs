@@ -142,15 +142,6 @@ fn finds(service: &str) -> String {
     format!(r#"service {service:?} {{ policy = "read" }} node_prefix "" {{ policy = "read" }}"#)
 }
 
-/// Waits until DNS has these addresses for a service.
-fn resolves(at: &Server, service: &str, addresses: &[&str]) -> Result<()> {
-    eventually(&format!("{service} at {addresses:?}"), || {
-        let dug = at.dig(&format!("{service}.service.consul"))?;
-        ensure!(dug.status != "SERVFAIL" && dug.data() == addresses, "{dug:?}");
-        Ok(())
-    })
-}
-
 /// Waits until a line of the metrics begins like this.
 fn has_metric(root: &Caller, line: &str) -> Result<()> {
     eventually(line, || {

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::addresses::ClosedPort;
-use blackbox::server::{Launch, Server};
+use blackbox::server::{Launch, Server, is_running};
 use blackbox::wait::{SOON, until};
 use blackbox::web::Web;
 use serde_json::{Value, json};
@@ -44,16 +44,10 @@ fn pids(file: &Path, count: usize) -> Result<Vec<u32>> {
     })
 }
 
-/// Whether a process still runs: a zombie does not.
-fn is_alive(pid: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
-}
-
 #[track_caller]
 fn wait_dead(pids: &[u32]) -> Result<()> {
     until(&format!("the end of {pids:?}"), SOON, || {
-        let left: Vec<&u32> = pids.iter().filter(|pid| is_alive(**pid)).collect();
+        let left: Vec<&u32> = pids.iter().filter(|pid| is_running(**pid)).collect();
         ensure!(left.is_empty(), "{left:?} live");
         Ok(())
     })
@@ -171,7 +165,7 @@ fn no_script_outlives_the_agent() -> Result<()> {
         let (file, body) = lingering(&launch);
         check(&server, &body)?;
         let running = pids(&file, 3)?;
-        ensure!(running.iter().all(|pid| is_alive(*pid)), "{running:?} are running");
+        ensure!(running.iter().all(|pid| is_running(*pid)), "{running:?} are running");
         if ends_in_order {
             server.stop()?
         } else {

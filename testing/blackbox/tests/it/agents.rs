@@ -60,15 +60,6 @@ fn register(at: &Server, service: &str, address: &str) -> Result<()> {
     at.client().put_ok("/v1/agent/service/register", definition.to_string()).map(drop)
 }
 
-/// Waits until DNS has these addresses for a service.
-fn resolves(at: &Server, service: &str, addresses: &[&str]) -> Result<()> {
-    eventually(&format!("{service} at {addresses:?}"), || {
-        let dug = at.dig(&format!("{service}.service.consul"))?;
-        ensure!(dug.status != "SERVFAIL" && dug.data() == addresses, "{dug:?}");
-        Ok(())
-    })
-}
-
 /// The nodes of a service's instances.
 fn nodes_of(at: &Server, service: &str) -> Result<Value> {
     let rows = at.client().get_json(&format!("/v1/catalog/service/{service}"))?;
@@ -82,11 +73,4 @@ fn is_on(at: &Server, service: &str, nodes: &[&str]) -> Result<()> {
         ensure!(found == json!(nodes), "{found}");
         Ok(())
     })
-}
-
-/// The value of a metric, with its labels.
-fn metric(at: &Server, name: &str) -> Result<u64> {
-    let text = at.client().get("/v1/agent/metrics?format=prometheus")?.text();
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    Ok(value.with_context(|| format!("no {name} in\n{text}"))?.parse()?)
 }

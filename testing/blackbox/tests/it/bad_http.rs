@@ -20,12 +20,6 @@ fn raw(server: &Server, bytes: &[u8]) -> Result<Response> {
     read_response(&mut BufReader::new(stream))
 }
 
-fn still_responds(server: &Server) -> Result<()> {
-    let leader = server.client().timeout(SOON).get("/v1/status/leader")?;
-    ensure!(leader.status == 200, "{leader:?}");
-    Ok(())
-}
-
 #[test]
 fn invalid_json_is_rejected_with_consuls_messages_and_changes_nothing() -> Result<()> {
     let server = Launch::dev().start()?;
@@ -61,7 +55,7 @@ fn invalid_json_is_rejected_with_consuls_messages_and_changes_nothing() -> Resul
     let odd =
         http.put("/v1/catalog/register", b"{\"Node\":\"\xff\xfe\",\"Address\":\"10.0.0.1\"}")?;
     ensure!(matches!(odd.status, 200 | 400), "invalid UTF-8: {} {}", odd.status, odd.text());
-    still_responds(&server)?;
+    server.still_responds()?;
     let after = server.client().get("/v1/catalog/nodes")?.index()?;
     ensure!(after == before || odd.status == 200, "index {before} became {after}");
     Ok(())
@@ -108,13 +102,13 @@ fn wrong_methods_paths_and_heads_are_rejected() -> Result<()> {
     if let Ok(answer) = raw(&server, long.as_bytes()) {
         ensure!(matches!(answer.status, 400 | 431), "4 MiB of head: {}", answer.status);
     }
-    still_responds(&server)
+    server.still_responds()
 }
 
 #[test]
 fn oversized_bodies_are_rejected_and_not_kept_in_memory() -> Result<()> {
     let server = returned_at_once(Launch::dev()).start()?;
-    still_responds(&server)?;
+    server.still_responds()?;
     settles(&server.process, || send_oversized(&server))?;
     ensure!(server.client().get("/v1/kv/huge")?.status == 404, "a refused value was kept");
     Ok(())
@@ -146,7 +140,7 @@ fn send_oversized(server: &Server) -> Result<()> {
                 );
                 ensure!(answer.text().contains(text), "{path} {length}: {}", answer.text());
             }
-            still_responds(server)?;
+            server.still_responds()?;
         }
     }
     let chunked = "PUT /v1/kv/huge HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -177,9 +171,9 @@ fn an_incomplete_request_writes_nothing_and_delays_no_other() -> Result<()> {
         stream.write_all(request.as_bytes())?;
         slow.push(stream);
     }
-    still_responds(&server)?;
+    server.still_responds()?;
     drop(slow);
-    still_responds(&server)?;
+    server.still_responds()?;
     ensure!(server.client().get("/v1/kv/half")?.status == 404, "half a value was written");
     ensure!(
         server.client().get_json("/v1/catalog/node/half")?.is_null(),
@@ -217,7 +211,7 @@ fn blocked_clients_that_disconnect_release_their_resources() -> Result<()> {
             Ok(())
         })
     })?;
-    still_responds(&server)
+    server.still_responds()
 }
 
 #[test]
@@ -235,7 +229,7 @@ fn the_connections_of_one_client_are_limited() -> Result<()> {
         let (_, refused) = query_from_another_address(&server)?;
         ensure!(refused.status == 429 && refused.text().contains(text), "{n}: {refused:?}");
     }
-    still_responds(&server)?; // another client
+    server.still_responds()?; // another client
     drop(held);
     until("connections to be accepted again", SOON, || {
         let (_, answer) = query_from_another_address(&server)?;

@@ -9,6 +9,8 @@ use blackbox::server::Server;
 use blackbox::wait::{SOON, until};
 use serde_json::json;
 
+const BLOCKED: &str = "rutter_http_blocked_queries";
+
 dev_and_durable! {
     a_query_for_a_key_is_woken_by_that_key_only
     a_query_for_a_service_is_woken_by_its_health
@@ -29,10 +31,10 @@ impl Waiter {
         let blocking = format!("{path}{joint}index={index}&wait=60s");
         let mut http = Http::new(server.http).timeout(Duration::from_secs(90));
         let (send, receive) = channel();
-        let before = blocked(server)?;
+        let before = server.metric(BLOCKED)?;
         std::thread::spawn(move || send.send(http.get(&blocking)));
         until("the server to block it", SOON, || {
-            ensure!(blocked(server)? > before, "still {before} blocked queries");
+            ensure!(server.metric(BLOCKED)? > before, "still {before} blocked queries");
             Ok(())
         })?;
         Ok((Waiter(receive), index))
@@ -49,13 +51,6 @@ impl Waiter {
     fn answer(self) -> Result<Response> {
         self.0.recv_timeout(SOON).context("it was not woken")?
     }
-}
-
-/// The server's metric of queries that are blocked now.
-fn blocked(server: &Server) -> Result<u64> {
-    let metrics = server.client().get("/metrics")?.expect_status(200)?.text();
-    let value = metrics.lines().find_map(|line| line.strip_prefix("rutter_http_blocked_queries "));
-    Ok(value.context("no gauge of blocked queries")?.parse()?)
 }
 
 /// Writes that concern none of the waiters. There are a hundred, so that a waiter woken by mistake has time to respond.

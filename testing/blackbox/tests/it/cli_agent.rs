@@ -1,20 +1,14 @@
 //! Commands that query or control an agent: `members`, `info`, `version`, `leave`, `reload` and others.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::{Cli, without_ids};
-use blackbox::server::{Launch, Server};
+use blackbox::commands::{Cli, dev_agent, without_ids};
+use blackbox::server::Launch;
 use blackbox::wait::SOON;
 use serde_json::{Value, json};
 
-fn start() -> Result<(Server, Cli)> {
-    let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
-    Ok((server, cli))
-}
-
 #[test]
 fn members_are_a_table() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let at = server.gossip.to_string();
     let address = format!("{:1$}", "Address", at.len());
     let expected = format!(
@@ -40,7 +34,7 @@ fn members_are_a_table() -> Result<()> {
 
 #[test]
 fn info_prints_groups_of_numbers() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let output = cli.output(&["info"])?;
     let groups: Vec<&str> = output.lines().filter(|l| !l.starts_with('\t')).collect();
     let mut sorted = groups.clone();
@@ -94,7 +88,7 @@ fn a_key_for_gossip_is_32_bytes() -> Result<()> {
 
 #[test]
 fn raft_peers_are_a_table() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let rows = server.client().get_json("/v1/operator/raft/configuration")?;
     let own = &rows["Servers"][0];
     let address = own["Address"].as_str().unwrap_or_default();
@@ -134,7 +128,7 @@ fn reload_reloads_the_configuration() -> Result<()> {
 
 #[test]
 fn leave_ends_the_agent() -> Result<()> {
-    let (mut server, cli) = start()?;
+    let (mut server, cli) = dev_agent()?;
     cli.prints(&["leave"], "Graceful leave complete\n")?;
     let status = server.process.wait_end(SOON)?;
     ensure!(status.success(), "{status}");
@@ -149,7 +143,7 @@ fn leave_ends_the_agent() -> Result<()> {
 
 #[test]
 fn join_prints_how_many_nodes_were_contacted() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let joined = "Successfully joined cluster by contacting 1 nodes.\n";
     cli.prints(&["join", "127.0.0.1"], joined)?;
     cli.prints(&["join", &server.gossip.to_string()], joined)?;
@@ -169,7 +163,7 @@ fn join_prints_how_many_nodes_were_contacted() -> Result<()> {
 
 #[test]
 fn a_single_server_is_neither_removed_nor_replaced() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let remove = ["operator", "raft", "remove-peer"];
     let removing = |flags: &[&str], why: &str| {
         let words = [&remove, flags].concat();
@@ -192,7 +186,7 @@ fn a_single_server_is_neither_removed_nor_replaced() -> Result<()> {
 
 #[test]
 fn an_event_is_fired_and_its_id_printed() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let output = cli.output(&["event", "-name=deploy", "1.2.3"])?;
     ensure!(without_ids(&output) == "Event ID: <uuid>\n", "{output}");
     let events = server.client().get_json("/v1/event/list?name=deploy")?;

@@ -1,20 +1,13 @@
 //! The commands `catalog`, `services` and `maint`.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::{Cli, without_ids};
-use blackbox::server::{Launch, Server};
+use blackbox::commands::{dev_agent, without_ids};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
-fn start() -> Result<(Server, Cli)> {
-    let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
-    Ok((server, cli))
-}
-
 #[test]
 fn datacenters_are_listed_one_a_line() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.prints(&["catalog", "datacenters"], "dc1\n")?;
     cli.prints(&["catalog", "datacenters", "-format=json"], "[\n    \"dc1\"\n]\n")?;
     cli.fails(&["catalog", "datacenters", "x"], 1, "Too many arguments (expected 0, got 1)\n")?;
@@ -23,7 +16,7 @@ fn datacenters_are_listed_one_a_line() -> Result<()> {
 
 #[test]
 fn nodes_are_a_table() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let own = server.client().get_json("/v1/agent/self")?;
     let id = own["Config"]["NodeID"].as_str().unwrap_or_default().to_owned();
     let body = json!({ "Node": "other", "Address": "10.0.0.7", "NodeMeta": { "rack": "r1" },
@@ -53,7 +46,7 @@ fn nodes_are_a_table() -> Result<()> {
 
 #[test]
 fn services_are_listed_with_their_tags() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let body = json!({ "Node": "other", "Address": "10.0.0.7", "NodeMeta": { "rack": "r1" },
                        "Service": { "Service": "web", "Tags": ["v2", "v1"] } });
     server.client().put_ok("/v1/catalog/register", body.to_string())?;
@@ -70,7 +63,7 @@ fn services_are_listed_with_their_tags() -> Result<()> {
 
 #[test]
 fn services_are_registered_by_flags_and_by_files() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let words = [
         "services",
         "register",
@@ -133,7 +126,7 @@ fn services_are_registered_by_flags_and_by_files() -> Result<()> {
 
 #[test]
 fn maintenance_is_enabled_shown_and_disabled() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["services", "register", "-name=web"])?;
     cli.prints(&["maint"], "")?;
     cli.prints(&["maint", "-enable", "-reason=disk"], "Node maintenance is now enabled\n")?;
@@ -158,7 +151,7 @@ fn maintenance_is_enabled_shown_and_disabled() -> Result<()> {
 
 #[test]
 fn a_service_registered_by_a_command_is_found() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["services", "register", "-name=web", "-port=80"])?;
     until("web in DNS", SOON, || {
         ensure!(server.dig("web.service.consul SRV")?.answer.len() == 1, "not yet");

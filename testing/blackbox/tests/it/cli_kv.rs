@@ -1,20 +1,14 @@
 //! The command `kv`: all of Consul's messages and exit codes.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
+use blackbox::commands::{Cli, dev_agent};
 use blackbox::relay::Relay;
-use blackbox::server::{Launch, Server};
+use blackbox::server::Launch;
 use serde_json::{Value, json};
-
-fn start() -> Result<(Server, Cli)> {
-    let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
-    Ok((server, cli))
-}
 
 #[test]
 fn a_value_is_written_and_read_unchanged() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.prints(&["kv", "put", "a/b", "some value"], "Success! Data written to: a/b\n")?;
     cli.prints(&["kv", "get", "a/b"], "some value\n")?;
     cli.prints(&["kv", "get", "/a/b"], "some value\n")?;
@@ -44,7 +38,7 @@ fn a_value_is_written_and_read_unchanged() -> Result<()> {
 
 #[test]
 fn failed_reads_and_writes_have_consuls_messages() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.fails(&["kv", "get", "none"], 1, "Error! No key exists at: none\n")?;
     cli.fails(&["kv", "get"], 1, "Error! Missing KEY argument\n")?;
     cli.fails(&["kv", "get", "a", "b"], 1, "Too many arguments (expected 1, got 2)\n")?;
@@ -69,7 +63,7 @@ fn failed_reads_and_writes_have_consuls_messages() -> Result<()> {
 
 #[test]
 fn a_prefix_is_listed_with_or_without_values() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     for (key, value) in [("a/b/c", "1"), ("a/b/d", "2"), ("a/e", "3"), ("f", "4")] {
         cli.output(&["kv", "put", key, value])?;
     }
@@ -90,7 +84,7 @@ fn a_prefix_is_listed_with_or_without_values() -> Result<()> {
 
 #[test]
 fn detailed_prints_all_fields_of_a_key() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["kv", "put", "-flags=42", "a", "value"])?;
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
     let (created, modified) = (&row["CreateIndex"], &row["ModifyIndex"]);
@@ -104,7 +98,7 @@ fn detailed_prints_all_fields_of_a_key() -> Result<()> {
 
 #[test]
 fn a_key_is_written_and_removed_only_at_the_given_index() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["kv", "put", "a", "1"])?;
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
     let index = format!("-modify-index={}", row["ModifyIndex"]);
@@ -122,7 +116,7 @@ fn a_key_is_written_and_removed_only_at_the_given_index() -> Result<()> {
 
 #[test]
 fn keys_are_removed_one_by_one_or_below_a_prefix() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     for key in ["a", "ab", "b"] {
         cli.output(&["kv", "put", key, "x"])?;
     }
@@ -151,7 +145,7 @@ fn keys_are_removed_one_by_one_or_below_a_prefix() -> Result<()> {
 
 #[test]
 fn a_lock_is_acquired_and_released_by_its_session() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let session = server.client().put_ok("/v1/session/create", "{}")?;
     let id = session.json()?["ID"].as_str().unwrap_or_default().to_owned();
     let session = format!("-session={id}");
@@ -170,7 +164,7 @@ fn a_lock_is_acquired_and_released_by_its_session() -> Result<()> {
 
 #[test]
 fn exported_keys_are_imported() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.prints(&["kv", "export"], "[]\n")?;
     cli.output(&["kv", "put", "-flags=7", "a/b", "one"])?;
     cli.output(&["kv", "put", "a/c", ""])?;
@@ -198,7 +192,7 @@ fn exported_keys_are_imported() -> Result<()> {
 
 #[test]
 fn a_response_of_the_api_and_a_file_in_utf_16_are_imported() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["kv", "put", "-flags=7", "a/Öl", "one"])?;
     cli.output(&["kv", "put", "a/empty"])?;
     let rows = server.client().get("/v1/kv/a/?recurse")?.text();
@@ -223,7 +217,7 @@ fn list(keys: impl Iterator<Item = usize>) -> String {
 
 #[test]
 fn many_keys_are_imported_in_few_requests() -> Result<()> {
-    let (server, _) = start()?;
+    let (server, _) = dev_agent()?;
     let relay = Relay::start(server.http)?;
     let ran = Cli::of(relay.addr).run_with(&["kv", "import", "-"], &list(0..1000))?;
     let lines: Vec<String> = (0..1000).map(|n| format!("Imported: k/{n:04}\n")).collect();
@@ -261,7 +255,7 @@ fn keys_too_large_for_a_transaction_are_imported_one_by_one() -> Result<()> {
 
 #[test]
 fn a_failed_import_reports_which_keys_were_written() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let long = "AAAA".repeat(200 << 10);
     let row = |key: &str, value: &str| json!({ "key": key, "value": value });
     let rows = json!([row("a", "dg=="), row("b", "dg=="), row("c", &long), row("d", "dg==")]);

@@ -3,19 +3,13 @@
 use std::process::{Child, Stdio};
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
+use blackbox::commands::{Cli, dev_agent};
 use blackbox::relay::Relay;
-use blackbox::server::{Launch, Server};
+use blackbox::server::{Server, is_running};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
-
-fn start() -> Result<(Server, Cli)> {
-    let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
-    Ok((server, cli))
-}
 
 fn keys(server: &Server, prefix: &str) -> Result<Value> {
     let answer = server.client().get(&format!("/v1/kv/{prefix}?keys"))?;
@@ -60,7 +54,7 @@ fn appears(path: &std::path::Path) -> Result<()> {
 
 #[test]
 fn a_program_runs_with_the_lock_and_leaves_nothing_behind() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let output = cli.output(&["lock", "a/b", "echo held=$CONSUL_LOCK_HELD"])?;
     ensure!(output == "held=true\n", "{output}");
     let output = cli.output(&["lock", "-shell=false", "a/b", "echo", "-n", "$HOME"])?;
@@ -79,7 +73,7 @@ fn a_program_runs_with_the_lock_and_leaves_nothing_behind() -> Result<()> {
 
 #[test]
 fn the_exit_code_is_the_programs_only_with_its_flag() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let complaint = "Error running handler: exit status 3\n";
     cli.fails(&["lock", "a", "exit 3"], 0, complaint)?;
     cli.fails(&["lock", "-child-exit-code", "a", "exit 3"], 2, complaint)?;
@@ -98,7 +92,7 @@ fn the_exit_code_is_the_programs_only_with_its_flag() -> Result<()> {
 
 #[test]
 fn a_second_holder_waits_or_gives_up() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
     let (held, go) = (dir.path().join("held"), dir.path().join("go"));
     let wait =
@@ -133,7 +127,7 @@ fn a_second_holder_waits_or_gives_up() -> Result<()> {
 
 #[test]
 fn a_semaphore_has_as_many_holders_as_requested() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
     let go = dir.path().join("go");
     let wait = |n: &str| {
@@ -158,7 +152,7 @@ fn a_semaphore_has_as_many_holders_as_requested() -> Result<()> {
 
 #[test]
 fn a_lost_lock_ends_the_program() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
     let (held, ended) = (dir.path().join("held"), dir.path().join("ended"));
     let program = format!(
@@ -186,7 +180,7 @@ fn a_lost_lock_ends_the_program() -> Result<()> {
 
 #[test]
 fn a_lost_agent_ends_the_program() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
     let (held, ended) = (dir.path().join("held"), dir.path().join("ended"));
     let program = format!(
@@ -204,7 +198,7 @@ fn a_lost_agent_ends_the_program() -> Result<()> {
 
 #[test]
 fn a_program_that_ignores_term_is_killed() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let dir = tempfile::tempdir()?;
     let held = dir.path().join("held");
     let program =
@@ -234,8 +228,7 @@ fn ends_while_held(server: &Server, dir: &std::path::Path) -> Result<()> {
     ensure!(ids.len() == 2, "{ids:?}");
     let limit = 3 * SOON;
     until("the end of the program", limit, || {
-        let lives = |id: &&i32| kill(Pid::from_raw(**id), None).is_ok() && !is_zombie(**id);
-        let left: Vec<&i32> = ids.iter().filter(lives).collect();
+        let left: Vec<&i32> = ids.iter().filter(|id| is_running(id)).collect();
         ensure!(left.is_empty(), "{left:?} live");
         Ok(())
     })?;
@@ -244,14 +237,9 @@ fn ends_while_held(server: &Server, dir: &std::path::Path) -> Result<()> {
     Ok(())
 }
 
-fn is_zombie(id: i32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
-    stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('Z'))
-}
-
 #[test]
 fn a_disconnected_holder_ends_its_program_before_the_lock_is_free() -> Result<()> {
-    let (server, _) = start()?;
+    let (server, _) = dev_agent()?;
     let relay = Relay::start(server.http)?;
     let dir = tempfile::tempdir()?;
     let mut running = Running::start(&Cli::of(relay.addr), &["lock", "a", &stubborn(dir.path())])?;
@@ -264,7 +252,7 @@ fn a_disconnected_holder_ends_its_program_before_the_lock_is_free() -> Result<()
 
 #[test]
 fn a_lock_command_that_is_stopped_or_killed_leaves_no_program_behind() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     for signal in [Signal::SIGKILL, Signal::SIGSTOP] {
         let dir = tempfile::tempdir()?;
         server.client().delete("/v1/kv/a/.lock")?;

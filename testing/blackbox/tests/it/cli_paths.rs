@@ -1,8 +1,7 @@
 //! Commands accept ids and keys with any characters.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::commands::{Cli, Recorder};
-use blackbox::server::{Launch, Server};
+use blackbox::commands::{Cli, Recorder, dev_agent};
 use serde_json::{Value, json};
 
 /// Ids and keys with characters that are special in paths and URLs.
@@ -21,15 +20,9 @@ const ODD: [&str; 12] = [
     "two\nlines",
 ];
 
-fn start() -> Result<(Server, Cli)> {
-    let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
-    Ok((server, cli))
-}
-
 #[test]
 fn a_service_with_any_id_is_removed() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     for id in ODD {
         let web = json!({ "ID": id, "Name": "web" }).to_string();
         server.client().put_ok("/v1/agent/service/register", web)?;
@@ -46,7 +39,7 @@ fn a_service_with_any_id_is_removed() -> Result<()> {
 
 #[test]
 fn any_key_is_written_read_and_removed() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     for key in ODD.into_iter().filter(|key| !key.contains('\n')) {
         // A leading slash on the command line is ignored.
         let typed = format!("/{key}");
@@ -62,7 +55,7 @@ fn any_key_is_written_read_and_removed() -> Result<()> {
 
 #[test]
 fn any_key_is_exported_and_imported() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let keys: Vec<&str> = ODD.into_iter().filter(|key| !key.contains('\n')).collect();
     let rows: Vec<Value> = keys.iter().map(|key| json!({ "key": key, "value": "dg==" })).collect();
     let ran = cli.run_with(&["kv", "import", "-"], &Value::from(rows).to_string())?;

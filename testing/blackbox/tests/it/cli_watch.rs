@@ -5,16 +5,10 @@ use std::process::{Child, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
-use blackbox::commands::Cli;
-use blackbox::server::{Launch, Server};
+use blackbox::commands::{Cli, dev_agent};
+use blackbox::server::Launch;
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
-
-fn start() -> Result<(Server, Cli)> {
-    let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
-    Ok((server, cli))
-}
 
 fn seen(cli: &Cli, words: &[&str]) -> Result<Value> {
     let output = cli.output(&[&["watch"], words].concat())?;
@@ -66,7 +60,7 @@ fn lines(file: &Path) -> Vec<String> {
 
 #[test]
 fn each_type_is_shown_once() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["kv", "put", "a/b", "x"])?;
     cli.output(&["services", "register", "-name=web", "-port=80", "-tag=v1"])?;
     until("web in the catalog", SOON, || {
@@ -126,7 +120,7 @@ fn a_missing_flag_has_consuls_message() -> Result<()> {
 
 #[test]
 fn a_program_runs_for_the_first_result_and_for_each_change() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let watching = Watching::start(&cli, &["-type=key", "-key=a"])?;
     ensure!(watching.ran(1)?.1 == Value::Null, "a missing key");
     cli.output(&["kv", "put", "a", "1"])?;
@@ -142,7 +136,7 @@ fn a_program_runs_for_the_first_result_and_for_each_change() -> Result<()> {
 
 #[test]
 fn a_program_does_not_run_for_an_equal_result() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let watching = Watching::start(&cli, &["-type=services"])?;
     watching.ran(1)?;
     // The table's index increases, but the list of names stays the same.
@@ -155,7 +149,7 @@ fn a_program_does_not_run_for_an_equal_result() -> Result<()> {
 
 #[test]
 fn a_program_runs_for_new_events_only() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     cli.output(&["event", "-name=deploy", "old"])?;
     let watching = Watching::start(&cli, &["-type=event", "-name=deploy"])?;
     watching.ran(1)?;
@@ -172,7 +166,7 @@ fn a_program_runs_for_new_events_only() -> Result<()> {
 
 #[test]
 fn an_error_of_the_agent_ends_the_watch() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let missing = cli.run(&["watch", "-type=agent_service", "-service-id=none", "true"])?;
     let begins = "Error querying Consul agent: Unexpected response code: 404 (";
     ensure!(missing.code == 1 && missing.err.starts_with(begins), "{missing:?}");
@@ -195,7 +189,7 @@ fn a_watch_with_a_program_continues_after_a_restart_of_the_agent() -> Result<()>
 
 #[test]
 fn a_program_that_fails_ends_the_watch() -> Result<()> {
-    let (server, cli) = start()?;
+    let (server, cli) = dev_agent()?;
     let words = ["watch", "-type=nodes", "-shell=false", "sh", "-c", "exit 4"];
     cli.fails(&words, 1, "Error executing handler: exit status 4\n")?;
     let ran = cli.run(&["watch", "-type=nodes", "-shell=false", "/no/such/program"])?;

@@ -49,22 +49,17 @@ struct Alive {
     index_of_deleted: u64,
 }
 
-fn session(http: &mut Http, body: &serde_json::Value) -> Result<String> {
-    let made = http.put_ok("/v1/session/create", body.to_string())?.json()?;
-    Ok(made["ID"].as_str().context("an id")?.to_owned())
-}
-
 impl Alive {
     fn begin(server: &Server) -> Result<Alive> {
         let mut http = server.client();
         let check = json!({ "Name": "beat", "TTL": "30s", "Status": "passing" });
         http.put_ok("/v1/agent/check/register", check.to_string())?;
-        let alive = session(&mut http, &json!({ "TTL": "30s", "NodeChecks": [] }))?;
+        let alive = http.create_session(&json!({ "TTL": "30s", "NodeChecks": [] }))?;
         http.put_ok(&format!("/v1/kv/held?acquire={alive}"), "x")?;
         http.put_ok("/v1/kv/deleted/a", "x")?;
         http.delete("/v1/kv/deleted/a")?.expect_status(200)?;
         let delay = format!("{}s", LOCK_DELAY.as_secs());
-        let gone = session(&mut http, &json!({ "LockDelay": delay, "NodeChecks": [] }))?;
+        let gone = http.create_session(&json!({ "LockDelay": delay, "NodeChecks": [] }))?;
         http.put_ok(&format!("/v1/kv/delayed?acquire={gone}"), "x")?;
         let delayed = Instant::now();
         http.put_ok(&format!("/v1/session/destroy/{gone}"), "")?;
@@ -171,7 +166,7 @@ fn what_is_not_renewed_expires(server: &Server, alive: &Alive) -> Result<()> {
         ensure!(held[0]["Session"].is_null(), "{held}");
         Ok(())
     })?;
-    let next = session(&mut http, &json!({ "NodeChecks": [] }))?;
+    let next = http.create_session(&json!({ "NodeChecks": [] }))?;
     until("the lock-delay to end", EXPIRED, || {
         let path = format!("/v1/kv/delayed?acquire={next}");
         ensure!(http.put_ok(&path, "z")?.text().trim() == "true", "{:?}", alive.delayed.elapsed());

@@ -2,11 +2,10 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::commands::Cli;
-use blackbox::server::Launch;
+use blackbox::server::{Launch, is_running};
 use blackbox::wait::{SOON, until, until_true};
 use serde_json::{Value, json};
 
@@ -30,11 +29,6 @@ fn last_has(launch: &Launch, file: &str, text: &str) -> Result<Vec<String>> {
 
 fn configure(launch: &Launch, watches: &[&Value]) -> Result<()> {
     Ok(std::fs::write(launch.dir().join("config.json"), json!({ "watches": watches }).to_string())?)
-}
-
-fn is_running(pid: &str) -> bool {
-    let stat = std::fs::read_to_string(Path::new("/proc").join(pid).join("stat"));
-    stat.is_ok_and(|stat| !stat.contains(") Z "))
 }
 
 #[test]

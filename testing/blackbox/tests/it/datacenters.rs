@@ -17,16 +17,6 @@ fn site(name: &str, node: &str) -> Launch {
     Launch::durable().args(&["-datacenter", name, "-node", node, FAST])
 }
 
-/// The address of a server for other datacenters.
-fn wan(server: &Server) -> String {
-    let output = server.process.output();
-    output
-        .split_whitespace()
-        .find_map(|word| word.strip_prefix("wan="))
-        .unwrap_or_default()
-        .to_owned()
-}
-
 /// Waits until an agent knows these datacenters, in any order.
 fn knows(at: &Server, names: &[&str]) -> Result<()> {
     eventually(&format!("the datacenters {names:?}"), || {

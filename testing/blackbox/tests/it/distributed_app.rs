@@ -36,14 +36,6 @@ fn element(host: &Host, name: &str, env: &[(&str, &str)]) -> Result<Process> {
     launch.under(&host.enter()).spawn()
 }
 
-fn registered(element: &Process) -> Result<()> {
-    until("the element's registration", SOON, || {
-        let output = element.output();
-        ensure!(output.contains(REGISTERED), "{output}");
-        Ok(())
-    })
-}
-
 /// The client's output on a host whose resolver queries host1.
 fn client(host: &Host, words: &[&str]) -> Result<String> {
     let client = workspace().join("examples/distributed_app/distributed_client.py");
@@ -103,8 +95,8 @@ fn elements_under_uwsgi_register_themselves_and_the_client_finds_them() -> Resul
         .args(&["-bind=10.0.77.22", "-client=0.0.0.0", "-dns-port=53"])
         .under(&host1.enter());
     let rutter = agent.spawn()?;
-    registered(&server1)?;
-    registered(&server2)?;
+    server1.wait_for_output(&[REGISTERED])?;
+    server2.wait_for_output(&[REGISTERED])?;
     let both = |resolved: &str| {
         lines("server1", 2001, "10.0.77.22", resolved, "server1 on port 2001 of host1")
             + &lines("server2", 2002, "10.0.77.22", resolved, "server2 on port 2002 of host1")
@@ -121,7 +113,7 @@ fn elements_under_uwsgi_register_themselves_and_the_client_finds_them() -> Resul
         ("CONSUL_SERVICE_ADDRESS", "10.0.77.16"),
     ];
     let mut server3 = element(&host2, "server1", &elsewhere)?;
-    registered(&server3)?;
+    server3.wait_for_output(&[REGISTERED])?;
     let third = |resolved: &str| {
         lines("server3", 2001, "10.0.77.16", resolved, "server1 on port 2001 of host2")
     };

@@ -9,7 +9,6 @@ mod marathon_lb;
 mod servicerouter;
 
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,7 +18,6 @@ use blackbox::binary::rutter;
 use blackbox::server::Launch;
 use blackbox::tools::find;
 use fakes::{Marathon, fixtures};
-use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrIn};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -127,13 +125,6 @@ fn web(port: u16) -> Value {
     app("/web", 10000, json!({}), &[([127, 0, 0, 1], port).into()])
 }
 
-/// An address that refuses connections for as long as its socket exists.
-fn away() -> Result<(String, OwnedFd)> {
-    let own = socket::socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)?;
-    socket::bind(own.as_raw_fd(), &SockaddrIn::new(127, 0, 0, 1, 0))?;
-    Ok((socket::getsockname::<SockaddrIn>(own.as_raw_fd())?.to_string(), own))
-}
-
 /// The apps of a fixture.
 fn apps_of(case: &str) -> Vec<Value> {
     let recorded = fixtures::json(&format!("haproxy/{case}/marathon-apps.json"));
@@ -146,12 +137,4 @@ fn ends(launch: &Launch, expected: i32) -> Result<String> {
     let (status, output) = (process.wait_end(RUN_LIMIT)?, process.output());
     ensure!(status.code() == Some(expected), "{status}: {output}");
     Ok(output)
-}
-
-/// Requires each part in a text.
-fn has(text: &str, parts: &[&str]) -> Result<()> {
-    parts.iter().try_for_each(|part| {
-        ensure!(text.contains(part), "no {part:?} in:\n{text}");
-        Ok(())
-    })
 }

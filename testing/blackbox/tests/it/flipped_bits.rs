@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::disk::files;
+use blackbox::files::copy_directory;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
@@ -20,15 +21,6 @@ fn complete(server: &Server) -> Result<()> {
             answer.status,
             answer.text()
         );
-    }
-    Ok(())
-}
-
-fn copy(from: &Path, to: &Path) -> Result<()> {
-    for (path, _, _) in files(from)? {
-        let target = to.join(path.strip_prefix(from)?);
-        std::fs::create_dir_all(target.parent().context("a file has a directory")?)?;
-        std::fs::copy(&path, &target)?;
     }
     Ok(())
 }
@@ -71,7 +63,7 @@ fn a_flipped_bit_is_reported_or_harmless() -> Result<()> {
     for round in 0..3 {
         for (path, _, length) in &all {
             let damaged = tempfile::TempDir::with_prefix("rutter-flip-")?;
-            copy(&data, damaged.path())?;
+            copy_directory(&data, damaged.path())?;
             let target = damaged.path().join(path.strip_prefix(&data)?);
             let mut bytes = std::fs::read(&target)?;
             let (at, bit) = (rng.below(*length) as usize, rng.below(8));

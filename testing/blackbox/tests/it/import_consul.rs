@@ -8,6 +8,7 @@ mod switching;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Process, Server};
 use fakes::Consul;
@@ -75,12 +76,6 @@ fn has(mut http: Http, path: &str, pointer: &str, expected: &Value) -> Result<()
 
 fn prints(process: &Process, texts: &[&str]) -> Result<()> {
     eventually("the output", || contains(&process.output(), texts))
-}
-
-fn contains(output: &str, texts: &[&str]) -> Result<()> {
-    let missing = texts.iter().find(|text| !output.contains(**text));
-    ensure!(missing.is_none(), "{missing:?} is not in:\n{output}");
-    Ok(())
 }
 
 /// The registration of an instance of `api` with a check.

@@ -48,19 +48,16 @@ fn keys_are_written_read_listed_and_removed_by_curl(server: &Server) -> Result<(
     Ok(())
 }
 
-fn session(http: &mut Http, body: &serde_json::Value) -> Result<String> {
-    let made = http.put_ok("/v1/session/create", body.to_string())?.json()?;
-    Ok(made["ID"].as_str().unwrap_or_default().to_owned())
-}
-
 fn did(http: &mut Http, path: &str) -> Result<bool> {
     Ok(http.put_ok(path, "")?.text().trim() == "true")
 }
 
 fn a_lock_is_held_by_one_session(server: &Server) -> Result<()> {
     let http = &mut server.client();
-    let (one, two) =
-        (session(http, &json!({ "Name": "one" }))?, session(http, &json!({ "Name": "two" }))?);
+    let (one, two) = (
+        http.create_session(&json!({ "Name": "one" }))?,
+        http.create_session(&json!({ "Name": "two" }))?,
+    );
     ensure!(did(http, &format!("/v1/kv/lock?acquire={one}"))?, "free");
     ensure!(did(http, &format!("/v1/kv/lock?acquire={one}"))?, "again by its holder");
     ensure!(!did(http, &format!("/v1/kv/lock?acquire={two}"))?, "held");
@@ -86,7 +83,7 @@ fn a_lock_is_held_by_one_session(server: &Server) -> Result<()> {
 fn destroying_a_session_releases_or_deletes_its_keys(server: &Server) -> Result<()> {
     let http = &mut server.client();
     for (behaviour, stays) in [("release", true), ("delete", false)] {
-        let id = session(http, &json!({ "Behavior": behaviour, "LockDelay": "0s" }))?;
+        let id = http.create_session(&json!({ "Behavior": behaviour, "LockDelay": "0s" }))?;
         ensure!(did(http, &format!("/v1/kv/{behaviour}?acquire={id}"))?, "acquire");
         ensure!(did(http, &format!("/v1/session/destroy/{id}"))?, "destroy");
         let key = http.get(&format!("/v1/kv/{behaviour}"))?;
@@ -109,8 +106,8 @@ fn a_session_that_is_not_renewed_expires_and_its_lock_is_delayed() -> Result<()>
             "{}",
             refused.text()
         );
-        let short = session(http, &json!({ "TTL": "1s", "LockDelay": "2s" }))?;
-        let next = session(http, &json!({ "LockDelay": "0s" }))?;
+        let short = http.create_session(&json!({ "TTL": "1s", "LockDelay": "2s" }))?;
+        let next = http.create_session(&json!({ "LockDelay": "0s" }))?;
         ensure!(did(http, &format!("/v1/kv/lock?acquire={short}"))?, "acquire");
         ensure!(http.put(&format!("/v1/session/renew/{short}"), "")?.status == 200, "renew");
         until("the session to end", SOON, || {

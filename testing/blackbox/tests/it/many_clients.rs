@@ -12,16 +12,9 @@ use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use serde_json::json;
 
-fn still_responds(server: &Server) -> Result<()> {
-    server.client().timeout(SOON).get("/v1/status/leader")?.expect_status(200).map(drop)
-}
-
 /// The number of requests and connections rejected at a limit so far.
 fn refused(server: &Server, limit: &str) -> Result<u64> {
-    let text = server.client().get("/metrics")?.expect_status(200)?.text();
-    let name = format!("rutter_http_refused_total{{limit=\"{limit}\"}} ");
-    let count = text.lines().find_map(|line| line.strip_prefix(&name));
-    count.with_context(|| format!("no {name}"))?.trim().parse().context("a count")
+    server.metric(&format!("rutter_http_refused_total{{limit=\"{limit}\"}}"))
 }
 
 #[test]
@@ -46,7 +39,7 @@ fn clients_that_do_not_read_long_lists_use_little_memory() -> Result<()> {
         stream.read_exact(&mut status)?;
         ensure!(&status == b"HTTP/1.1 200", "{}", String::from_utf8_lossy(&status));
     }
-    still_responds(&server)?;
+    server.still_responds()?;
     let held = server.process.memory_kib("RssAnon")?.saturating_sub(before);
     ensure!(held <= 128 << 10, "{held} KiB for lists that nobody reads");
     ensure!(refused(&server, "answers")? == 0, "no client is rejected");
@@ -64,7 +57,7 @@ fn thousands_of_connections_do_not_disturb_others() -> Result<()> {
     files::allow_many()?;
     let many = json!({ "limits": { "http_max_conns_per_client": CONNECTIONS } });
     let server = returned_at_once(Launch::dev().config(&many)).start()?;
-    still_responds(&server)?;
+    server.still_responds()?;
     let before = server.process.memory_kib("RssAnon")?;
     let mut open = Vec::new();
     for _ in 0..CONNECTIONS - 10 {
@@ -84,7 +77,7 @@ fn thousands_of_connections_do_not_disturb_others() -> Result<()> {
         };
         stream.write_all(begun)?;
     }
-    still_responds(&server)?;
+    server.still_responds()?;
     let held = server.process.memory_kib("RssAnon")?.saturating_sub(before);
     println!("{held} KiB for {} connections", open.len());
     ensure!(held / (open.len() as u64) <= 64, "{held} KiB for {} connections", open.len());
@@ -92,7 +85,7 @@ fn thousands_of_connections_do_not_disturb_others() -> Result<()> {
     until("their files to be closed", SOON, || {
         let files = std::fs::read_dir(format!("/proc/{}/fd", server.process.pid()))?.count();
         ensure!(files < 200, "{files} files");
-        still_responds(&server)
+        server.still_responds()
     })
 }
 

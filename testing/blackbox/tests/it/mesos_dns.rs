@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
-use blackbox::server::{Launch, Server};
+use blackbox::server::Launch;
 use blackbox::tools::{curl, present};
 use blackbox::wait::{SOON, until};
 use fakes::{Mesos, fixtures};
@@ -15,13 +15,6 @@ use serde_json::{Value, json};
 fn config(master: &Mesos, mut block: Value) -> Value {
     block["http_port"] = json!(0);
     json!({ "source": { "mesos": { "main": { "masters": [master.url()] } } }, "mesos_dns": block })
-}
-
-/// The address of the HTTP API, as the agent printed it.
-fn api(server: &Server) -> Result<SocketAddr> {
-    let output = server.process.output();
-    let word = output.split_whitespace().find_map(|word| word.strip_prefix("mesos_dns="));
-    Ok(word.with_context(|| format!("no port of mesos_dns in {output}"))?.parse()?)
 }
 
 fn get(server: SocketAddr, path: &str) -> Result<Value> {
@@ -69,7 +62,7 @@ fn mesos_dns_clients_find_all_records_of_a_cluster() -> Result<()> {
     }
     let master = Mesos::recorded(3)?;
     let server = Launch::dev().config(&config(&master, json!({ "compat": "all" }))).start()?;
-    let api = api(&server)?;
+    let api = server.address_of("mesos_dns")?;
     let expected = expected();
     until("all records are there", SOON, || {
         let listed = listed(&get(api, "/v1/axfr")?);
@@ -100,7 +93,7 @@ fn a_reload_applies_settings_of_mesos_dns_or_says_that_they_need_a_restart() -> 
     let master = Mesos::recorded(4)?;
     let launch = Launch::dev().config(&config(&master, json!({})));
     let server = launch.start()?;
-    let api = api(&server)?;
+    let api = server.address_of("mesos_dns")?;
     ensure!(get(api, "/v1/axfr")?["TTL"] == 60);
     let change = json!({ "ttl": 5, "domain": "other", "enumeration_on": false });
     std::fs::write(launch.dir().join("config.json"), config(&master, change).to_string())?;

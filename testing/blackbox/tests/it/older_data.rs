@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use blackbox::aws::CloudMap;
+use blackbox::files::copy_directory;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use fakes::{Fault, Marathon, Mesos};
@@ -17,20 +18,6 @@ use serde_json::Value;
 /// The directory with the files of a format.
 pub(crate) fn fixture(format: u32) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../fixtures/data/format-{format}"))
-}
-
-pub(crate) fn copy(from: &Path, to: &Path) -> Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let to = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy(&entry.path(), &to)?;
-        } else {
-            fs::copy(entry.path(), to)?;
-        }
-    }
-    Ok(())
 }
 
 /// Waits until the selected paths have the responses that were recorded with the data of a format.
@@ -57,10 +44,10 @@ fn check_with(format: u32, blocks: &str) -> Result<Server> {
     let kept = fixture(format);
     let launch = Launch::durable();
     let data = launch.dir().join("data");
-    copy(&kept.join("data"), &data)?;
+    copy_directory(&kept.join("data"), &data)?;
     let launch = match kept.join("services.d") {
         listed if listed.exists() => {
-            copy(&listed, &launch.dir().join("services.d"))?;
+            copy_directory(&listed, &launch.dir().join("services.d"))?;
             launch.args(&["-hcl", r#"source "file" "static" { path = "services.d" }"#])
         }
         _ => launch.args(&["-hcl", blocks]),

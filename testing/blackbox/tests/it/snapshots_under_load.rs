@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::http::Http;
 use blackbox::load::Load;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::until;
@@ -15,21 +14,10 @@ const STALL: Duration = Duration::from_secs(15);
 /// Long enough for any disk.
 const LIMIT: Duration = Duration::from_secs(240);
 
-/// The value of a metric of the server.
-fn metric(http: &mut Http, name: &str) -> Result<f64> {
-    let text = http.get("/metrics")?.expect_status(200)?.text();
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.with_context(|| format!("no {name}"))?.trim().parse().context("a number")
-}
-
-fn snapshots(http: &mut Http) -> Result<u64> {
-    Ok(metric(http, "rutter_snapshots_total")? as u64)
-}
-
 /// Small writes during the load, none of which may be delayed, until enough snapshots were taken.
 fn write_beside(server: &Server) -> Result<()> {
     let mut http = server.client().timeout(STALL);
-    let first = snapshots(&mut http)?;
+    let first = server.metric("rutter_snapshots_total")?;
     until("snapshots", LIMIT, || {
         for n in 0..10 {
             // A write that times out is not repeated.
@@ -38,7 +26,7 @@ fn write_beside(server: &Server) -> Result<()> {
                 return Ok(Err(error.context("a small write beside a snapshot")));
             }
         }
-        let taken = snapshots(&mut http)? - first;
+        let taken = server.metric("rutter_snapshots_total")? - first;
         ensure!(taken >= SNAPSHOTS, "{taken} of {SNAPSHOTS}");
         Ok(Ok(()))
     })?

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result};
 use blackbox::binary::workspace;
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Process};
 use blackbox::tools::{find, present};
 use blackbox::wait::{SOON, until};
@@ -50,8 +51,5 @@ fn sees_changes(test: &str, launch: &Launch) -> Result<()> {
 }
 
 fn prints(application: &Process, line: &str, limit: Duration) -> Result<()> {
-    until("the application's output", limit, || {
-        let output = application.output();
-        if output.contains(line) { Ok(()) } else { Err(anyhow!("{line:?} is not in:\n{output}")) }
-    })
+    until("the application's output", limit, || contains(&application.output(), &[line]))
 }

@@ -4,8 +4,6 @@ mod faults;
 mod following;
 mod originals;
 
-use std::path::Path;
-
 use anyhow::{Result, ensure};
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
@@ -17,14 +15,6 @@ fn with_sink(launch: Launch, name: &str, keys: &str) -> Launch {
     let keys =
         format!("destination = {destination:?} wait = \"0s\" reload_interval = \"0s\" {keys}");
     launch.args(&["-hcl", &format!("sink \"template\" {name:?} {{ {keys} }}")])
-}
-
-fn comes_to(file: &Path, expected: &str) -> Result<()> {
-    until(&format!("{} to be {expected:?}", file.display()), SOON, || {
-        let text = std::fs::read_to_string(file)?;
-        ensure!(text == expected, "it is {text:?}");
-        Ok(())
-    })
 }
 
 /// Waits until a sink has a complaint with all these words.

@@ -6,9 +6,8 @@ mod secure;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::commands::Cli;
-use blackbox::server::{Launch, Server};
+use blackbox::server::Launch;
 use blackbox::tools::printed;
-use std::net::SocketAddr;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -65,13 +64,6 @@ impl Authority {
         );
         launch.args(&["-hcl", &format!("tls {{ defaults {{ {files} }} {more} }}")])
     }
-}
-
-/// A port of the line that an agent prints at its start.
-fn port(server: &Server, name: &str) -> Result<SocketAddr> {
-    let (output, name) = (server.process.output(), format!("{name}="));
-    let line = output.lines().find(|line| line.starts_with("ports:")).unwrap_or_default();
-    Ok(line.split_whitespace().find_map(|word| word.strip_prefix(&name)).context(name)?.parse()?)
 }
 
 /// What curl prints for a URL; an error if it fails.

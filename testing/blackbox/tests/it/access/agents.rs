@@ -1,8 +1,9 @@
 //! Client agents enforce the servers' ACLs, also without a configuration of their own and without a server.
 
-use super::{Caller, ROOT, finds, protected, resolves, start};
+use super::{Caller, ROOT, finds, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::resolves;
 use blackbox::server::Launch;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;

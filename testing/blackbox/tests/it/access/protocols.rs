@@ -1,10 +1,11 @@
 //! Protocols without tokens have the rights of a configured one, and follow its changes.
 
-use super::{Caller, ROOT, finds, protected, resolves, start};
+use super::{Caller, ROOT, finds, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::aws::{self, ACCESS_KEY, Clients, CloudMap, SECRET};
 use blackbox::cluster::eventually;
 use blackbox::edge::{CONFIG, Edge, TOOLS};
+use blackbox::expect::resolves;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use serde_json::json;

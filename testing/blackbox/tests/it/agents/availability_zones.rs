@@ -3,11 +3,12 @@
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::expect::resolves;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::present;
 use serde_json::{Value, json};
 
-use super::{client, resolves, started};
+use super::{client, started};
 
 fn config(zone: &str, prefer: &str, enough: u32) -> Value {
     json!({

@@ -3,17 +3,18 @@
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::expect::resolves;
 use blackbox::server::Server;
 use blackbox::tools::present;
 use serde_json::json;
 
-use super::{client, is_on, metric, register, resolves, server, started};
+use super::{client, is_on, register, server, started};
 
 const INSTANCES: &str = r#"rutter_catalog_rows{table="instances"}"#;
 
 fn holds_instances(agent: &Server, count: u64) -> Result<()> {
     eventually(&format!("{count} instances"), || {
-        let held = metric(agent, INSTANCES)?;
+        let held = agent.metric(INSTANCES)?;
         ensure!(held == count, "{held}");
         Ok(())
     })
@@ -32,12 +33,12 @@ fn an_agent_holds_what_is_requested_until_nobody_needs_it() -> Result<()> {
     let forgetful = started(&client("c2", &server).args(&["-hcl", r#"replica_idle_time = "1s""#]))?;
     let full = started(&client("c3", &server).args(&["-hcl", r#"replica = "full""#]))?;
     holds_instances(&full, 4)?;
-    ensure!(metric(&agent, INSTANCES)? == 0);
+    ensure!(agent.metric(INSTANCES)? == 0);
     resolves(&agent, "web", &["10.0.0.1", "10.0.0.2"])?;
-    ensure!(metric(&agent, INSTANCES)? == 2);
+    ensure!(agent.metric(INSTANCES)? == 2);
 
     // Only the rows of the new instance and the service's indexes are sent, and nothing of other services.
-    let received = || metric(&agent, "rutter_replica_rows_received_total");
+    let received = || agent.metric("rutter_replica_rows_received_total");
     let before = received()?;
     register(&server, "db", "10.0.0.4")?;
     register(&server, "web", "10.0.0.5")?;

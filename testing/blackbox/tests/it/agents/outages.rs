@@ -2,13 +2,14 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{Cluster, TOOLS, eventually, three_on_loopback_with};
+use blackbox::expect::resolves;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{present, run};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use super::{QUICK_GOSSIP, client, has_liveness, is_on, register, resolves, server, started};
+use super::{QUICK_GOSSIP, client, has_liveness, is_on, register, server, started};
 
 /// All that `dig` prints for a service.
 fn dig(at: &Server, service: &str) -> Result<String> {

@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use blackbox::cluster::{Cluster, TOOLS, eventually, three_on_loopback_with, while_reading};
+use blackbox::expect::{comes_to, resolves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
@@ -14,26 +15,8 @@ use super::{has, put, register_web, save, while_writing};
 
 const SHORT_TTL: &str = r#"session_ttl_min = "1s""#;
 
-fn resolves(at: &Server, service: &str, addresses: &[&str]) -> Result<()> {
-    eventually(&format!("{service} at {addresses:?}"), || {
-        let dug = at.dig(&format!("{service}.service.consul"))?;
-        ensure!(dug.status != "SERVFAIL" && dug.data() == addresses, "{dug:?}");
-        Ok(())
-    })
-}
-
-fn contains(path: &std::path::Path, text: &str) -> Result<()> {
-    eventually("the rendered file", || {
-        let found = fs::read_to_string(path)?;
-        ensure!(found == text, "{found}");
-        Ok(())
-    })
-}
-
 fn create_session(at: &Server, ttl: &str) -> Result<String> {
-    let body = json!({ "TTL": ttl, "NodeChecks": [] }).to_string();
-    let created = at.client().put_ok("/v1/session/create", body)?.json()?;
-    Ok(created["ID"].as_str().context("no ID")?.to_owned())
+    at.client().create_session(&json!({ "TTL": ttl, "NodeChecks": [] }))
 }
 
 fn has_session(at: &Server, id: &str) -> Result<bool> {
@@ -111,7 +94,7 @@ fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()
     let later = create_session(&agent, "1h")?;
     resolves(&agent, "of-source", &["10.0.0.7"])?;
     nodes.iter().try_for_each(|node| resolves(node, "web", &["10.0.0.2"]))?;
-    contains(&launch.dir().join("colour"), "blue")?;
+    comes_to(&launch.dir().join("colour"), "blue")?;
 
     restore_while_waiting(&agent, &nodes, &archive)?;
     for node in nodes {
@@ -128,7 +111,7 @@ fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()
         let read = node.client().get("/v1/kv/own-write?raw&stale")?.text();
         ensure!(read == node.http.to_string(), "{read}");
     }
-    contains(&launch.dir().join("colour"), "red")?;
+    comes_to(&launch.dir().join("colour"), "red")?;
     eventually("the restored session to expire", || {
         ensure!(!has_session(&agent, &short)?, "it is alive");
         Ok(())

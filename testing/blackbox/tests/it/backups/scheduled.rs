@@ -12,15 +12,9 @@ use blackbox::server::{Launch, Server};
 const LAST_SUCCESS: &str = "rutter_snapshot_scheduled_last_success_timestamp_seconds";
 const FAILURES: &str = "rutter_snapshot_scheduled_failures_total";
 
-fn metric(at: &Server, name: &str) -> Result<u64> {
-    let text = at.client().get("/v1/agent/metrics?format=prometheus")?.text();
-    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    Ok(value.with_context(|| format!("no {name}"))?.parse()?)
-}
-
 fn rises(at: &Server, name: &str, above: u64) -> Result<u64> {
     eventually(name, || {
-        Some(metric(at, name)?).filter(|now| *now > above).context("it is unchanged")
+        Some(at.metric(name)?).filter(|now| *now > above).context("it is unchanged")
     })
 }
 
@@ -44,7 +38,7 @@ fn the_newest_files_are_kept_and_failures_are_counted() -> Result<()> {
     fs::write(&directory, "not a directory")?;
     let server = every("1s")?;
     rises(&server, FAILURES, 0)?;
-    ensure!(metric(&server, LAST_SUCCESS)? == 0);
+    ensure!(server.metric(LAST_SUCCESS)? == 0);
 
     // Those of an earlier cluster, of another node, and of the operator.
     let foreign =

@@ -1,6 +1,6 @@
 //! ACLs, gossip keys and TLS across datacenters.
 
-use super::{knows, site, wan};
+use super::{knows, site};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
@@ -30,7 +30,12 @@ fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<
     let first = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
     let primary = site("dc1", "n1").args(&[acl, &first]).listen()?;
     let secondary = site("dc2", "f1")
-        .args(&[acl, "-retry-interval-wan=200ms", "-retry-join-wan", &wan(&primary)])
+        .args(&[
+            acl,
+            "-retry-interval-wan=200ms",
+            "-retry-join-wan",
+            &primary.address_of("wan")?.to_string(),
+        ])
         .listen()?;
     let (there, here) = (with_token(&primary, ROOT), with_token(&secondary, ROOT));
     eventually("the first copy", || here.output(&["acl", "token", "read", "-self"]))?;
@@ -108,7 +113,9 @@ fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
         launch.args(&["-encrypt", OLD, &tls])
     };
     let one = protect(site("dc1", "n1"), "dc1").start()?;
-    let two = protect(site("dc2", "f1"), "dc2").args(&["-retry-join-wan", &wan(&one)]).start()?;
+    let two = protect(site("dc2", "f1"), "dc2")
+        .args(&["-retry-join-wan", &one.address_of("wan")?.to_string()])
+        .start()?;
     knows(&one, &["dc1", "dc2"])?;
     let cli = Cli::of(one.http);
     let early = cli.run(&["keyring", "-use", NEW])?;
@@ -125,6 +132,9 @@ fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
     ];
     ensure!(parts.iter().all(|part| listed.contains(part)) && !listed.contains(OLD), "{listed}");
     let unprotected = site("dc3", "x1").start()?;
-    ensure!(Cli::of(unprotected.http).run(&["join", "-wan", &wan(&one)])?.code == 1);
+    ensure!(
+        Cli::of(unprotected.http).run(&["join", "-wan", &one.address_of("wan")?.to_string()])?.code
+            == 1
+    );
     knows(&one, &["dc1", "dc2"])
 }

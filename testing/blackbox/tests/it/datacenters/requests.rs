@@ -1,6 +1,6 @@
 //! Requests for another datacenter, at a server and at a client agent.
 
-use super::{instance, knows, reports, resolves, site, wan};
+use super::{instance, knows, reports, resolves, site};
 use anyhow::{Result, ensure};
 use blackbox::clock::WallClock;
 use blackbox::cluster::eventually;
@@ -9,7 +9,7 @@ use blackbox::server::{Launch, Server};
 use serde_json::json;
 
 fn join(from: &Server, to: &Server) -> Result<()> {
-    Cli::of(from.http).output(&["join", "-wan", &wan(to)]).map(drop)
+    Cli::of(from.http).output(&["join", "-wan", &to.address_of("wan")?.to_string()]).map(drop)
 }
 
 /// Every kind of request for dc2, whose server is `far`.
@@ -95,7 +95,10 @@ fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
     }
     resolves(&far, "c1.node.dc1.consul", "127.0.0.1")?;
     ensure!(
-        Cli::of(agent.http).run(&["join", "-wan", &wan(&far)])?.err.contains("Must be a server")
+        Cli::of(agent.http)
+            .run(&["join", "-wan", &far.address_of("wan")?.to_string()])?
+            .err
+            .contains("Must be a server")
     );
 
     far.kill()?;

@@ -5,6 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
 use blackbox::edge::{NGINX2, serves};
+use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::{present, printed, run};
 use blackbox::traffic::{Backend, FOLLOWED, Traffic};
@@ -32,7 +33,7 @@ fn h9_both_scripts_turn_the_running_tasks_into_haproxys_file() -> Result<()> {
                    balance leastconn\n  server web-1 127.0.0.1:31000 check\n";
     ensure!(minimal.starts_with("global\n  daemon\n") && minimal.ends_with(section), "{minimal}");
     let more = ends(&site.program("servicerouter.py", &["-m", &site.marathon.url(), "--dry"])?, 0)?;
-    has(&more, &["  server 127_0_0_1_31000 127.0.0.1:31000\n", "-i web.example\n"])
+    contains(&more, &["  server 127_0_0_1_31000 127.0.0.1:31000\n", "-i web.example\n"])
 }
 
 #[test]
@@ -100,13 +101,13 @@ fn h12_between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result
         // Without a service manager, the bridge reloads only a HAProxy that runs.
         std::fs::remove_file(site.path("etc/init.d/haproxy"))?;
         let refresh = site.program(NAME, &["refresh_system_haproxy", &site.marathon.url()])?;
-        has(&ends(&refresh, 0)?, &["no HAProxy to reload"])?;
+        contains(&ends(&refresh, 0)?, &["no HAProxy to reload"])?;
         run(&["haproxy", "-f", &site.file().to_string_lossy()])?;
         serves(NGINX2, "one")?;
         tasks[0].die();
         until("a server that is down", FOLLOWED, || {
             let page = "http://127.0.0.1:9090/haproxy?stats;csv";
-            has(&run(&["curl", "-s", "-u", "admin:admin", page])?, &[",DOWN,"])
+            contains(&run(&["curl", "-s", "-u", "admin:admin", page])?, &[",DOWN,"])
         })?;
         let traffic = Traffic::start(NGINX2);
         traffic.comes_to(&tasks[1..])?;
@@ -141,7 +142,7 @@ fn h13_the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
         ends(&cron, 0)?;
         let mut logged = [0; 200];
         let length = log.recv(&mut logged)?;
-        has(&String::from_utf8_lossy(&logged[..length]), &[NAME, "Found changes."])?;
+        contains(&String::from_utf8_lossy(&logged[..length]), &[NAME, "Found changes."])?;
         serves(NGINX2, "one")?;
         ends(&cron, 0)?;
         ensure!(site.reloads() == 1);
@@ -170,5 +171,5 @@ fn h13_only_root_can_install_the_bridge() -> Result<()> {
         }
         install = install.under(&words);
     }
-    has(&ends(&install, 1)?, &["only root can install", "nothing has changed"])
+    contains(&ends(&install, 1)?, &["only root can install", "nothing has changed"])
 }

@@ -1,5 +1,7 @@
 //! Bad input and faults: the last good file stays, and the cause is reported.
 
+use blackbox::addresses::ClosedPort;
+use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::{present, run};
 use fakes::Fault;
@@ -25,12 +27,13 @@ fn without_a_readable_marathon_the_last_file_stays() -> Result<()> {
             ("servicerouter.py", &["-m", url]),
             ("haproxy-marathon-bridge", &["refresh_system_haproxy", url]),
         ] {
-            has(&ends(&site.program(name, words)?, 1)?, &["Marathon cannot be read", cause])?;
+            contains(&ends(&site.program(name, words)?, 1)?, &["Marathon cannot be read", cause])?;
             ensure!(site.config()? == good && site.reloads() == 1, "{name} {cause}");
         }
         Ok(())
     };
-    let (away, _socket) = away()?;
+    let closed = ClosedPort::take()?;
+    let away = closed.addr.to_string();
     fails(&away, "refused")?;
     for (fault, cause) in [(Fault::Status(503), "503"), (Fault::Cut { after: 5 }, "/v2/")] {
         site.marathon.http.fault("/v2/", fault);
@@ -55,13 +58,13 @@ fn after_a_reload_that_fails_or_hangs_the_last_file_is_restored() -> Result<()> 
     ] {
         let timeout = if command.contains("sleep") { "--timeout=1" } else { "--timeout=60" };
         let lb = site.marathon_lb(&["--skip-validation", timeout, "--command", command]);
-        has(&ends(&lb, 1)?, &[cause, "the last configuration was restored"])?;
+        contains(&ends(&lb, 1)?, &[cause, "the last configuration was restored"])?;
         ensure!(site.config()? == good);
     }
     // A service that is stopped is started with the new file.
     site.on_reload("exit 1")?;
-    has(&ends(&site.marathon_lb(&["--skip-validation"]), 1)?, &["has the new configuration"])?;
-    has(&site.config()?, &[":31001"])
+    contains(&ends(&site.marathon_lb(&["--skip-validation"]), 1)?, &["has the new configuration"])?;
+    contains(&site.config()?, &[":31001"])
 }
 
 #[test]
@@ -71,7 +74,7 @@ fn a_reload_is_repeated_until_haproxy_has_a_new_process() -> Result<()> {
         run(&["haproxy", "-D", "-f", &site.file().to_string_lossy()])?;
         let lb =
             site.marathon_lb(&["--dont-bind", "--max-reload-retries=2", "--reload-interval=1"]);
-        has(&ends(&lb, 1)?, &["no new process after 2 runs"])?;
+        contains(&ends(&lb, 1)?, &["no new process after 2 runs"])?;
         ensure!(site.config()? == good && site.reloads() == 3);
         Ok(())
     })
@@ -88,18 +91,21 @@ fn what_haproxy_rejects_costs_only_its_app() -> Result<()> {
     let unreadable = app("/typo", 10002, json!({ "HAPROXY_0_PORT": "x" }), &task);
     site.list(&[rejected, unreadable, web(31001)]);
     let whole = site.marathon_lb(&["--dont-bind", "--skip-config-cleanup"]);
-    has(&ends(&whole, 1)?, &["nonsense", "the last one stays"])?;
-    has(&std::fs::read_to_string(whole.dir().join("haproxy_tmp_conf_fail"))?, &["nonsense"])?;
+    contains(&ends(&whole, 1)?, &["nonsense", "the last one stays"])?;
+    contains(&std::fs::read_to_string(whole.dir().join("haproxy_tmp_conf_fail"))?, &["nonsense"])?;
     let lb = site.marathon_lb(&["--dont-bind"]);
     for (name, text, cause) in [
         ("HAPROXY_HEAD", "global\\n  nonsense", "HAProxy rejects it"),
         ("HAPROXY_BACKEND_HEAD", "backend {backend}\\n  balance {typo}", "{typo} is unknown"),
     ] {
-        has(&ends(&lb.clone().env(name, text), 1)?, &[cause])?;
+        contains(&ends(&lb.clone().env(name, text), 1)?, &[cause])?;
     }
     ensure!(site.config()? == good);
     for _ in 0..2 {
-        has(&ends(&lb, 0)?, &["app /bad: HAProxy refuses it", "app /typo: label HAPROXY_0_PORT"])?;
+        contains(
+            &ends(&lb, 0)?,
+            &["app /bad: HAProxy refuses it", "app /typo: label HAPROXY_0_PORT"],
+        )?;
     }
     let text = site.config()?;
     ensure!(
@@ -118,7 +124,7 @@ fn a_file_that_is_a_link_or_a_mount_point_is_written_through() -> Result<()> {
         std::os::unix::fs::symlink("/run/linked.cfg", site.file())?;
         let lb = site.marathon_lb(&["--dont-bind"]);
         ends(&lb, 0)?;
-        has(&std::fs::read_to_string("/run/linked.cfg")?, &[":31000"])?;
+        contains(&std::fs::read_to_string("/run/linked.cfg")?, &[":31000"])?;
         std::fs::remove_file(site.file())?;
         std::fs::write(site.file(), "")?;
         let file = site.file().display().to_string();
@@ -129,7 +135,7 @@ fn a_file_that_is_a_link_or_a_mount_point_is_written_through() -> Result<()> {
         ensure!(good.ends_with(" 127.0.0.1:3\n"), "{good}");
         run(&["mount", "-o", "remount,ro,bind", &file])?;
         site.list(&[web(4)]);
-        has(&ends(&lb, 1)?, &["is not written", "Read-only"])?;
+        contains(&ends(&lb, 1)?, &["is not written", "Read-only"])?;
         ensure!(site.config()? == good && site.reloads() == 2);
         ensure!(std::fs::read_dir(site.path("etc/haproxy"))?.count() == 1);
         Ok(())

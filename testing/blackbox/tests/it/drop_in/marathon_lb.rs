@@ -1,6 +1,8 @@
 //! `marathon_lb.py`: its flags, its files, and its modes.
 
+use blackbox::addresses::ClosedPort;
 use blackbox::edge::{NGINX2, ROUTER, end, serves};
+use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::run;
@@ -51,7 +53,8 @@ fn h15_marathon_lb_gives_all_fixtures_their_meaning() -> Result<()> {
 #[test]
 fn flags_have_the_spellings_of_argparse() -> Result<()> {
     let site = Site::new(&[web(31000)])?;
-    let (url, (away, _socket)) = (site.marathon.url(), away()?);
+    let closed = ClosedPort::take()?;
+    let (url, away) = (site.marathon.url(), closed.addr.to_string());
     let lb = |words: &str| {
         site.program(
             "marathon_lb.py",
@@ -63,7 +66,7 @@ fn flags_have_the_spellings_of_argparse() -> Result<()> {
         "--marathon http://AWAY URL/ --group a --group * -dH",
         "-m http://AWAY -mURL --group external --dr --health --max-reload-retries -1 --lru 5",
     ] {
-        has(&ends(&lb(words)?, 0)?, &["\nbackend web_10000\n"])?;
+        contains(&ends(&lb(words)?, 0)?, &["\nbackend web_10000\n"])?;
     }
     for (words, error) in [
         ("-m URL", "--group is required"),
@@ -74,10 +77,13 @@ fn flags_have_the_spellings_of_argparse() -> Result<()> {
         ("-m zk://AWAY --group a", "no address of Marathon"),
         ("-m URL --group a -c '", "not closed"),
     ] {
-        has(&ends(&lb(words)?, 2)?, &[error])?;
+        contains(&ends(&lb(words)?, 2)?, &[error])?;
     }
     let help = ends(&lb("--longhelp")?, 0)?;
-    has(&help, &["Usage: marathon_lb.py", "--ssl-certs", "`HAPROXY_{n}_VHOST`", "`BACKEND_HEAD`"])?;
+    contains(
+        &help,
+        &["Usage: marathon_lb.py", "--ssl-certs", "`HAPROXY_{n}_VHOST`", "`BACKEND_HEAD`"],
+    )?;
     ensure!(site.reloads() == 0 && !site.file().exists());
     Ok(())
 }
@@ -95,7 +101,7 @@ fn one_run_keeps_the_files_of_marathon_lb() -> Result<()> {
     ensure!(site.reloads() == 3 && site.file().metadata()?.permissions().mode() & 0o777 == 0o755);
     let read = |path: &str| std::fs::read_to_string(site.path(path));
     ensure!(read("hap_cfg.1")? == site.config()? && read("hap_cfg.3").is_err());
-    has(&read("hap_cfg.2")?, &[":31001"])?;
+    contains(&read("hap_cfg.2")?, &[":31001"])?;
     ensure!(read("etc/haproxy/app2backend.map")?.is_empty());
     let format = ["--dry", "--log-format", "%(levelname)s %(name)s %(message)s"];
     let dry = ends(&lb.args(&format), 0)?;
@@ -116,7 +122,7 @@ fn credentials_come_from_flags_files_urls_variables_and_vault() -> Result<()> {
     };
     let vault = Server::start(([127, 0, 0, 1], 0).into(), 1, Box::new(vault))?;
     let lb = site.marathon_lb(&["--dry"]);
-    has(&ends(&lb, 1)?, &["401"])?;
+    contains(&ends(&lb, 1)?, &["401"])?;
     for lb in [
         lb.clone().args(&["--auth-credentials=me:p:w"]),
         lb.clone().args(&[Path::new("--marathon-auth-credential-file"), &site.path("secret")]),
@@ -127,7 +133,7 @@ fn credentials_come_from_flags_files_urls_variables_and_vault() -> Result<()> {
             .env("VAULT_PORT", vault.addr.port().to_string())
             .env("VAULT_PATH", "secret/lb"),
     ] {
-        has(&ends(&lb, 0)?, &["backend web_10000"])?;
+        contains(&ends(&lb, 0)?, &["backend web_10000"])?;
     }
     Ok(())
 }
@@ -143,7 +149,10 @@ fn apps_that_share_a_port_or_host_are_published_and_reported() -> Result<()> {
         app("/stats", 9090, json!({}), &task),
     ])?;
     let output = ends(&site.marathon_lb(&["--dry"]), 0)?;
-    has(&output, &["app /b: port 10000 belongs to app /a", "app /stats: port 9090 belongs to"])?;
+    contains(
+        &output,
+        &["app /b: port 10000 belongs to app /a", "app /stats: port 9090 belongs to"],
+    )?;
     let rule = |app| output.find(&format!("use_backend {app}_10000 if host_")).context("a rule");
     ensure!(rule("b")? < rule("a")? && !output.contains("backend stats_9090"), "{output}");
     Ok(())
@@ -189,7 +198,7 @@ fn with_sse_events_and_signals_update_haproxy() -> Result<()> {
         lb.signal(Signal::SIGUSR1)?;
         until_true("a reload", SOON, || site.reloads() == 3)?;
         until("port 9090", SOON, || {
-            has(&admin("/_haproxy_getconfig")?, &[&tasks[1].addr.to_string()])
+            contains(&admin("/_haproxy_getconfig")?, &[&tasks[1].addr.to_string()])
         })?;
         site.list(&listed(&tasks[0], alive()));
         site.marathon.events().cut_inside(b"event: status_update_event\r\n");
@@ -219,7 +228,7 @@ fn in_the_modes_of_the_image_haproxy_runs_with_its_variables() -> Result<()> {
         let launch = site.program("marathon_lb.py", &words)?.env("POLL_INTERVAL", "0.3");
         let mut lb = launch.clone().env("MESOS_SANDBOX", site.root.path()).spawn()?;
         serves(NGINX2, "one")?;
-        has(
+        contains(
             &run(&["curl", "-sSik", "-H", "Host: web", "https://127.0.0.1"])?,
             &["sandbox", "one"],
         )?;
@@ -241,8 +250,8 @@ fn in_the_modes_of_the_image_haproxy_runs_with_its_variables() -> Result<()> {
         let launch = launch.env("HAPROXY_SSL_CERT", pem.replace('\n', "\\n"));
         let _lb = launch.env("HAPROXY_SSL_CERT7", &pem).spawn()?;
         serves(NGINX2, "two")?;
-        has(&std::fs::read_to_string(site.path("etc/ssl/cert.pem"))?, &[&pem])?;
-        has(
+        contains(&std::fs::read_to_string(site.path("etc/ssl/cert.pem"))?, &[&pem])?;
+        contains(
             &std::fs::read_to_string(site.path("marathon-lb/haproxy.cfg"))?,
             &["/etc/ssl/cert7.pem"],
         )

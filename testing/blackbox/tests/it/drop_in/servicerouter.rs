@@ -4,6 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, Mutex};
 
 use blackbox::edge::{NGINX2, ROUTER, serves};
+use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::run;
@@ -32,9 +33,9 @@ fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
         site.with_haproxy()?;
         let (url, file) = (site.marathon.url(), site.file().display().to_string());
         let router = site.program(NAME, &["--marathon", &url, "--haproxy-config", &file])?;
-        has(&ends(&router, 0)?, &["servicerouter: port not opened", "mesosphere.com.pem"])?;
+        contains(&ends(&router, 0)?, &["servicerouter: port not opened", "mesosphere.com.pem"])?;
         serves(NGINX2, "one")?;
-        has(&site.config()?, &["  bind *:81\n", "  bind *:10000\n  mode tcp\n"])?;
+        contains(&site.config()?, &["  bind *:81\n", "  bind *:10000\n  mode tcp\n"])?;
         ensure!(!site.config()?.contains("other"));
         let written = site.file().metadata()?;
         ends(&router, 0)?;
@@ -44,8 +45,8 @@ fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
         ends(&router, 0)?;
         ensure!(site.reloads() == 2);
         serves(NGINX2, "two")?;
-        has(&ends(&site.program(NAME, &["--help"])?, 0)?, &["--listening", "_VHOST"])?;
-        has(&ends(&site.program(NAME, &[])?, 2)?, &["--marathon/-m is required"])
+        contains(&ends(&site.program(NAME, &["--help"])?, 0)?, &["--listening", "_VHOST"])?;
+        contains(&ends(&site.program(NAME, &[])?, 2)?, &["--marathon/-m is required"])
     })
 }
 
@@ -100,11 +101,14 @@ fn h15_servicerouter_has_sticky_sessions_redirects_tls_and_hosts() -> Result<()>
         let get = |url: &str, header: &str| run(&["curl", "-sSik", "-H", header, url]);
         let cookie = format!("mesosphere_server_id=127_0_0_1_{}", task.addr.port());
         until("the app's own port", SOON, || {
-            has(&get("https://127.0.0.1:10000", "A: b")?, &[&cookie])
+            contains(&get("https://127.0.0.1:10000", "A: b")?, &[&cookie])
         })?;
-        has(&get("http://127.0.0.1", "Host: shop.example")?, &[" 301 ", "https://shop.example/"])?;
-        has(&get("https://127.0.0.1", "Host: shop.example")?, &[" 200 ", "\nshop"])?;
-        has(&get("http://127.0.0.1:81", "X-Marathon-App-Id: /shop")?, &[" 200 ", "\nshop"])?;
+        contains(
+            &get("http://127.0.0.1", "Host: shop.example")?,
+            &[" 301 ", "https://shop.example/"],
+        )?;
+        contains(&get("https://127.0.0.1", "Host: shop.example")?, &[" 200 ", "\nshop"])?;
+        contains(&get("http://127.0.0.1:81", "X-Marathon-App-Id: /shop")?, &[" 200 ", "\nshop"])?;
         for case in
             ["02-vhost-two-hosts", "03-sticky-redirect", "04-ssl-termination", "06-path-proxypass"]
         {
@@ -113,7 +117,7 @@ fn h15_servicerouter_has_sticky_sessions_redirects_tls_and_hosts() -> Result<()>
             ensure!(output.lines().count() == 2, "{case}: {output}");
             let expected = fixtures::json(&format!("haproxy/{case}/expected.json"));
             for backend in expected["backends"].as_object().context("backends")?.keys() {
-                has(&site.config()?, &[&format!("\nbackend {backend}\n")])?;
+                contains(&site.config()?, &[&format!("\nbackend {backend}\n")])?;
             }
         }
         Ok(())
@@ -132,7 +136,7 @@ fn h15_templates_have_servicerouters_names_and_placeholders() -> Result<()> {
     let router = site.program(NAME, &["-m", &site.marathon.url(), "--group=external", "--dry"])?;
     let redirect = "  bind 10.0.0.42:80\n  redirect scheme https if !{ ssl_fc }\n";
     let plain = ends(&router, 0)?;
-    has(&plain, &[redirect, "  server 10_0_0_1_31000 10.0.0.1:31000\n"])?;
+    contains(&plain, &[redirect, "  server 10_0_0_1_31000 10.0.0.1:31000\n"])?;
     ensure!(!plain.contains("httpchk"), "{plain}");
     std::fs::create_dir(router.dir().join("templates"))?;
     for (name, text) in [
@@ -153,5 +157,5 @@ fn h15_templates_have_servicerouters_names_and_placeholders() -> Result<()> {
         "{own}"
     );
     let frontend = "  bind 10.0.0.42:10000 ssl crt /a.pem v4v6\n  bind 10.0.0.42:8080\n";
-    has(&own, &[frontend, "httpchk GET /up\n", ":31000 check fall 4\n"])
+    contains(&own, &[frontend, "httpchk GET /up\n", ":31000 check fall 4\n"])
 }

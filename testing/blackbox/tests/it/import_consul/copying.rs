@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
+use blackbox::expect::contains;
 use blackbox::server::Launch;
 use blackbox::wait::until_true;
 use fakes::Consul;
 use serde_json::{Value, json};
 
-use super::{Move, api, contains, prints};
+use super::{Move, api, prints};
 
 #[test]
 fn a_consul_is_copied_and_a_second_import_writes_nothing() -> Result<()> {

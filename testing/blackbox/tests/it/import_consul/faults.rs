@@ -2,12 +2,13 @@
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
+use blackbox::expect::contains;
 use blackbox::server::Launch;
 use fakes::Fault;
 use fakes::consul::Data;
 use serde_json::{Value, json};
 
-use super::{Move, api, contains, prints};
+use super::{Move, api, prints};
 
 /// The numbers of keys, instances of `web`, queries and config entries in rutter.
 fn sizes(both: &Move) -> Result<Vec<usize>> {

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::server::Launch;
 use fakes::Consul;
 use fakes::consul::FIRST_INDEX;
 use serde_json::{Value, json};
 
-use super::{Move, api, contains, has, prints};
+use super::{Move, api, has, prints};
 
 const END: Duration = Duration::from_secs(60);
 

@@ -6,13 +6,13 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{Cluster, TOOLS, eventually, while_reading};
+use blackbox::files::copy_directory;
 use blackbox::load::Load;
 use blackbox::own_machine::on_own_machine;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
 use super::{has, register_web, write};
-use crate::older_data::copy;
 use crate::power_failures::setting;
 
 /// Waits until the load's clients have made progress.
@@ -93,12 +93,12 @@ fn a_log_that_ends_before_the_snapshot_is_repaired() -> Result<()> {
             let [crashed, other] = cluster.others(cluster.settled()?);
             let (data, earlier) = (cluster.nodes[crashed].data(), tempfile::tempdir()?);
             cluster.nodes[crashed].take().stop()?;
-            copy(&data, earlier.path())?;
+            copy_directory(&data, earlier.path())?;
             cluster.start_all()?;
             let value = write_until_snapshots(cluster)?;
             cluster.nodes[crashed].take().stop()?;
             std::fs::remove_dir_all(data.join("log"))?;
-            copy(&earlier.path().join("log"), &data.join("log"))?;
+            copy_directory(&earlier.path().join("log"), &data.join("log"))?;
             std::fs::copy(earlier.path().join("synced"), data.join("synced"))?;
             cluster.start_all()?;
             // Now the majority needs the repaired log.
@@ -138,12 +138,12 @@ fn a_server_with_an_older_copy_of_its_data_catches_up() -> Result<()> {
             let [restored, other] = cluster.others(cluster.settled()?);
             let (data, backup) = (cluster.nodes[restored].data(), tempfile::tempdir()?);
             cluster.nodes[restored].take().stop()?;
-            copy(&data, backup.path())?;
+            copy_directory(&data, backup.path())?;
             cluster.start_all()?;
             write(&cluster.nodes[other], "later", "1")?;
             cluster.settled()?;
             cluster.nodes[restored].wipe()?;
-            copy(backup.path(), &cluster.nodes[restored].data())?;
+            copy_directory(backup.path(), &cluster.nodes[restored].data())?;
             cluster.start_all()?;
             has(&cluster.nodes[restored], "later", "1")
         })

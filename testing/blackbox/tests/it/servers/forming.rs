@@ -3,10 +3,11 @@
 use anyhow::{Result, ensure};
 use blackbox::binary::rutter;
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
+use blackbox::files::copy_directory;
 use blackbox::own_machine::on_own_machine;
 
 use super::{has, has_no_leader, register_web, write};
-use crate::older_data::{copy, fixture, is_served};
+use crate::older_data::{fixture, is_served};
 
 const JOIN: &str = "-join=10.0.77.1";
 
@@ -153,7 +154,7 @@ fn data_of_the_first_release_grows_to_three_servers_once_that_is_allowed() -> Re
                 ensure!(identity.contains(&format!("\nformat {format}\n")), "{identity}");
                 Ok(())
             };
-            copy(&fixture(1).join("data"), &data)?;
+            copy_directory(&fixture(1).join("data"), &data)?;
             cluster.nodes[0].start_with(&["-bootstrap-expect=1"])?;
             for node in &mut cluster.nodes[1..] {
                 node.start_with(&[JOIN, "-retry-interval=200ms"])?;

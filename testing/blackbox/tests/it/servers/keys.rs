@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
+use blackbox::expect::replicates;
 use blackbox::golang;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, printed};
@@ -26,15 +27,6 @@ fn agent(name: &str, server: &Server) -> Launch {
         "-retry-join",
         &server.gossip.to_string(),
     ])
-}
-
-/// Waits until a write at one agent is read at the other.
-fn works(one: &Server, other: &Server, value: &str) -> Result<()> {
-    eventually("a write and its read", || {
-        one.client().put_ok("/v1/kv/key", value)?;
-        ensure!(other.client().get("/v1/kv/key?raw")?.text() == value, "another value");
-        Ok(())
-    })
 }
 
 /// Waits until so many members are alive and have exactly these keys.
@@ -67,7 +59,7 @@ fn consuls_clients_replace_the_key_of_servers_and_agents() -> Result<()> {
         program.env_remove("CONSUL_HTTP_ADDR").env_remove("CONSUL_HTTP_TOKEN");
         let output = printed(program)?;
         ensure!(output.ends_with("walked through\n"), "it ended early:\n{output}");
-        works(&client, &follower, new)?;
+        replicates(&client, &follower, new)?;
     }
     Ok(())
 }
@@ -90,7 +82,7 @@ fn an_agent_that_was_down_catches_up_and_keeps_the_new_key() -> Result<()> {
     }
     let client = launch.listen()?;
     have(&server, 2, &[OLD, NEW])?;
-    works(&client, &server, "caught up")?;
+    replicates(&client, &server, "caught up")?;
     let file = std::fs::read_to_string(launch.dir().join("data/serf/local.keyring"))?;
     ensure!(file == format!(r#"["{NEW}","{OLD}"]"#), "{file}");
 
@@ -98,7 +90,7 @@ fn an_agent_that_was_down_catches_up_and_keeps_the_new_key() -> Result<()> {
     kill(client)?;
     let client = launch.listen()?;
     have(&client, 2, &[NEW])?;
-    works(&client, &server, "restarted with the old flag")?;
+    replicates(&client, &server, "restarted with the old flag")?;
 
     let late = agent("c2", &server).listen()?;
     late.process.wait_for_output(&["gossip keys (-encrypt) of both nodes differ"]).map(drop)

@@ -2,9 +2,10 @@
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
+use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 
-use super::{comes_to, complains, converge, put, with_sink};
+use super::{complains, converge, put, with_sink};
 
 const VALUE: &str = r#"contents = "{{ keyOrDefault `a` `1` }}""#;
 

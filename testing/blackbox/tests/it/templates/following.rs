@@ -4,10 +4,11 @@ use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
+use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 use blackbox::wait::{SOON, until};
 
-use super::{comes_to, complains, converge, put, register, status, with_sink};
+use super::{complains, converge, put, register, status, with_sink};
 
 #[test]
 fn a_file_follows_the_service_that_a_key_names() -> Result<()> {

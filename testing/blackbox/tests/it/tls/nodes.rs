@@ -1,9 +1,10 @@
 //! TLS between servers and agents, with certificates in files and from `auto_encrypt`.
 
-use super::{Authority, curl, port};
+use super::{Authority, curl};
 use anyhow::{Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
+use blackbox::expect::replicates;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::present;
 use std::os::unix::fs::PermissionsExt;
@@ -21,16 +22,6 @@ fn agent(name: &str, server: &Server) -> Launch {
     ])
 }
 
-/// Waits until a write at one agent is read at the other.
-fn works(one: &Server, other: &Server, value: &str) -> Result<()> {
-    let result = eventually("a write and its read", || {
-        one.client().put_ok("/v1/kv/key", value)?;
-        ensure!(other.client().get("/v1/kv/key?raw")?.text() == value, "another value");
-        Ok(())
-    });
-    result.map_err(|error| error.context(one.process.output() + &other.process.output()))
-}
-
 #[test]
 fn only_nodes_with_a_certificate_of_the_authority_join() -> Result<()> {
     let (authority, other) = (Authority::new()?, Authority::new()?);
@@ -38,7 +29,7 @@ fn only_nodes_with_a_certificate_of_the_authority_join() -> Result<()> {
     let [leader, follower, _third] =
         three_on_loopback_with(|launch| authority.configure(launch, &pair, STRICT))?;
     let accepted = authority.configure(agent("c1", &leader), &client, STRICT).listen()?;
-    works(&accepted, &follower, "with TLS")?;
+    replicates(&accepted, &follower, "with TLS")?;
 
     let stranger = other.issue(&["-client"])?;
     let trusting = format!("-hcl=ca_file = {:?} verify_outgoing = true", authority.file());
@@ -88,7 +79,7 @@ fn an_agent_without_a_certificate_is_reached_by_the_gossip_key() -> Result<()> {
         .start()?;
     let trusting = format!("-hcl=ca_file = {:?} verify_server_hostname = true", authority.file());
     let client = agent("c1", &server).args(&KEY).args(&[trusting]).listen()?;
-    works(&client, &server, "no certificate")?;
+    replicates(&client, &server, "no certificate")?;
     ensure!(Cli::of(server.http).output(&["keyring", "-list"])?.contains("[2/2]"));
     Ok(())
 }
@@ -109,7 +100,7 @@ fn auto_encrypt_gives_an_agent_a_certificate_and_one_of_each_new_root() -> Resul
     let (file, roots) = (launch.dir().join("data/tls/node.json"), authority.path("roots.pem"));
     // Verified by the active root alone.
     let serves = |client: &Server| {
-        let https = port(client, "https")?.port();
+        let https = client.address_of("https")?.port();
         eventually("HTTPS with the issued certificate", || {
             let listed = server.client().get_json("/v1/connect/ca/roots")?;
             let active = listed["Roots"]
@@ -129,12 +120,12 @@ fn auto_encrypt_gives_an_agent_a_certificate_and_one_of_each_new_root() -> Resul
         })
     };
     let client = launch.listen()?;
-    works(&client, &server, "first")?;
+    replicates(&client, &server, "first")?;
     serves(&client)?;
     ensure!(std::fs::metadata(&file)?.permissions().mode() & 0o777 == 0o600);
     Cli::of(server.http).output(&["connect", "ca", "rotate"])?;
     serves(&client)?;
-    works(&client, &server, "rotated")?;
+    replicates(&client, &server, "rotated")?;
     client.kill()?;
-    works(&launch.listen()?, &server, "restarted")
+    replicates(&launch.listen()?, &server, "restarted")
 }

@@ -1,6 +1,6 @@
 //! HTTPS, DNS over TLS and the dialects, with curl, dig, Python and the command line.
 
-use super::{Authority, Pair, curl, does_not_start, port};
+use super::{Authority, Pair, curl, does_not_start};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
@@ -16,14 +16,7 @@ fn with_https(authority: &Authority, pair: &Pair, more: &str) -> Launch {
 }
 
 fn url(server: &Server, path: &str) -> Result<String> {
-    Ok(format!("https://{}{path}", port(server, "https")?))
-}
-
-fn metric(server: &Server, name: &str) -> Result<u64> {
-    let text = server.client().get("/metrics")?.text();
-    let line =
-        text.lines().find(|line| line.starts_with(name)).with_context(|| format!("no {name}"))?;
-    Ok(line.rsplit(' ').next().unwrap_or_default().parse()?)
+    Ok(format!("https://{}{path}", server.address_of("https")?))
 }
 
 #[test]
@@ -37,7 +30,7 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
     let server = launch
         .args(&["-hcl", "ports { dns_tls = 0 } mesos_dns { http_port = 0 } cloud_map { port = 0 }"])
         .start()?;
-    let (https, trusted) = (port(&server, "https")?, ["--cacert", &ca]);
+    let (https, trusted) = (server.address_of("https")?, ["--cacert", &ca]);
     let cli =
         Cli::new().env("CONSUL_HTTP_ADDR", &format!("https://{https}")).env("CONSUL_CACERT", &ca);
     let value = "v".repeat(400_000);
@@ -49,16 +42,20 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
         run(&["python3", "-c", script, &url(&server, "/v1/kv/large?raw")?, &ca])? == "400000\n"
     );
     let dug = dig(
-        port(&server, "dns_tls")?,
+        server.address_of("dns_tls")?,
         &format!("+tls-ca={ca} +tls-hostname=localhost consul.service.consul"),
     )?;
     ensure!(dug.data() == ["127.0.0.1"], "{dug:?}");
-    let version = curl(&format!("https://{}/v1/version", port(&server, "mesos_dns")?), &trusted)?;
+    let version =
+        curl(&format!("https://{}/v1/version", server.address_of("mesos_dns")?), &trusted)?;
     ensure!(version.contains("Mesos-DNS"), "{version}");
-    let zones =
-        curl(&format!("https://{}/2013-04-01/hostedzone", port(&server, "cloud_map")?), &trusted)?;
+    let zones = curl(
+        &format!("https://{}/2013-04-01/hostedzone", server.address_of("cloud_map")?),
+        &trusted,
+    )?;
     ensure!(zones.contains("ListHostedZonesResponse"), "{zones}");
-    let endpoint = format!("AWS_ENDPOINT_URL_ROUTE_53=https://{}\n", port(&server, "cloud_map")?);
+    let endpoint =
+        format!("AWS_ENDPOINT_URL_ROUTE_53=https://{}\n", server.address_of("cloud_map")?);
     server.process.wait_for_output(&[&endpoint])?;
 
     let plain = Http::new(https).get("/v1/status/leader")?.expect_status(400)?;
@@ -69,7 +66,7 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
     server
         .process
         .wait_for_output(&["it speaks TLS, and this port has none; use a port with TLS"])?;
-    ensure!(metric(&server, r#"rutter_tls_refused_connections_total{port="https"}"#)? == 1);
+    ensure!(server.metric(r#"rutter_tls_refused_connections_total{port="https"}"#)? == 1);
 
     let key = fs::read_to_string(&pair.key)?;
     let secret = key.lines().nth(1).context("an empty key")?;
@@ -113,11 +110,11 @@ fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()
         "no version or suite",
     )?;
     ensure!(
-        with(&own, &format!("https://{}", port(&server, "dns_tls")?), &["--tls-max", "1.2"])
+        with(&own, &format!("https://{}", server.address_of("dns_tls")?), &["--tls-max", "1.2"])
             .is_err()
     );
     eventually("the refusal", || {
-        ensure!(metric(&server, r#"rutter_tls_refused_connections_total{port="dns"}"#)? == 1);
+        ensure!(server.metric(r#"rutter_tls_refused_connections_total{port="dns"}"#)? == 1);
         Ok(())
     })?;
 
@@ -144,9 +141,9 @@ fn a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection
     let server = with_https(&authority, &old, "").start()?;
     server.process.wait_for_output(&["certificate expires soon", &old.cert])?;
     let end = || {
-        metric(&server, &format!("rutter_tls_file_expiry_timestamp_seconds{{file={:?}}}", old.cert))
+        server.metric(&format!("rutter_tls_file_expiry_timestamp_seconds{{file={:?}}}", old.cert))
     };
-    let (first_end, https) = (end()?, port(&server, "https")?);
+    let (first_end, https) = (end()?, server.address_of("https")?);
     let to_new = format!("new.test:{}:127.0.0.1", https.port());
     let by_new_name = || {
         curl(
@@ -158,11 +155,11 @@ fn a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection
     server.client().put_ok("/v1/kv/key", "before")?;
     let index = server.client().get_json("/v1/kv/key")?[0]["ModifyIndex"].clone();
     let blocking = url(&server, &format!("/v1/kv/key?raw&index={index}"))?;
-    let waiters = metric(&server, "rutter_waiters ")?;
+    let waiters = server.metric("rutter_waiters")?;
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| curl(&blocking, &["--cacert", &ca]));
         eventually("the blocking query", || {
-            ensure!(metric(&server, "rutter_waiters ")? > waiters);
+            ensure!(server.metric("rutter_waiters")? > waiters);
             Ok(())
         })?;
         fs::copy(&new.cert, &old.cert)?;

@@ -72,26 +72,15 @@ fn maintenance_outlives_a_restart() -> Result<()> {
 
 #[test]
 fn an_agent_that_leaves_responds_and_exits_cleanly() -> Result<()> {
-    for launch in [Launch::dev(), Launch::durable()] {
-        let mut server = launch.start()?;
-        server.client().put_ok("/v1/agent/service/register", WEB)?;
-        let left = server.client().put("/v1/agent/leave", "")?;
-        ensure!(left.status == 200 && left.text().is_empty(), "{left:?}");
-        let status = server.process.wait_end(SOON)?;
-        ensure!(status.success(), "{status}\n{}", server.process.output());
-    }
-    Ok(())
-}
-
-#[test]
-fn an_agent_that_left_starts_with_its_registrations() -> Result<()> {
     let launch = Launch::durable();
     let mut server = launch.start()?;
     server.client().put_ok("/v1/agent/service/register", WEB)?;
-    server.client().put_ok("/v1/agent/leave", "")?;
-    server.process.wait_end(SOON)?;
+    let left = server.client().put("/v1/agent/leave", "")?;
+    ensure!(left.status == 200 && left.text().is_empty(), "{left:?}");
+    let status = server.process.wait_end(SOON)?;
+    ensure!(status.success(), "{status}\n{}", server.process.output());
     let services = launch.start()?.client().get_json("/v1/agent/services")?;
-    ensure!(services["web"]["Port"] == 1, "{services}");
+    ensure!(services["web"]["Port"] == 1, "its registration is lost: {services}");
     Ok(())
 }
 

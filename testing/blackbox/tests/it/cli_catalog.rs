@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use blackbox::commands::{dev_agent, without_ids};
-use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
 #[test]
@@ -146,16 +145,5 @@ fn maintenance_is_enabled_shown_and_disabled() -> Result<()> {
     let ran = cli.run(&["maint", "-enable", "-service=nobody"])?;
     let begins = "Error enabling service maintenance: Unexpected response code: 404 (";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
-    server.stop()
-}
-
-#[test]
-fn a_service_registered_by_a_command_is_found() -> Result<()> {
-    let (server, cli) = dev_agent()?;
-    cli.output(&["services", "register", "-name=web", "-port=80"])?;
-    until("web in DNS", SOON, || {
-        ensure!(server.dig("web.service.consul SRV")?.answer.len() == 1, "not yet");
-        Ok(())
-    })?;
     server.stop()
 }

@@ -1,5 +1,5 @@
-//! Resolvers find services by name: the system's resolver through dnsmasq, which forwards `consul.`, and with a list of
-//! servers of which rutter is the first; BIND and Unbound through a delegation of the zone.
+//! Resolvers find services by name: the system's resolver with a list of servers of which rutter is the first, and BIND
+//! and Unbound through a delegation of the zone. Resolvers that forward `consul.` are in `page`.
 
 mod page;
 
@@ -72,44 +72,6 @@ fn finds(host: &Host, name: &str, expected: &[&str]) -> Result<()> {
     let found = addresses(host, name)?;
     ensure!(found == expected, "{name}: {found:?} instead of {expected:?}");
     Ok(())
-}
-
-#[test]
-fn getent_finds_a_service_through_dnsmasq() -> Result<()> {
-    let Some(host) = host("getent_finds_a_service_through_dnsmasq")? else { return Ok(()) };
-    let _rutter = rutter(&host, &[])?;
-    let forward = [
-        "--server=/consul/127.0.0.1#8600",
-        "--rev-server=10.0.0.0/8,127.0.0.1#8600",
-        "--host-record=known.example,192.0.2.7",
-    ];
-    let _dnsmasq = dnsmasq(&host, "127.0.0.1", &forward)?;
-    host.resolv_conf("nameserver 127.0.0.1\n")?;
-
-    let line = host.run(&["getent", "hosts", "web.service.consul"])?;
-    ensure!(line.starts_with("10.0.0.") && line.contains("web.service.consul"), "{line}");
-    finds(&host, "web.service.consul", &["10.0.0.1", "10.0.0.2"])?;
-    finds(&host, "data_base.service.consul", &["10.0.0.3"])?;
-    finds(&host, "nothing.service.consul", &[])?;
-    finds(&host, "known.example", &["192.0.2.7"])?;
-    let line = host.run(&["getent", "hosts", "10.0.0.3"])?;
-    ensure!(line.contains("data_base.service.dc1.consul"), "{line}");
-    let srv = host.run(&["dig", "@127.0.0.1", "+short", "web.service.consul", "SRV"])?;
-    ensure!(srv.lines().count() == 2 && srv.contains("0a000001.addr.dc1.consul."), "{srv}");
-
-    put(&host, "/v1/agent/service/deregister/web-1", "")?;
-    finds(&host, "web.service.consul", &["10.0.0.2"])?;
-    put(&host, "/v1/agent/service/maintenance/web-2?enable=true", "")?;
-    finds(&host, "web.service.consul", &[])?;
-    put(&host, "/v1/agent/service/maintenance/web-2?enable=false", "")?;
-    finds(&host, "web.service.consul", &["10.0.0.2"])?;
-
-    // With the search domain `service.consul`, the service's name is enough.
-    finds(&host, "web", &[])?;
-    host.resolv_conf("nameserver 127.0.0.1\nsearch service.consul\n")?;
-    finds(&host, "web", &["10.0.0.2"])?;
-    finds(&host, "data_base", &["10.0.0.3"])?;
-    finds(&host, "known.example", &["192.0.2.7"])
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn programs_find_services(host: &Host, resolver: &Process) -> Result<()> {
     let line = host.run(&["getent", "hosts", "10.0.0.3"])?;
     ensure!(line.contains("data_base.service.dc1.consul"), "{line}");
     let srv = host.run(&["dig", "+short", "web.service.consul", "SRV"])?;
-    ensure!(srv.lines().count() == 2, "{srv}");
+    ensure!(srv.lines().count() == 2 && srv.contains("0a000001.addr.dc1.consul."), "{srv}");
     // Without validation, since the network's resolver signs nothing.
     let outside = host.run(&["dig", "+short", "+cd", "known.example"])?;
     ensure!(outside.trim() == "192.0.2.7", "{outside}");

@@ -10,7 +10,7 @@ use catalog::{Acl, Changes, Interest, Interests, Replica, Touched};
 use std::sync::Arc;
 
 /// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
-pub(crate) const MOST_SHOWN: usize = 8192;
+pub(crate) const MOST_SHOWN: usize = 16_384;
 
 /// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
 const MANY: usize = 1024;

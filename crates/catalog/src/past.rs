@@ -3,11 +3,11 @@
 use crate::entry::HistoryLimits;
 use crate::keys::KvRowKey;
 use crate::state::State;
-use crate::tables::Rows;
 use crate::tables::history::PastRow;
 use crate::tables::kv::Values;
+use crate::tables::{Before, Rows};
 use crate::{Holdings, View};
-use model::{Index, KvEntry, Row, Timestamp};
+use model::{Folded, Index, KvEntry, Row, Tenant, Timestamp};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -125,6 +125,18 @@ impl View {
     /// The limits of the history; `None` on a client agent, which does not get them.
     pub fn history_limits(&self) -> Option<HistoryLimits> {
         matches!(self.holdings(), Holdings::Everything).then_some(self.state().history.limits)
+    }
+}
+
+impl PastRow {
+    /// The node that it is, or that it is on; `None` unless it is a node, an instance or a check.
+    pub fn node(&self) -> Option<(Tenant, &Folded)> {
+        match self {
+            PastRow::Row(Before::Node(key, _)) => Some((key.tenant, &key.node)),
+            PastRow::Row(Before::Instance(key, _)) => Some((key.tenant, &key.node)),
+            PastRow::Row(Before::Check(key, _)) => Some((key.tenant, &key.node)),
+            _ => None,
+        }
     }
 }
 

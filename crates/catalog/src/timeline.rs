@@ -82,30 +82,26 @@ impl Subject {
         }
     }
 
-    /// Whether a row with this key can belong to it.
-    fn may_have(&self, row: &RowKey) -> bool {
-        let on_node = match row {
-            RowKey::Node(key) => Some((key.tenant, &key.node)),
-            RowKey::Instance(key) => Some((key.tenant, &key.node)),
-            RowKey::Check(key) => Some((key.tenant, &key.node)),
-            _ => None,
-        };
+    /// Whether a row of the history can belong to it.
+    fn may_have(&self, row: &PastRow) -> bool {
         match (self, row) {
-            (Subject::Service(key, only), _) => on_node.is_some_and(|(tenant, node)| {
+            (Subject::Service(key, only), _) => row.node().is_some_and(|(tenant, node)| {
                 tenant == key.tenant && only.as_ref().is_none_or(|only| only == node)
             }),
-            (Subject::Node(key), _) => on_node == Some((key.tenant, &key.node)),
-            (Subject::Key(wanted), RowKey::Kv(key)) => key == wanted,
-            (Subject::Prefix(prefix), RowKey::Kv(key)) => key.is_below(prefix),
-            (Subject::Sessions(wanted), RowKey::Session((tenant, _))) => tenant == wanted,
-            (Subject::Everything(wanted), RowKey::Kv(key)) => key.tenant == *wanted,
-            (Subject::Everything(wanted), RowKey::ConfigEntry(key)) => key.tenant == *wanted,
+            (Subject::Node(key), _) => row.node() == Some((key.tenant, &key.node)),
+            (Subject::Key(wanted), PastRow::Kv(key, _)) => key == wanted,
+            (Subject::Prefix(prefix), PastRow::Kv(key, _)) => key.is_below(prefix),
+            (Subject::Sessions(wanted), PastRow::Row(Before::Session((of, _), _))) => of == wanted,
+            (Subject::Everything(wanted), PastRow::Kv(key, _)) => key.tenant == *wanted,
+            (Subject::Everything(wanted), PastRow::Row(Before::ConfigEntry(key, _))) => {
+                key.tenant == *wanted
+            }
             (
                 Subject::Everything(wanted),
-                RowKey::Session((tenant, _)) | RowKey::Query((tenant, _)),
-            ) => tenant == wanted,
+                PastRow::Row(Before::Session((of, _), _) | Before::Query((of, _), _)),
+            ) => of == wanted,
             (Subject::Everything(wanted) | Subject::Registry(wanted), _) => {
-                on_node.is_some_and(|(of, _)| of == *wanted)
+                row.node().is_some_and(|(of, _)| of == *wanted)
             }
             _ => false,
         }
@@ -166,9 +162,11 @@ impl View {
         let check = |tenant, node: &NodeName, id| NodeKey::new(tenant, node).check(id);
         let mut keys = Vec::new();
         match subject {
-            Subject::Service(service, _) => {
+            Subject::Service(service, only) => {
                 let tenant = service.tenant;
-                for row in self.state().instances_of_service(service) {
+                let rows = self.state().instances_of_service(service);
+                for row in rows.filter(|row| only.as_ref().is_none_or(|on| *on == row.node.fold()))
+                {
                     keys.push(RowKey::Node(NodeKey::new(tenant, &row.node)));
                     keys.push(RowKey::Instance(instance(tenant, row)));
                     let checks = self.checks_for(tenant, row);
@@ -192,9 +190,8 @@ impl View {
             }
             Subject::Everything(_) | Subject::Registry(_) => {}
         }
-        let keys: BTreeSet<RowKey> = keys.into_iter().filter(|key| subject.may_have(key)).collect();
         let with_version = |key| Version::present(self, &key).map(|version| (RowId(key), version));
-        Ok(keys.into_iter().filter_map(with_version).collect())
+        Ok(BTreeSet::from_iter(keys).into_iter().filter_map(with_version).collect())
     }
 }
 
@@ -233,25 +230,18 @@ impl<'v> Walk<'v> {
         walk
     }
 
-    fn is_on_other_node(&self, row: &PastRow) -> bool {
-        let Some(nodes) = &self.nodes else { return false };
-        match row {
-            PastRow::Row(Before::Node(key, _)) => !nodes.contains(&key.node),
-            PastRow::Row(Before::Instance(key, _)) => !nodes.contains(&key.node),
-            PastRow::Row(Before::Check(key, _)) => !nodes.contains(&key.node),
-            _ => true,
-        }
+    /// Whether a row can belong to the subject.
+    fn may_have(&self, row: &PastRow) -> bool {
+        let is_on = |nodes: &BTreeSet<Folded>| row.node().is_some_and(|(_, on)| nodes.contains(on));
+        self.nodes.as_ref().is_none_or(is_on) && self.subject.may_have(row)
     }
 
     /// The changes of the next older entry.
     fn undo(&mut self, index: Index, entry: &Arc<HistoryEntry>) -> Vec<Change> {
         // An entry may write a row several times; its first record is the row before the entry.
         let mut first = BTreeMap::new();
-        for row in entry.rows.iter().filter(|row| !self.is_on_other_node(row)) {
-            let key = row.key();
-            if self.subject.may_have(&key) {
-                first.entry(key).or_insert(row);
-            }
+        for row in entry.rows.iter().filter(|row| self.may_have(row)) {
+            first.entry(row.key()).or_insert(row);
         }
         let mut changes = Vec::new();
         for (key, row) in first {

@@ -17,8 +17,8 @@ use crate::drain::is_drain;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::why::is_maintenance;
-use crate::{HistoryEntry, InstanceKey, NodeKey, State, View};
-use model::{Check, Index, Instance, Origin, Phase, Row, Status, Tenant, Timestamp};
+use crate::{HistoryEntry, InstanceKey, State, View};
+use model::{Check, Folded, Index, Instance, Origin, Phase, Row, Status, Tenant, Timestamp};
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -41,16 +41,16 @@ pub(super) fn after(view: &View, index: Index, settings: &Settings) -> Vec<Obser
     let entries = || view.state().history.entries.range((Excluded(index), Unbounded));
     let changed: Vec<BTreeSet<InstanceKey>> =
         entries().map(|(_, entry)| changed_by(entry, view.state(), settings)).collect();
-    let nodes: BTreeSet<NodeKey> = changed.iter().flatten().map(InstanceKey::node_key).collect();
+    let nodes: BTreeSet<_> = changed.iter().flatten().map(|key| (key.tenant, &key.node)).collect();
     if nodes.is_empty() {
         return Vec::new();
     }
     let (mut state, mut events) = (view.state().clone(), Vec::new());
-    for ((&index, entry), keys) in entries().rev().zip(changed.into_iter().rev()) {
+    for ((&index, entry), keys) in entries().rev().zip(changed.iter().rev()) {
         let later: Vec<_> = keys.iter().map(|key| Condition::of(&state, key)).collect();
         undo(&mut state, entry, &nodes);
-        for (key, later) in keys.into_iter().zip(later) {
-            let Some((earlier, later)) = Condition::of(&state, &key).zip(later) else { continue };
+        for (key, later) in keys.iter().zip(later) {
+            let Some((earlier, later)) = Condition::of(&state, key).zip(later) else { continue };
             for event in later.events_since(&earlier, entry.author.origin).into_iter().flatten() {
                 let (key, row) = (key.clone(), Arc::clone(&later.row));
                 events.push(Observed { key, row, event, index, time: entry.time });
@@ -80,15 +80,11 @@ fn changed_by(entry: &HistoryEntry, now: &State, settings: &Settings) -> BTreeSe
     entry.rows.iter().filter_map(instance).collect()
 }
 
-fn undo(state: &mut State, entry: &HistoryEntry, nodes: &BTreeSet<NodeKey>) {
+fn undo(state: &mut State, entry: &HistoryEntry, nodes: &BTreeSet<(Tenant, &Folded)>) {
     for row in entry.rows.iter().rev() {
-        let PastRow::Row(before) = row else { continue };
-        let node = match before {
-            Before::Instance(key, _) => key.node_key(),
-            Before::Check(key, _) => key.node_key(),
-            _ => continue,
-        };
-        if nodes.contains(&node) {
+        if let PastRow::Row(before @ (Before::Instance(..) | Before::Check(..))) = row
+            && row.node().is_some_and(|node| nodes.contains(&node))
+        {
             state.restore(before.clone());
         }
     }

@@ -37,17 +37,21 @@ const fn cacheable(
     Handler::Read(Reading { index: Some(index), ..Reading::new(kind, evaluate) })
 }
 
+/// `Handler::Act` for an async function.
 macro_rules! act {
     ($handler:path) => {
         Handler::Act(|call| Box::pin($handler(call)))
     };
 }
 
+/// `Handler::Wait` for an async function.
 macro_rules! wait {
     ($handler:path) => {
         Handler::Wait(|call| Box::pin($handler(call)))
     };
 }
+
+pub(crate) use {act, wait};
 
 /// The keys of gossip.
 const KEYRING: Handler = act!(keyring::keyring);
@@ -176,7 +180,6 @@ pub static ROUTES: &[Route] = &[
     route("/v1/acl/token/self", Unread, Read, &[(Get, Handler::Read(acl::reads::OWN_TOKEN))]),
     route("/v1/acl/tokens", Unread, Bulk, &[(Get, Handler::Read(acl::reads::TOKENS))]),
     route("/v1/internal/acl/authorize", Unread, Write, &[(Post, act!(acl::authorize::authorize))]),
-    // Disabled features.
     // Features that are not supported yet. Reads return an empty result where that is correct, all else is
     // rejected.
     route("/v1/discovery-chain/", Unread, Read, &[(Get, UNSUPPORTED), (Post, UNSUPPORTED)]),

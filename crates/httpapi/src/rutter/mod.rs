@@ -1,13 +1,13 @@
 //! Our own endpoints.
 
 mod access;
-pub mod allow_join;
+mod allow_join;
 mod complaints;
-pub mod converge;
-pub mod digest;
+mod converge;
+mod digest;
 mod doctor;
-pub mod drain;
-pub mod ecs_events;
+mod drain;
+mod ecs_events;
 mod flapping;
 mod health;
 mod history;
@@ -15,175 +15,64 @@ mod import;
 mod overview;
 mod rows;
 mod secure;
-pub mod sinks;
-pub mod sources;
+mod sinks;
+mod sources;
 mod stream;
-pub mod vips;
-pub mod why;
+mod vips;
+mod why;
 
-use crate::admission::Class;
+use crate::admission::Class::{Bulk, Read, Write};
 use crate::consul::blocking::ReadKind;
 use crate::consul::metrics;
-use crate::read::Read;
-use crate::routes::{
-    Handler, Route,
-    Verb::{Delete, Get, Post, Put},
-};
+use crate::consul::routes::{act, wait};
+use crate::problem::Stop;
+use crate::read::{self, ReadInput, ReadOutput};
+use crate::routes::Verb::{Delete, Get, Post, Put};
+use crate::routes::{Handler, Route};
 
-/// It examines much more than it returns.
-const WHY: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, why::why) };
+/// A read that examines much more than it returns, such as the history or the whole registry.
+const fn search(evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>) -> Handler {
+    Handler::Read(read::Read { searches: true, ..read::Read::new(&ReadKind::Plain, evaluate) })
+}
 
-/// It examines everything.
-const DIGEST: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, digest::digest) };
-
-/// They examine the history, and the keys that quotas count.
-const AUDIT: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access::audit) };
-const QUOTAS: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, access::quotas) };
-
-/// They read the history.
-const HISTORY: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::history) };
-const DIFF: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::diff) };
-const BLAME: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, history::blame) };
-
-const IMPORT: Read = Read::new(&ReadKind::Plain, import::record);
-
-/// It examines the whole registry.
-const MANAGED: Read = Read { searches: true, ..Read::new(&ReadKind::Plain, import::managed) };
-
-const SINK_PAGE: Handler = Handler::Act(|call| Box::pin(sinks::page(call)));
+const IMPORT: Handler = Handler::Read(read::Read::new(&ReadKind::Plain, import::record));
+const SINK_PAGE: Handler = act!(sinks::page);
 
 /// Our own endpoints.
+#[rustfmt::skip]
 pub static ROUTES: &[Route] = &[
-    Route::new(
-        "/v1/rutter/allow-join",
-        Class::Write,
-        &[(Put, Handler::Act(|call| Box::pin(allow_join::allow_join(call))))],
-    ),
-    Route::new("/v1/rutter/audit", Class::Bulk, &[(Get, Handler::Read(AUDIT))]),
-    Route::new("/v1/rutter/blame", Class::Bulk, &[(Get, Handler::Read(BLAME))]),
-    Route::new("/v1/rutter/blame/", Class::Bulk, &[(Get, Handler::Read(BLAME))]),
-    Route::new("/v1/rutter/diff", Class::Bulk, &[(Get, Handler::Read(DIFF))]),
-    Route::new("/v1/rutter/diff/", Class::Bulk, &[(Get, Handler::Read(DIFF))]),
-    Route::new("/v1/rutter/history", Class::Bulk, &[(Get, Handler::Read(HISTORY))]),
-    Route::new("/v1/rutter/history/", Class::Bulk, &[(Get, Handler::Read(HISTORY))]),
-    Route::new(
-        "/v1/rutter/history-limits",
-        Class::Read,
-        &[
-            (Get, Handler::Act(|call| Box::pin(history::limits::get(call)))),
-            (Put, Handler::Act(|call| Box::pin(history::limits::put(call)))),
-        ],
-    ),
-    Route::new(
-        "/v1/rutter/doctor",
-        Class::Bulk,
-        &[(Get, Handler::Wait(|call| Box::pin(doctor::doctor(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/overview/",
-        Class::Bulk,
-        &[(Get, Handler::Wait(|call| Box::pin(overview::overview(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/stream/",
-        Class::Read,
-        &[(Get, Handler::Wait(|call| Box::pin(stream::stream(call))))],
-    ),
-    Route::new("/v1/rutter/quotas", Class::Bulk, &[(Get, Handler::Read(QUOTAS))]),
-    Route::new(
-        "/v1/rutter/converge",
-        Class::Read,
-        &[(Get, Handler::Wait(|call| Box::pin(converge::converge(call))))],
-    ),
-    Route::new("/v1/rutter/digest", Class::Bulk, &[(Get, Handler::Read(DIGEST))]),
-    Route::new(
-        "/v1/rutter/drain/",
-        Class::Read,
-        &[
-            (Get, Handler::Wait(|call| Box::pin(drain::uses(call)))),
-            (Put, Handler::Act(|call| Box::pin(drain::begin(call)))),
-            (Delete, Handler::Act(|call| Box::pin(drain::end(call)))),
-        ],
-    ),
-    Route::new(
-        "/v1/rutter/flapping/",
-        Class::Write,
-        &[(Delete, Handler::Act(|call| Box::pin(flapping::release(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/health",
-        Class::Read,
-        &[(Get, Handler::Act(|call| Box::pin(health::health(call))))],
-    ),
-    Route::new("/v1/rutter/import", Class::Bulk, &[(Get, Handler::Read(IMPORT))]),
-    Route::new(
-        "/v1/rutter/import/record",
-        Class::Write,
-        &[
-            (Put, Handler::Act(|call| Box::pin(import::write(call)))),
-            (Delete, Handler::Act(|call| Box::pin(import::forget(call)))),
-        ],
-    ),
-    Route::new("/v1/rutter/import/managed", Class::Bulk, &[(Get, Handler::Read(MANAGED))]),
-    Route::new(
-        "/v1/rutter/rows",
-        Class::Bulk,
-        &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/secure",
-        Class::Bulk,
-        &[(Get, Handler::Act(|call| Box::pin(secure::progress(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/secure/files/",
-        Class::Write,
-        &[(Post, Handler::Act(|call| Box::pin(secure::files(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/secure/step/",
-        Class::Write,
-        &[(Put, Handler::Act(|call| Box::pin(secure::take(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/sinks",
-        Class::Read,
-        &[(Get, Handler::Act(|call| Box::pin(sinks::sinks(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/sinks/",
-        Class::Read,
-        &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE)],
-    ),
-    Route::new(
-        "/v1/rutter/sources",
-        Class::Read,
-        &[(Get, Handler::Act(|call| Box::pin(sources::sources(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/vips",
-        Class::Bulk,
-        &[(Get, Handler::Act(|call| Box::pin(vips::list(call))))],
-    ),
-    Route::new(
-        "/v1/rutter/vips/",
-        Class::Bulk,
-        &[(Get, Handler::Act(|call| Box::pin(vips::one(call))))],
-    ),
-    Route::new("/v1/rutter/why/", Class::Bulk, &[(Get, Handler::Read(WHY))]),
-    Route::new(
-        "/v1/sources/ecs/",
-        Class::Write,
-        &[(Post, Handler::Act(|call| Box::pin(ecs_events::receive(call))))],
-    ),
-    Route::new(
-        "/v1/vips",
-        Class::Bulk,
-        &[(Get, Handler::Act(|call| Box::pin(vips::as_dcos(call))))],
-    ),
-    Route::new(
-        "/metrics",
-        Class::Bulk,
-        &[(Get, Handler::Act(|call| Box::pin(metrics::scrape(call))))],
-    ),
+    Route::new("/v1/rutter/allow-join", Write, &[(Put, act!(allow_join::allow_join))]),
+    Route::new("/v1/rutter/audit", Bulk, &[(Get, search(access::audit))]),
+    Route::new("/v1/rutter/blame", Bulk, &[(Get, search(history::blame))]),
+    Route::new("/v1/rutter/blame/", Bulk, &[(Get, search(history::blame))]),
+    Route::new("/v1/rutter/converge", Read, &[(Get, wait!(converge::converge))]),
+    Route::new("/v1/rutter/diff", Bulk, &[(Get, search(history::diff))]),
+    Route::new("/v1/rutter/diff/", Bulk, &[(Get, search(history::diff))]),
+    Route::new("/v1/rutter/digest", Bulk, &[(Get, search(digest::digest))]),
+    Route::new("/v1/rutter/doctor", Bulk, &[(Get, wait!(doctor::doctor))]),
+    Route::new("/v1/rutter/drain/", Read, &[(Get, wait!(drain::uses)), (Put, act!(drain::begin)), (Delete, act!(drain::end))]),
+    Route::new("/v1/rutter/flapping/", Write, &[(Delete, act!(flapping::release))]),
+    Route::new("/v1/rutter/health", Read, &[(Get, act!(health::health))]),
+    Route::new("/v1/rutter/history", Bulk, &[(Get, search(history::history))]),
+    Route::new("/v1/rutter/history-limits", Read, &[(Get, act!(history::limits::get)), (Put, act!(history::limits::put))]),
+    Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]),
+    Route::new("/v1/rutter/import", Bulk, &[(Get, IMPORT)]),
+    Route::new("/v1/rutter/import/managed", Bulk, &[(Get, search(import::managed))]),
+    Route::new("/v1/rutter/import/record", Write, &[(Put, act!(import::write)), (Delete, act!(import::forget))]),
+    Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]),
+    Route::new("/v1/rutter/quotas", Bulk, &[(Get, search(access::quotas))]),
+    Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]),
+    Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
+    Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
+    Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
+    Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
+    Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE)]),
+    Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),
+    Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]),
+    Route::new("/v1/rutter/vips", Bulk, &[(Get, act!(vips::list))]),
+    Route::new("/v1/rutter/vips/", Bulk, &[(Get, act!(vips::one))]),
+    Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]),
+    Route::new("/v1/sources/ecs/", Write, &[(Post, act!(ecs_events::receive))]),
+    Route::new("/v1/vips", Bulk, &[(Get, act!(vips::as_dcos))]),
+    Route::new("/metrics", Bulk, &[(Get, act!(metrics::scrape))]),
 ];

@@ -1,23 +1,18 @@
 //! `GET /v1/rutter/quotas`: what the token's quotas allow and use. `GET /v1/rutter/audit`: who changed what.
 
+use super::response::of_view;
 use crate::access::quotas::{LIMITS, limits, usage};
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, ReadInput, ReadOutput};
+use crate::read::{ReadInput, ReadOutput};
 use catalog::Interest;
 use jiff::Timestamp;
-use model::Index;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// The number of entries in a response without `limit`.
 const DEFAULT_ENTRIES: usize = 100;
 
 /// The most rows that are listed for one entry.
 const MOST_ROWS: usize = 100;
-
-fn output(input: &ReadInput, list: &[Value]) -> ReadOutput {
-    let (body, index) = (Body::Json(crate::answer::json(&list)), input.view.index().max(Index(1)));
-    ReadOutput { body, index, watches: Vec::new(), filtered: false }
-}
 
 /// Lists the quotas of the request's token.
 pub fn quotas(input: &ReadInput) -> Result<ReadOutput, Stop> {
@@ -39,7 +34,7 @@ pub fn quotas(input: &ReadInput) -> Result<ReadOutput, Stop> {
             "Instances": amount("instances"),
         }));
     }
-    Ok(output(input, &list))
+    Ok(of_view(input, &list))
 }
 
 /// Lists the entries of the history, the newest first. It names rows whatever their rules are, so it needs the right to
@@ -56,8 +51,7 @@ pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
         .filter(|(_, it)| is("accessor", &it.author.actor) && is("request", &it.author.request));
     let shapes = entries.take(limit).map(|(index, entry)| {
         let (author, rows) = (&entry.author, entry.changed());
-        let time =
-            i64::try_from(entry.time.0).ok().and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        let time = Timestamp::from_millisecond(entry.time.0.cast_signed());
         json!({
             "Index": index.0,
             "Time": format!("{:.3}", time.unwrap_or_default()),
@@ -68,5 +62,5 @@ pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
             "MoreChanged": rows.len().saturating_sub(MOST_ROWS),
         })
     });
-    Ok(output(input, &shapes.collect::<Vec<_>>()))
+    Ok(of_view(input, &shapes.collect::<Vec<_>>()))
 }

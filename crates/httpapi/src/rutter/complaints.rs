@@ -1,5 +1,7 @@
 //! Complaints in responses, grouped by cause.
 
+use crate::problem::Problem;
+use http::StatusCode;
 use seams::Complaint;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -30,7 +32,8 @@ pub fn by_cause(complaints: &[Complaint]) -> Vec<ComplaintShape<'_>> {
     causes.into_iter().map(shape).collect()
 }
 
-/// Seconds with one decimal place.
-pub fn seconds(time: std::time::Duration) -> f64 {
-    (time.as_secs_f64() * 10.0).round() / 10.0
+/// The error for a request that a sink could not answer.
+pub fn failure(Complaint { cause, detail }: Complaint) -> Problem {
+    let text = format!("{cause}: {detail}");
+    Problem::Own { status: StatusCode::INTERNAL_SERVER_ERROR, code: "", text }
 }

@@ -1,6 +1,7 @@
 //! `GET /v1/rutter/converge`: waits until everything that follows the catalog on this agent has applied an index.
 
-use super::complaints::{ComplaintShape, by_cause, seconds};
+use super::complaints::{ComplaintShape, by_cause};
+use super::response::seconds;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::consul::params;

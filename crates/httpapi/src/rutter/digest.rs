@@ -2,10 +2,10 @@
 //!
 //! It is computed for each request, which takes as long as writing a snapshot.
 
+use super::response::of_view;
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, ReadInput, ReadOutput};
+use crate::read::{ReadInput, ReadOutput};
 use catalog::Watch;
-use model::Index;
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -26,12 +26,7 @@ pub fn digest(input: &ReadInput) -> Result<ReadOutput, Stop> {
         )
         .into());
     }
-    let index = input.view.index();
-    let digest = format!("{:032x}", input.view.digest());
-    Ok(ReadOutput {
-        body: Body::Json(crate::answer::json(&DigestShape { index: index.0, digest })),
-        index: index.max(Index(1)),
-        watches: vec![Watch::Nodes(input.tenant())],
-        filtered: false,
-    })
+    let (index, digest) = (input.view.index().0, format!("{:032x}", input.view.digest()));
+    let watches = vec![Watch::Nodes(input.tenant())];
+    Ok(ReadOutput { watches, ..of_view(input, &DigestShape { index, digest }) })
 }

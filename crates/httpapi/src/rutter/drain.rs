@@ -3,7 +3,7 @@
 //! `PUT` writes the check that drains them (`catalog/drain`) and `DELETE` removes it. `GET` says what still uses them, and
 //! can wait for a change: connections of sinks, and DNS responses that clients may have kept.
 
-use super::complaints::seconds;
+use super::response::seconds;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::consul::params;

@@ -3,11 +3,12 @@
 //! The record is a set of named texts, called pages, which only the command interprets. It has digests of all imported
 //! values, so every request needs `acl:write`.
 
-use crate::answer::{Answer, json};
+use super::response::of_view;
+use crate::answer::Answer;
 use crate::call::Call;
 use crate::imported::{KIND, REVISION};
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, ReadInput, ReadOutput};
+use crate::read::{ReadInput, ReadOutput};
 use catalog::{Command, ConfigEntryKey, Operation, Outcome, View};
 use http::StatusCode;
 use model::{ConfigEntry, Index, Owner};
@@ -20,11 +21,6 @@ const MOST_PAGES: usize = 2048;
 
 /// The longest name of a page.
 const LONGEST_NAME: usize = 64;
-
-fn output(input: &ReadInput, body: &Value) -> ReadOutput {
-    let index = input.view.index().max(Index(1));
-    ReadOutput { body: Body::Json(json(body)), index, watches: Vec::new(), filtered: false }
-}
 
 fn text_of(entry: &ConfigEntry) -> Value {
     serde_json::from_str::<Value>(&entry.body).map_or(Value::Null, |mut body| body["Text"].take())
@@ -46,12 +42,12 @@ pub fn record(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let revision = input.view.config_entry(&ConfigEntryKey::new(input.tenant(), KIND, REVISION))?;
     let revision = revision.value.map_or_else(|| "".into(), |row| text_of(row));
     if input.call.query.given("known").is_some_and(|known| revision == known) {
-        return Ok(output(input, &json!({ "Revision": revision })));
+        return Ok(of_view(input, &json!({ "Revision": revision })));
     }
     let rows = input.view.config_entries(input.tenant(), KIND)?.value.into_iter();
     let rows = rows.filter(|row| row.name != REVISION);
     let pages: Map<_, _> = rows.map(|row| (row.name.to_string(), text_of(row))).collect();
-    Ok(output(input, &json!({ "Revision": revision, "Pages": pages })))
+    Ok(of_view(input, &json!({ "Revision": revision, "Pages": pages })))
 }
 
 /// `GET managed`: the rows of the catalog that agents, sources, the leader or another API maintain.
@@ -67,7 +63,7 @@ pub fn managed(input: &ReadInput) -> Result<ReadOutput, Stop> {
         "Instances": Vec::from_iter(instances.map(|row| [row.node.as_str(), row.id.as_str()])),
         "Checks": Vec::from_iter(checks.map(|row| [row.node.as_str(), row.id.as_str()])),
     });
-    Ok(output(input, &body))
+    Ok(of_view(input, &body))
 }
 
 /// The names of the stored entries, and the revision with the index of its entry.

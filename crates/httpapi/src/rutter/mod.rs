@@ -13,6 +13,7 @@ mod health;
 mod history;
 mod import;
 mod overview;
+mod response;
 mod rows;
 mod secure;
 mod sinks;

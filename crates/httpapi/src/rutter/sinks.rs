@@ -1,11 +1,12 @@
 //! `/v1/rutter/sinks`: the sinks that update other programs from the catalog, with their state and their own pages.
 
-use super::complaints::{ComplaintShape, by_cause, seconds};
+use super::complaints::{ComplaintShape, by_cause, failure};
+use super::response::seconds;
 use crate::answer::{Answer, Content};
 use crate::call::Call;
 use crate::problem::Problem;
 use http::{Method, StatusCode};
-use seams::{Complaint, Page, SinkReport, Sinks};
+use seams::{Page, SinkReport, Sinks};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -66,10 +67,7 @@ pub async fn page(call: Call) -> Result<Answer, Problem> {
     match sink.page(page).await {
         Some(Ok(Page::Text(text))) => Ok(Answer::text(StatusCode::OK, text)),
         Some(Ok(Page::Json(text))) => Ok(Answer::new(StatusCode::OK, Content::Json(text.into()))),
-        Some(Err(Complaint { cause, detail })) => {
-            let text = format!("{cause}: {detail}");
-            Err(Problem::Own { status: StatusCode::INTERNAL_SERVER_ERROR, code: "", text })
-        }
+        Some(Err(complaint)) => Err(failure(complaint)),
         None => Err(Problem::Absent(format!("sink {kind}/{name} has no page {page:?}"))),
     }
 }

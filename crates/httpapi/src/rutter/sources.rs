@@ -1,6 +1,7 @@
 //! `GET /v1/rutter/sources`: the sources that write to the catalog through this agent, with their state.
 
-use super::complaints::{ComplaintShape, by_cause, seconds};
+use super::complaints::{ComplaintShape, by_cause};
+use super::response::seconds;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;

@@ -1,7 +1,7 @@
 //! `/v1/rutter/vips`: the virtual IPs with their endpoints, and what this node does with them; `/v1/vips` is the
 //! list as dcos-net has it.
 
-use super::complaints::{ComplaintShape, by_cause};
+use super::complaints::{ComplaintShape, by_cause, failure};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -159,11 +159,7 @@ impl Listing {
             Some(sink) => sink.vips().await.transpose(),
             None => Ok(None),
         };
-        let local = local.map_err(|Complaint { cause, detail }| {
-            let (status, text) =
-                (http::StatusCode::INTERNAL_SERVER_ERROR, format!("{cause}: {detail}"));
-            Problem::Own { status, code: "", text }
-        })?;
+        let local = local.map_err(failure)?;
         let ranges = view.vip_ranges(TENANT).map(|(range, _)| range).collect();
         let local = local.unwrap_or(LocalVips { ranges, ..LocalVips::default() });
         let mut table = Table::new(false);

@@ -13,13 +13,14 @@ mod requests;
 pub(super) mod shapes;
 mod subject;
 
+use super::response::of_view;
 use crate::consul::catalog::{datacenter, may_read};
 use crate::consul::params;
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, ReadInput, ReadOutput};
+use crate::read::{ReadInput, ReadOutput};
 use catalog::why::{Absence, Causes, Judge, nearest};
 use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
-use model::{Folded, Index, InstanceId, NodeName, Owner, ServiceName, Text};
+use model::{Folded, InstanceId, NodeName, Owner, ServiceName, Text};
 use options::{Options, Protocol};
 use outcome::{
     DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, preferred_zone, render_instances,
@@ -67,12 +68,8 @@ pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
             Explainer { input, options: &options }.name(name, default_type)?
         }
     };
-    Ok(ReadOutput {
-        body: Body::Json(crate::answer::json(&answer)),
-        index: input.view.index().max(Index(1)),
-        watches: vec![Watch::Services(input.tenant()), Watch::Checks(input.tenant())],
-        filtered: false,
-    })
+    let watches = vec![Watch::Services(input.tenant()), Watch::Checks(input.tenant())];
+    Ok(ReadOutput { watches, ..of_view(input, &answer) })
 }
 
 /// A query for a service.

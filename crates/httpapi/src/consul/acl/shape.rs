@@ -1,11 +1,12 @@
 //! The objects of access control in Consul's JSON.
 
+use crate::read::time_text;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use catalog::acl::templates::{self, Template};
 use catalog::acl::{Directory, Stored};
 use model::acl::{AuthMethod, BindingRule, Kind, Links, Object, Policy, Secret, Templated, Token};
-use model::{Index, Text, Timestamp};
+use model::{Index, Text};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -87,8 +88,8 @@ fn token(objects: Directory, token: &Token) -> Value {
     let mut shape = with_links(head, objects, &token.links);
     shape["Local"] = token.is_local.into();
     add(&mut shape, "AuthMethod", &*token.auth_method);
-    add(&mut shape, "ExpirationTime", token.expires.map(time));
-    shape["CreateTime"] = time(token.created).into();
+    add(&mut shape, "ExpirationTime", token.expires.map(time_text));
+    shape["CreateTime"] = time_text(token.created).into();
     shape
 }
 
@@ -193,9 +194,4 @@ fn hashed(mut shape: Value) -> Value {
 
 fn texts(texts: &[Text]) -> Value {
     texts.iter().map(Text::as_str).collect()
-}
-
-fn time(time: Timestamp) -> String {
-    let millis = i64::try_from(time.0).unwrap_or(i64::MAX);
-    jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX).to_string()
 }

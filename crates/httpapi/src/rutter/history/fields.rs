@@ -4,6 +4,7 @@
 
 use crate::consul::config;
 use crate::consul::shapes::{BareCheck, NodeService, NodeShape, SessionShape};
+use crate::rutter::response::shortened;
 use catalog::timeline::Version;
 use catalog::{Authorizer, ValueDigest};
 use model::{Owner, Phase};
@@ -172,12 +173,7 @@ fn flatten(name: String, value: &Value, fields: &mut Fields) {
 
 /// The fields whose values differ.
 pub fn differences(before: &Fields, after: &Fields) -> Vec<Difference> {
-    let shown = |text: Option<&String>| {
-        text.map(|text| match text.len() {
-            ..=LONGEST_VALUE => text.clone(),
-            _ => format!("{}…", &text[..text.floor_char_boundary(LONGEST_VALUE)]),
-        })
-    };
+    let shown = |text: Option<&String>| text.map(|text| shortened(text, LONGEST_VALUE));
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let changed = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
     let difference = |name: &String| Difference {

@@ -3,6 +3,7 @@
 use super::remedy;
 use super::requests::{RequestShape, requests};
 use crate::read::{ReadInput, time_text};
+use crate::rutter::response::shortened;
 use catalog::why::{Absence, Cause, Causes, Gone, Nearness, Preference, Trace};
 use catalog::{HistoryEntry, Hold, NodeKey, Offer};
 use model::{Check, Index, Instance, NamedPort, Origin, Owner, Row, Status};
@@ -20,14 +21,6 @@ pub const MOST_CHECKS: usize = 50;
 /// The longest output of a check. Longer ones are cut off, because checks of a node are repeated for each of
 /// its instances.
 const LONGEST_OUTPUT: usize = 4_096;
-
-/// The beginning of an output, up to the limit.
-fn shortened(output: &str) -> String {
-    match output.len() {
-        ..=LONGEST_OUTPUT => output.to_owned(),
-        _ => format!("{}…", &output[..output.floor_char_boundary(LONGEST_OUTPUT)]),
-    }
-}
 
 fn is_zero(count: &usize) -> bool {
     *count == 0
@@ -379,7 +372,7 @@ impl CheckShape {
             id: row.id.to_string(),
             of_node: row.instance.is_empty(),
             status: row.status.to_string(),
-            output: shortened(&row.output),
+            output: shortened(&row.output, LONGEST_OUTPUT),
             since: TraceIndex(row.modified.0),
             owner: row.owner.to_string(),
         }
@@ -448,7 +441,7 @@ impl CauseShape {
         let remedy = cause.remedy();
         CauseShape {
             requests: requests(input, &remedy, offer.instance),
-            check: said.map(|said| shortened(said)),
+            check: said.map(|said| shortened(said, LONGEST_OUTPUT)),
             ..CauseShape::plain(cause.name(), cause.to_string(), remedy::text(&remedy))
         }
     }

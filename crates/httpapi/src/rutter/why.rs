@@ -50,22 +50,20 @@ pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
         input.view.require(Interest::History)?;
     }
     let subject = subject::of(input, &options)?;
+    let explainer = Explainer { input, options: &options };
     let answer = match &subject {
         Subject::Service(query) => {
-            Problem::unless(
-                input.auth.service_read(&query.service),
-                "service:read",
-                &query.service,
-            )?;
-            Explainer { input, options: &options }.service(query)?
+            let name = &query.service;
+            Problem::unless(input.auth.service_read(name), "service:read", name)?;
+            explainer.service(query)?
         }
         Subject::Node { node, name } => {
             Problem::unless(input.auth.node_read(node), "node:read", node)?;
-            Explainer { input, options: &options }.node(node, name.as_deref())?
+            explainer.node(node, name.as_deref())?
         }
         Subject::Name { name, default_type } => {
             Problem::unless(input.auth.service_read(name), "service:read", name)?;
-            Explainer { input, options: &options }.name(name, default_type)?
+            explainer.name(name, default_type)?
         }
     };
     let watches = vec![Watch::Services(input.tenant()), Watch::Checks(input.tenant())];
@@ -382,8 +380,7 @@ impl Explainer<'_, '_> {
     }
 
     fn node_is_known(&self, node: &str) -> Result<bool, Stop> {
-        let key = NodeKey::new(self.input.tenant(), &NodeName::new(node));
-        Ok(self.input.view.node(&key)?.value.is_some() && self.input.auth.node_read(node))
+        Ok(subject::is_node(self.input, node)? && self.input.auth.node_read(node))
     }
 
     /// The most similar name among the services and nodes that the caller may read.

@@ -17,13 +17,9 @@ pub fn text(remedy: &Remedy) -> String {
             format!("no agent has it: deregister check {id:?} of node {node:?} from the catalog")
         }
         Remedy::Resume(check) => resume(check),
-        Remedy::EndDrain(check) => {
-            let instance = format!("{}@{}", check.instance, check.node);
-            format!("`rutter drain -undo {}`", shell_word(&instance))
-        }
+        Remedy::EndDrain(check) => format!("`rutter drain -undo {}`", subject(check)),
         Remedy::Release(check) => {
-            let instance = shell_word(&format!("{}@{}", check.instance, check.node)).to_string();
-            format!("wait until it is stable, or `rutter flapping -release {instance}`")
+            format!("wait until it is stable, or `rutter flapping -release {}`", subject(check))
         }
         Remedy::Report(check) => match path_segment(check.id.as_str()) {
             None => register_again("as a check that needs no reports", check),
@@ -60,6 +56,11 @@ pub fn text(remedy: &Remedy) -> String {
         Remedy::HostName => "register it with an IP address, or query SRV".to_owned(),
         Remedy::Far => "query SRV, or raise dns_config.prefer_min_instances".to_owned(),
     }
+}
+
+/// The instance of a check as the argument of a command.
+fn subject(check: &Check) -> String {
+    shell_word(&format!("{}@{}", check.instance, check.node)).into_owned()
 }
 
 /// The command that ends maintenance mode.

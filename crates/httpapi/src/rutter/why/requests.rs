@@ -34,9 +34,9 @@ impl RequestShape {
     }
 }
 
-/// The requests of a remedy; empty if requests cannot achieve it.
-pub fn requests(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Vec<RequestShape> {
-    let request = match remedy {
+/// The request of a remedy; `None` if no request can achieve it.
+pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Option<RequestShape> {
+    Some(match remedy {
         Remedy::Register(check) => pass(input, check),
         Remedy::Deregister(check) | Remedy::EndDrain(check) | Remedy::Release(check) => RequestShape::any(
             "/v1/catalog/deregister",
@@ -48,22 +48,16 @@ pub fn requests(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Vec<
         ),
         Remedy::Resume(check) => {
             let path = match check.instance.as_str() {
-                "" => Some("/v1/agent/maintenance?enable=false".to_owned()),
-                id => path_segment(id)
-                    .map(|id| format!("/v1/agent/service/maintenance/{id}?enable=false")),
-            };
-            let Some(path) = path else { return Vec::new() };
+                "" => "/v1/agent/maintenance?enable=false".to_owned(),
+id => format!("/v1/agent/service/maintenance/{}?enable=false", path_segment(id)?),
+};
             RequestShape::agent(check.node.as_str(), path, Value::Null)
         }
         Remedy::Report(check) => {
-            let Some(id) = path_segment(check.id.as_str()) else { return Vec::new() };
-            let path = format!("/v1/agent/check/pass/{id}");
+            let path = format!("/v1/agent/check/pass/{}", path_segment(check.id.as_str())?);
             RequestShape::agent(check.node.as_str(), path, Value::Null)
         }
-        Remedy::Tag { asked, .. } => match tagged(input, row, asked) {
-            Some(request) => request,
-            None => return Vec::new(),
-        },
+        Remedy::Tag { asked, .. } => tagged(input, row, asked)?,
         Remedy::SameTask(_)
         | Remedy::Follow { .. }
         | Remedy::Run(_)
@@ -74,14 +68,13 @@ pub fn requests(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Vec<
         | Remedy::Address(_)
         | Remedy::Resolve(_)
         | Remedy::HostName
-        | Remedy::Far => return Vec::new(),
-    };
-    vec![request]
+        | Remedy::Far => return None,
+})
 }
 
 /// Registers the check again with the status `passing`.
 fn pass(input: &ReadInput, row: &Row<Check>) -> RequestShape {
-    let mut check = value(&BareCheck(row));
+    let mut check = json!(BareCheck(row));
     check["Status"] = "passing".into();
     let stale = ["Output", "CreateIndex", "ModifyIndex", "ServiceName", "ServiceTags", "Node"];
     tidy(&mut check, &stale);
@@ -96,7 +89,7 @@ fn pass(input: &ReadInput, row: &Row<Check>) -> RequestShape {
 
 /// Registers the instance again with an additional tag, through its owner.
 fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RequestShape> {
-    let mut service = value(&NodeService(row));
+    let mut service = json!(NodeService(row));
     let tags = row.tags.iter().map(|own| own.as_str()).chain([tag]);
     service["Tags"] = tags.collect();
     tidy(&mut service, &["CreateIndex", "ModifyIndex", "PeerName"]);
@@ -117,10 +110,6 @@ fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RequestSh
     tidy(&mut service, &["Service"]);
     service["Name"] = name;
     Some(RequestShape::agent(node, "/v1/agent/service/register".to_owned(), service))
-}
-
-fn value<T: Serialize>(shape: &T) -> Value {
-    serde_json::to_value(shape).expect("shapes have text keys")
 }
 
 /// Removes these members and those with default values, because people also read the JSON.

@@ -1,7 +1,7 @@
 //! The explanation as JSON.
 
 use super::remedy;
-use super::requests::{RequestShape, requests};
+use super::requests::{RequestShape, request};
 use crate::read::{ReadInput, time_text};
 use crate::rutter::response::shortened;
 use catalog::why::{Absence, Cause, Causes, Gone, Nearness, Preference, Trace};
@@ -27,7 +27,7 @@ fn is_zero(count: &usize) -> bool {
 }
 
 /// The whole explanation.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Explanation {
     /// `service`, `node` or `name`.
@@ -88,26 +88,10 @@ impl Explanation {
         let is_named = input.call.site.is_none() && input.auth.node_read(own);
         Explanation {
             agent: if is_named { own.to_owned() } else { String::new() },
-            address: String::new(),
-            checks: Vec::new(),
             kind,
             name: name.to_owned(),
-            tag: String::new(),
-            node: String::new(),
             index: input.view.index().0,
-            absence: None,
-            nearest: None,
-            elsewhere: None,
-            registered: None,
-            owner: String::new(),
-            denied: Vec::new(),
-            protocols: Vec::new(),
-            instances: Vec::new(),
-            more_instances: 0,
-            more_services: 0,
-            unsynced: Vec::new(),
-            more_unsynced: 0,
-            gone: Vec::new(),
+            ..Explanation::default()
         }
     }
 
@@ -135,7 +119,7 @@ pub struct ElsewhereShape {
 }
 
 /// The response of a protocol as a whole.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ProtocolShape {
     #[serde(rename = "Door")]
@@ -193,17 +177,8 @@ impl ProtocolShape {
     /// The HTTP response; without a query if the name cannot be used in a path.
     pub fn http(asked: Option<String>, served: usize, instances: usize) -> ProtocolShape {
         let reason = if asked.is_none() { "this name cannot be used in a URL path" } else { "" };
-        ProtocolShape {
-            protocol: "http",
-            asked: asked.unwrap_or_default(),
-            served,
-            instances,
-            code: "",
-            records: None,
-            reason: reason.to_owned(),
-            preference: None,
-            absence: None,
-        }
+        let (asked, reason) = (asked.unwrap_or_default(), reason.to_owned());
+        ProtocolShape { protocol: "http", asked, served, instances, reason, ..Default::default() }
     }
 
     /// The DNS response; `None` if the name is not possible in DNS.
@@ -213,24 +188,23 @@ impl ProtocolShape {
         served: usize,
         instances: usize,
     ) -> ProtocolShape {
-        let without_response = ProtocolShape::http(Some(asked), served, instances);
+        let shape =
+            ProtocolShape { protocol: "dns", asked, served, instances, ..Default::default() };
         let Some(answer) = answer else {
-            let reason = NOT_IN_DNS.to_owned();
-            return ProtocolShape { protocol: "dns", reason, ..without_response };
+            return ProtocolShape { reason: NOT_IN_DNS.to_owned(), ..shape };
         };
         ProtocolShape {
-            protocol: "dns",
             code: answer.code,
             records: (!answer.code.is_empty()).then_some(answer.records),
             reason: answer.reason.unwrap_or_default(),
             preference: answer.preference.as_ref().map(PreferenceShape::of),
             absence: answer.absence,
-            ..without_response
+            ..shape
         }
     }
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct InstanceShape {
     #[serde(rename = "ID")]
@@ -302,15 +276,8 @@ impl InstanceShape {
             port: instance.port,
             ports: instance.ports.iter().map(PortShape::of).collect(),
             tags: instance.tags.iter().map(ToString::to_string).collect(),
-            availability_zone: None,
-            near: None,
             owner: owner.to_string(),
-            registered: None,
-            changed: None,
-            held: None,
-            checks: Vec::new(),
-            more_checks: 0,
-            verdicts: Vec::new(),
+            ..InstanceShape::default()
         }
     }
 }
@@ -358,13 +325,10 @@ pub struct CheckShape {
     of_node: bool,
     status: String,
     output: String,
-    since: TraceIndex,
+    /// The index of its last change.
+    since: u64,
     owner: String,
 }
-
-/// The index of a check's last change.
-#[derive(Serialize)]
-struct TraceIndex(u64);
 
 impl CheckShape {
     pub fn of(row: &Row<Check>) -> CheckShape {
@@ -373,7 +337,7 @@ impl CheckShape {
             of_node: row.instance.is_empty(),
             status: row.status.to_string(),
             output: shortened(&row.output, LONGEST_OUTPUT),
-            since: TraceIndex(row.modified.0),
+            since: row.modified.0,
             owner: row.owner.to_string(),
         }
     }
@@ -422,15 +386,15 @@ pub struct CauseShape {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<RequestShape>,
     /// The output of the check.
-    #[serde(skip_serializing_if = "Option::is_none", rename = "Output")]
-    pub check: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<String>,
 }
 
 impl CauseShape {
     /// A reason that requests cannot remove.
     pub fn plain(name: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         let (text, remedy) = (text.into(), remedy.into());
-        CauseShape { name, text, remedy, requests: Vec::new(), check: None }
+        CauseShape { name, text, remedy, requests: Vec::new(), output: None }
     }
 
     fn of(input: &ReadInput, offer: &Offer<'_>, cause: &Cause) -> CauseShape {
@@ -440,8 +404,8 @@ impl CauseShape {
         });
         let remedy = cause.remedy();
         CauseShape {
-            requests: requests(input, &remedy, offer.instance),
-            check: said.map(|said| shortened(said, LONGEST_OUTPUT)),
+            requests: Vec::from_iter(request(input, &remedy, offer.instance)),
+            output: said.map(|said| shortened(said, LONGEST_OUTPUT)),
             ..CauseShape::plain(cause.name(), cause.to_string(), remedy::text(&remedy))
         }
     }

@@ -163,7 +163,8 @@ fn is_registered(input: &ReadInput, options: &Options) -> Result<bool, Stop> {
     Ok(is_service(input, &options.name)? || is_node(input, &options.name)?)
 }
 
-fn is_node(input: &ReadInput, name: &str) -> Result<bool, Stop> {
+/// Whether a node has this name.
+pub fn is_node(input: &ReadInput, name: &str) -> Result<bool, Stop> {
     let key = NodeKey::new(input.tenant(), &NodeName::new(name));
     Ok(input.view.node(&key)?.value.is_some())
 }

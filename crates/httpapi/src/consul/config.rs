@@ -162,7 +162,7 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     let given = Entry::read(&lang::json::parse(&call.body().await?).map_err(undecodable)?)?;
     let (unchanged, access) = (cas(&call)?, call.access()?);
     let entry = given.finish(false)?;
-    let auth = access.reader.view().authorizer(&call.token);
+    let auth = call.authorizer();
     must_write(&auth, &entry.kind, &entry.name)?;
     let (kind, name) = (entry.kind.clone(), entry.name.clone());
     let command = Command::PutConfigEntry(Box::new(entry), unchanged);
@@ -188,7 +188,7 @@ pub async fn delete(call: Call) -> Result<Answer, Problem> {
     entry::kind(kind).map_err(Problem::Bad)?;
     let (unchanged, access) = (cas(&call)?, call.access()?);
     let name = entry::stored_name(kind, name).map_err(Problem::Invalid)?;
-    let auth = access.reader.view().authorizer(&call.token);
+    let auth = call.authorizer();
     must_write(&auth, kind, name)?;
     let command = Command::RemoveConfigEntry { kind: kind.into(), name: name.into(), unchanged };
     let is_gone = call.write(&access, &auth, vec![command], "").await?;

@@ -8,7 +8,7 @@ use super::filter::search_error;
 use super::params;
 use crate::answer::Answer;
 use crate::call::{Call, Shared};
-use crate::events::{Event, Events, index};
+use crate::events::{Event, index};
 use crate::problem::Problem;
 use crate::read;
 use crate::scheduler::OnOverload;
@@ -32,17 +32,14 @@ const MOST_BYTES: usize = 512;
 
 /// `PUT fire/:name`; also POST, which Spring sends.
 pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
-    let name = call.name();
-    if name.is_empty() {
-        return Err(Problem::bad("Missing name"));
-    }
+    let name = params::name(&call, "name")?;
     let given = |name: &str| call.query.first(name).unwrap_or_default().to_owned();
     let (node, service, tag) = (given("node"), given("service"), given("tag"));
     let payload = call.body().await?;
     let event = Event { id: Uuid::new_v4(), name, payload, node, service, tag, time: 0 };
     let filters = Filters::of(&event)?;
-    let access = call.access()?;
-    let authorizer = access.reader.view().authorizer(&call.token);
+    call.requested_datacenter()?;
+    let authorizer = call.authorizer();
     Problem::unless(authorizer.event_write(&event.name), "event:write", &event.name)?;
     check_size(&event)?;
     if let Some(site) = &call.site {
@@ -103,15 +100,13 @@ fn receive_one(shared: &Shared, received: &PoolEvent) {
 
 /// `GET list`: the newest events, oldest first. Blocks while the newest event has the index in the request.
 pub async fn list(call: Call) -> Result<Answer, Problem> {
-    let (known, wait) = params::index_and_wait(&call.query)?;
-    let settings = &call.context.settings;
-    let wait = wait.map_or(settings.default_query_time, |wait| wait.min(settings.max_query_time));
+    let ((known, _), wait) = (params::index_and_wait(&call.query)?, params::wait(&call)?);
     let deadline = Instant::now() + wait + read::jitter(wait);
     let mut changes = call.events.subscribe();
     let mut on_overload = OnOverload::Reject;
     loop {
         changes.borrow_and_update();
-        let events = readable_events(&call, &call.events);
+        let events = readable_events(&call);
         let index = index(events.last().map(|event| &**event));
         if known == 0 || index != known || Instant::now() >= deadline {
             let size = events.iter().map(|event| rendered_size(event)).sum();
@@ -130,9 +125,9 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 }
 
 /// The events with the requested name that the caller may read.
-fn readable_events(call: &Call, events: &Events) -> Vec<Arc<Event>> {
+fn readable_events(call: &Call) -> Vec<Arc<Event>> {
     let authorizer = call.authorizer();
-    let mut events = events.list(call.query.given("name"));
+    let mut events = call.events.list(call.query.given("name"));
     events.retain(|event| authorizer.event_read(&event.name));
     events
 }

@@ -81,10 +81,8 @@ fn all(view: &View, auth: &Authorizer) -> Held<Indexed<(Vec<Value>, bool)>> {
 /// The same for a request that does not block.
 async fn current(call: &Call) -> Result<Vec<Value>, Problem> {
     let mut options = params::read_options(call)?;
-    let reader = &*call.requested_datacenter()?.reader;
-    let (view, limit) = (options.view(reader).await?, call.context.settings.hold_limit);
-    let read = |view: &View| all(view, &view.authorizer(&call.token));
-    Ok(seams::evaluate(reader, view, limit, read).await?.value.0)
+    let view = options.view(&*call.requested_datacenter()?.reader).await?;
+    call.evaluate(view, |view| Ok(all(view, &view.authorizer(&call.token))?.value.0)).await
 }
 
 /// A service, as a parameter names it.
@@ -234,7 +232,7 @@ pub(super) async fn deciding(
     source: &str,
     destination: &str,
 ) -> Result<Option<Value>, Problem> {
-    let (reader, tenant) = (&*call.here().reader, call.authorizer().tenant());
+    let tenant = call.authorizer().tenant();
     let source = Named { peer: "", name: source };
     let read = |view: &View| {
         let rows = view.config_entries(tenant, INTENTIONS)?.value.into_iter();
@@ -242,7 +240,7 @@ pub(super) async fn deciding(
         let matching = rows.flat_map(|row| of_entry(row)).filter(|of| source.matches_source(of));
         Ok(matching.max_by_key(|of| of["Precedence"].as_i64()))
     };
-    Ok(seams::evaluate(reader, reader.view(), call.context.settings.hold_limit, read).await?)
+    call.evaluate(call.here().reader.view(), read).await
 }
 
 /// `GET exact`.

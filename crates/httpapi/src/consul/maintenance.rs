@@ -4,6 +4,7 @@
 //! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
 
 use super::local_health::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
+use super::params;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -27,10 +28,7 @@ pub async fn of_node(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT /v1/agent/service/maintenance/:id`: one instance.
 pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
-    let id = call.name();
-    if id.is_empty() {
-        return Err(Problem::bad("Missing service ID"));
-    }
+    let id = params::name(&call, "service ID")?;
     let enable = enable(&call)?;
     let instance = call.context.registrar.instance(&InstanceId::from(id.as_str()));
     let name = instance.as_ref().map_or(id.as_str(), |instance| instance.service.as_str());

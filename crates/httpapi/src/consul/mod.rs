@@ -13,6 +13,7 @@ pub mod catalog;
 mod checks;
 pub mod config;
 pub mod coordinate;
+mod datacenter;
 pub mod definitions;
 pub mod error;
 pub mod event;

@@ -13,7 +13,7 @@ use http::HeaderMap;
 use http::header::{AUTHORIZATION, CACHE_CONTROL, HeaderName};
 use lang::{duration, number, quote};
 use model::{Folded, TextMap};
-use seams::{CatalogAccess, Consistency};
+use seams::Consistency;
 use std::time::Duration;
 
 /// Which parameters of Consul Enterprise an endpoint rejects. Each can be sent as a header or as a query
@@ -84,19 +84,10 @@ impl Selector {
     }
 }
 
-impl Call {
-    /// Access to the datacenter in `?dc`, by default this node's own.
-    pub fn access(&self) -> Result<CatalogAccess, Problem> {
-        self.requested_datacenter().cloned()
-    }
-
-    /// The same as a reference, which cannot outlive the request.
-    pub fn requested_datacenter(&self) -> Result<&CatalogAccess, Problem> {
-        let is_own = |name: &str| name.eq_ignore_ascii_case(self.context.datacenters.own());
-        let is_found =
-            self.site.is_some() || self.is_moved || self.query.given("dc").is_none_or(is_own);
-        if is_found { Ok(self.here()) } else { Err(Problem::NoPathToDatacenter) }
-    }
+/// The rest of the path. If it is empty, the request is rejected with `Missing WHAT`.
+pub fn name(call: &Call, what: &str) -> Result<String, Problem> {
+    let name = call.name();
+    if name.is_empty() { Err(Problem::Bad(format!("Missing {what}"))) } else { Ok(name) }
 }
 
 /// The options of a read.

@@ -152,25 +152,25 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     if !given.id.is_empty() {
         return Err(Problem::invalid("ID must be empty when creating a new prepared query"));
     }
-    let auth = access.reader.view().authorizer(&call.token);
+    let auth = call.authorizer();
     may_write(&auth, &given.query)?;
-    let id = imported_id(&call, &access).await?.unwrap_or_else(QueryId::new_v4);
+    let id = imported_id(&call).await?.unwrap_or_else(QueryId::new_v4);
     let command = Command::CreateQuery(given.validated(id)?);
     call.write(&access, &auth, vec![command], body::APPLY_FAILED).await?;
     Ok(Answer::json(&serde_json::json!({ "ID": id.to_string() })))
 }
 
 /// The id in `?import-id`, which a query had in the system that it is imported from, unless another query has it.
-async fn imported_id(call: &Call, access: &CatalogAccess) -> Result<Option<QueryId>, Problem> {
+async fn imported_id(call: &Call) -> Result<Option<QueryId>, Problem> {
     let Some(id) = call.query.given("import-id").and_then(PreparedQuery::parse_id) else {
         return Ok(None);
     };
-    let view = access.reader.current(Consistency::Default).await?;
-    let auth = view.authorizer(&call.token);
-    Problem::unless(auth.acl_write(), "acl:write", "")?;
-    let is_free = |view: &View| Ok(view.query(auth.tenant(), id)?.value.is_none());
-    let limit = call.context.settings.hold_limit;
-    Ok(seams::evaluate(&*access.reader, view, limit, is_free).await?.then_some(id))
+    let if_free = |view: &View| {
+        let auth = view.authorizer(&call.token);
+        Problem::unless(auth.acl_write(), "acl:write", "")?;
+        Ok(view.query(auth.tenant(), id)?.value.is_none().then_some(id))
+    };
+    call.evaluate_current(if_free).await
 }
 
 /// `PUT /v1/query/:id`.
@@ -208,8 +208,7 @@ async fn change(
     let view = access.reader.current(Consistency::Default).await?;
     let auth = view.authorizer(&call.token);
     let stored = |view: &View| Ok(view.query(auth.tenant(), id)?.value.cloned());
-    let limit = call.context.settings.hold_limit;
-    let stored = seams::evaluate(&*access.reader, view, limit, stored).await?;
+    let stored = call.evaluate(view, stored).await?;
     may_write(&auth, &stored.ok_or_else(absent)?.claim)?;
     match call.write(&access, &auth, vec![command(&auth, id)?], body::APPLY_FAILED).await? {
         true => Ok(Answer::empty()),

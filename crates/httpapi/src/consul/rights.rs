@@ -82,16 +82,9 @@ pub async fn allow_in_catalog(
     if !rights.is_enforced() {
         return Ok(());
     }
-    let decide = |view: &View| match commands
-        .iter()
-        .try_for_each(|one| allow(view, rights, commands, one))
-    {
-        Err(Stop::NotHeld(missing)) => Err(missing),
-        Err(Stop::Problem(problem)) => Ok(Err(problem)),
-        Ok(()) => Ok(Ok(())),
-    };
-    let (reader, limit) = (&*access.reader, call.context.settings.hold_limit);
-    seams::evaluate(reader, reader.view(), limit, decide).await?
+    let decide =
+        |view: &View| commands.iter().try_for_each(|one| allow(view, rights, commands, one));
+    call.evaluate(access.reader.view(), decide).await
 }
 
 fn allow(view: &View, rights: &Authorizer, all: &[Command], command: &Command) -> Result<(), Stop> {

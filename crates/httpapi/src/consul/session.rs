@@ -3,17 +3,17 @@
 //! Source: Consul, "Session HTTP API"; stories 11 and 42.
 
 use super::json::{FieldPath, float, members};
+use super::params;
 use super::shapes::SessionShape;
 use crate::answer::{Answer, append};
 use crate::call::Call;
 use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
 use crate::read::{ReadInput, ReadOutput};
-use catalog::{Command, Held, View, Watch};
+use catalog::{Authorizer, Command, View, Watch};
 use lang::duration;
 use lang::json::Json;
 use model::{Behavior, CheckId, Nanos, NodeName, Row, ServiceCheck, Session, SessionId, Text};
-use seams::{CatalogAccess, Consistency};
 use serde_json::json as value;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -23,21 +23,15 @@ const LIVENESS: &str = "serfHealth";
 
 const LONGEST_TTL: Nanos = Nanos::seconds(86_400);
 
-type Sessions<'v> = Vec<&'v Arc<Row<Session>>>;
-
 fn matching_sessions(
     input: &ReadInput,
     keep: impl Fn(&Session) -> bool,
 ) -> Result<ReadOutput, Stop> {
     let all = input.view.sessions(input.tenant())?;
-    let rows: Sessions = all.value.into_iter().filter(|row| keep(row)).collect();
-    let asked = rows.len();
-    let rows: Vec<_> = rows
-        .into_iter()
-        .filter(|row| input.auth.session_read(row.node.as_str()))
-        .cloned()
-        .collect();
-    let filtered = rows.len() < asked;
+    let matching = all.value.into_iter().filter(|row| keep(row)).cloned();
+    let (rows, hidden): (Vec<_>, Vec<_>) =
+        matching.partition(|row| input.auth.session_read(row.node.as_str()));
+    let filtered = !hidden.is_empty();
     let watches = vec![Watch::Sessions(input.tenant())];
     let render = |row: &Arc<Row<Session>>, out: &mut Vec<u8>| append(out, &SessionShape(row));
     let body = long::body(input.call, Rows::list(rows, render));
@@ -80,9 +74,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
         return Err(Problem::invalid("Must provide Node"));
     }
     session.ttl_nanos = ttl(&session.ttl, call.context.settings.session_ttl_min)?;
-    let authorizer = access.reader.view().authorizer(&call.token);
-    let node = session.node.as_str();
-    Problem::unless(authorizer.session_write(node), "session:write", node)?;
+    let authorizer = must_write(&call, &session.node)?;
     let id = session.id;
     let commands = vec![Command::CreateSession(Box::new(session))];
     call.write(&access, &authorizer, commands, "apply failed: ").await?;
@@ -194,56 +186,45 @@ fn ttl(text: &str, shortest: Nanos) -> Result<Nanos, Problem> {
     Ok(Nanos(nanos))
 }
 
-fn named(call: &Call) -> Result<String, Problem> {
-    match call.name() {
-        id if id.is_empty() => Err(Problem::bad("Missing session")),
-        id => Ok(id),
-    }
+/// The caller's rights, if it may write the sessions of a node.
+fn must_write(call: &Call, node: &NodeName) -> Result<Authorizer, Problem> {
+    let (rights, node) = (call.authorizer(), node.as_str());
+    Problem::unless(rights.session_write(node), "session:write", node).map(|()| rights)
 }
 
 /// The node of a session. Data that this node does not have is obtained first, because the rights depend on the
 /// session's node.
-async fn node_of(
-    call: &Call,
-    access: &CatalogAccess,
-    id: SessionId,
-) -> Result<Option<NodeName>, Problem> {
+async fn node_of(call: &Call, id: SessionId) -> Result<Option<NodeName>, Problem> {
     let tenant = call.authorizer().tenant();
-    let node = |view: &View| -> Held<Option<NodeName>> {
+    let node = |view: &View| -> Result<_, Stop> {
         Ok(view.session(tenant, id)?.value.map(|row| row.node.clone()))
     };
     // It never changes, so only a session that is not in the latest view needs a current one.
-    if let Ok(Some(node)) = node(&access.reader.view()) {
+    if let Ok(Some(node)) = node(&call.here().reader.view()) {
         return Ok(Some(node));
     }
-    let view = access.reader.current(Consistency::Default).await?;
-    let limit = call.context.settings.hold_limit;
-    Ok(seams::evaluate(&*access.reader, view, limit, node).await?)
+    call.evaluate_current(node).await
 }
 
 /// `PUT destroy/:id`; returns true also if the session does not exist, and writes nothing then.
 pub async fn destroy(call: Call) -> Result<Answer, Problem> {
-    let id = named(&call)?;
+    let id = params::name(&call, "session")?;
     let access = call.access()?;
     let Ok(id) = id.parse::<SessionId>() else { return Ok(Answer::json(&true)) };
-    let Some(node) = node_of(&call, &access, id).await? else { return Ok(Answer::json(&true)) };
-    let authorizer = access.reader.view().authorizer(&call.token);
-    let node = node.as_str();
-    Problem::unless(authorizer.session_write(node), "session:write", node)?;
+    let Some(node) = node_of(&call, id).await? else { return Ok(Answer::json(&true)) };
+    let authorizer = must_write(&call, &node)?;
     call.write(&access, &authorizer, vec![Command::DestroySession(id)], "").await?;
     Ok(Answer::json(&true))
 }
 
 /// `PUT renew/:id`.
 pub async fn renew(call: Call) -> Result<Answer, Problem> {
-    let text = named(&call)?;
+    let text = params::name(&call, "session")?;
     let access = call.access()?;
     let absent = || Problem::Absent(format!("Session id '{text}' not found"));
     let id = text.parse::<SessionId>().map_err(|_| absent())?;
-    let node = node_of(&call, &access, id).await?.ok_or_else(absent)?;
-    let authorizer = access.reader.view().authorizer(&call.token);
-    let node = node.as_str();
-    Problem::unless(authorizer.session_write(node), "session:write", node)?;
+    let node = node_of(&call, id).await?.ok_or_else(absent)?;
+    must_write(&call, &node)?;
     match access.sessions.renew(id).await? {
         Some(row) => Ok(Answer::json(&[SessionShape(&row)])),
         None => Err(absent()),

@@ -123,7 +123,7 @@ async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
             ops.iter().try_for_each(|op| plan::holds_replaced(op, view, &auth))?;
             Ok(Arc::new(view.clone()))
         };
-        view = seams::evaluate(&*access.reader, view, settings.hold_limit, holding).await?;
+        view = call.evaluate(view, holding).await?;
     }
     let prepared = prepare(&mut ops, &view, &auth).and_then(|()| check_names(&ops, settings));
     if let Err(errors) = prepared {

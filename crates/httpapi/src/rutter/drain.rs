@@ -115,7 +115,7 @@ pub(super) async fn write_for_subject(
 }
 
 /// A view that holds the node of the request. On a client agent, DNS also knows its services then.
-async fn with_subject(call: &Call, view: Arc<View>) -> Result<Arc<View>, Problem> {
+async fn with_subject(call: &Call, view: Arc<View>) -> Result<View, Problem> {
     let name = call.name();
     let node = NodeName::new(name.rsplit_once('@').map_or("", |(_, node)| node));
     let key = NodeKey::new(Tenant::DEFAULT, &node);
@@ -129,8 +129,7 @@ async fn with_subject(call: &Call, view: Arc<View>) -> Result<Arc<View>, Problem
         }
         Ok(view.clone())
     };
-    let limit = call.context.settings.hold_limit;
-    Ok(Arc::new(seams::evaluate(&*call.here().reader, view, limit, holds).await?))
+    call.evaluate(view, holds).await
 }
 
 /// `GET`: what still uses the instances. With `wait`, waits until that is other than `uses`, which has the users and states

@@ -12,7 +12,6 @@ use crate::read::{ReadInput, ReadOutput};
 use catalog::{Command, ConfigEntryKey, Operation, Outcome, View};
 use http::StatusCode;
 use model::{ConfigEntry, Index, Owner};
-use seams::Consistency;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -68,11 +67,9 @@ pub fn managed(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 /// The names of the stored entries, and the revision with the index of its entry.
 async fn stored(call: &Call) -> Result<(Vec<String>, Value, Index), Problem> {
-    let reader = &*call.here().reader;
-    let view = reader.current(Consistency::Default).await?;
-    let auth = view.authorizer(&call.token);
-    Problem::unless(auth.acl_write(), "acl:write", "")?;
     let read = |view: &View| {
+        let auth = view.authorizer(&call.token);
+        Problem::unless(auth.acl_write(), "acl:write", "")?;
         let rows = view.config_entries(auth.tenant(), KIND)?.value;
         let names = rows.iter().map(|row| row.name.to_string()).collect();
         Ok(match rows.iter().find(|row| row.name == REVISION) {
@@ -80,7 +77,7 @@ async fn stored(call: &Call) -> Result<(Vec<String>, Value, Index), Problem> {
             None => (names, "".into(), Index(0)),
         })
     };
-    Ok(seams::evaluate(reader, view, call.context.settings.hold_limit, read).await?)
+    call.evaluate_current(read).await
 }
 
 /// `PUT record?known=REVISION`: replaces the pages in the body and removes those that are `null`, all or none. Returns the

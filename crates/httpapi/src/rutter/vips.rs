@@ -14,7 +14,6 @@ use seams::{Complaint, LocalEndpoint, LocalFront, LocalVips};
 use serde::Serialize;
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 const TENANT: Tenant = Tenant::DEFAULT;
 
@@ -76,7 +75,7 @@ struct EndpointShape<'v> {
 
 /// The virtual IPs of a view.
 struct Listing {
-    view: Arc<View>,
+    view: View,
     authorizer: Authorizer,
     table: Table,
     local: LocalVips,
@@ -144,12 +143,9 @@ pub async fn as_dcos(call: Call) -> Result<Answer, Problem> {
 
 impl Listing {
     async fn of(call: &Call) -> Result<Listing, Problem> {
-        let reader = &call.here().reader;
-        let holds = |view: &View| view.require(Interest::Registry(TENANT)).map(|()| view.clone());
-        let view = Arc::new(
-            seams::evaluate(&**reader, reader.view(), call.context.settings.hold_limit, holds)
-                .await?,
-        );
+        let holds =
+            |view: &View| Ok(view.require(Interest::Registry(TENANT)).map(|()| view.clone())?);
+        let view = call.evaluate(call.here().reader.view(), holds).await?;
         let sinks = call.context.sinks.as_deref();
         let sink = sinks.and_then(|sinks| {
             let own = sinks.reports().into_iter().find(|report| report.kind == "vip")?;

@@ -51,7 +51,8 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
             "Refusing to process more than {MAX_RIGHTS} authorizations at once"
         )));
     }
-    let auth = call.access()?.reader.view().authorizer(&call.token);
+    call.requested_datacenter()?;
+    let auth = call.authorizer();
     let decided: Result<Vec<Value>, Problem> =
         rights.iter().map(|right| decide(&auth, right)).collect();
     Ok(Answer::json(&decided?))

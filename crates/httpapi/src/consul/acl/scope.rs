@@ -4,13 +4,13 @@ use super::super::error::invalid_uuid;
 use super::{admit, shape};
 use crate::answer::Answer;
 use crate::call::Call;
+use crate::consul::params;
 use crate::problem::{Problem, Stop};
 use catalog::acl::{Change, Directory, Stored};
 use catalog::{Authorizer, Command, View};
 use model::acl::{Key, Kind, Object, Secret};
 use model::{Index, Timestamp};
 use seams::Consistency;
-use std::sync::Arc;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
@@ -69,12 +69,6 @@ impl<'v> Scope<'v> {
             return Err(Problem::Invalid(format!("failed acl {noun} lookup: index error: {why}")));
         }
         Ok(self.objects.get(kind.key(id)).filter(|row| self.is_valid(row)))
-    }
-
-    /// The object that a `DELETE` names.
-    pub fn to_delete(&self, kind: Kind, id: &str) -> Result<&'v Stored, Problem> {
-        let found = self.find(kind, id)?;
-        found.ok_or_else(|| Problem::Absent(format!("Cannot find {} to delete", noun(kind))))
     }
 
     /// The policy, role or binding rule that a `PUT` replaces; `None` without an id. `title` begins a sentence.
@@ -165,23 +159,13 @@ pub fn uuid(text: &str) -> Option<Uuid> {
     text.parse::<Hyphenated>().ok().map(Hyphenated::into_uuid)
 }
 
-/// A view of the requested datacenter that has all acknowledged writes.
-pub async fn current(call: &Call) -> Result<Arc<View>, Problem> {
-    Ok(call.requested_datacenter()?.reader.current(Consistency::Default).await?)
-}
-
 /// Evaluates a function on a current view, and fetches the rows that this agent does not hold.
 pub async fn evaluate<T>(
     call: &Call,
     mut function: impl FnMut(&Scope) -> Result<T, Stop>,
 ) -> Result<T, Problem> {
-    let held = |view: &View| match function(&Scope::of(view, call)) {
-        Ok(value) => Ok(Ok(value)),
-        Err(Stop::Problem(problem)) => Ok(Err(problem)),
-        Err(Stop::NotHeld(missing)) => Err(missing),
-    };
-    let (reader, limit) = (&*call.requested_datacenter()?.reader, call.context.settings.hold_limit);
-    seams::evaluate(reader, current(call).await?, limit, held).await?
+    call.requested_datacenter()?;
+    call.evaluate_current(|view| function(&Scope::of(view, call))).await
 }
 
 /// Writes the change that `plan` returns, and returns it.
@@ -219,7 +203,7 @@ pub async fn respond(
     super::primary::copied(call, object.key(), Some(&object)).await;
     // The write has happened, so the client gets its secret even if the leader is lost now.
     let reader = &call.requested_datacenter()?.reader;
-    let view = current(call).await.unwrap_or_else(|_| reader.view());
+    let view = reader.current(Consistency::Default).await.unwrap_or_else(|_| reader.view());
     let objects = Scope::of(&view, call).objects;
     let indexes = |row: &Stored| (row.created, row.modified);
     let indexes: (Index, Index) =
@@ -239,13 +223,11 @@ pub async fn delete(
     check: impl Fn(&Scope, &Object) -> Result<(), Problem>,
 ) -> Result<Answer, Problem> {
     admit(call)?;
-    let id = call.name();
-    if id.is_empty() {
-        return Err(Problem::Bad(format!("Missing {what}")));
-    }
+    let id = params::name(call, what)?;
     let plan = |scope: &Scope| {
         scope.must_write()?;
-        let row = scope.to_delete(kind, &id)?;
+        let absent = || Problem::Absent(format!("Cannot find {} to delete", noun(kind)));
+        let row = scope.find(kind, &id)?.ok_or_else(absent)?;
         check(scope, row)?;
         Ok(Change::Remove(row.key()))
     };

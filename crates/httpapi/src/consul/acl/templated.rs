@@ -5,6 +5,7 @@ use super::scope::{self, Scope};
 use super::{admit, links, shape};
 use crate::answer::Answer;
 use crate::call::Call;
+use crate::consul::params;
 use crate::problem::Problem;
 use catalog::acl::templates::{self, Template};
 use lang::quote;
@@ -33,12 +34,6 @@ async fn respond(
     Ok(Answer::json(&response.await?))
 }
 
-fn name(call: &Call) -> Result<String, Problem> {
-    Some(call.name())
-        .filter(|name| !name.is_empty())
-        .ok_or_else(|| Problem::bad("Missing templated policy Name"))
-}
-
 /// `GET /v1/acl/templated-policies`.
 pub async fn list(call: Call) -> Result<Answer, Problem> {
     let all: Map<_, _> =
@@ -49,7 +44,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 /// `GET /v1/acl/templated-policy/name/:name`.
 pub async fn read(call: Call) -> Result<Answer, Problem> {
     respond(&call, |_| {
-        let name = name(&call)?;
+        let name = params::name(&call, "templated policy Name")?;
         let absent = || Problem::Bad(format!("Invalid templated policy Name: {name}"));
         templates::named(&name).map(describe).ok_or_else(absent)
     })
@@ -62,7 +57,7 @@ pub async fn preview(mut call: Call) -> Result<Answer, Problem> {
         body::read(&mut call, "Failed to decode request body", Need::Optional, links::variable);
     let variable = variable.await?;
     respond(&call, |scope| {
-        let name = name(&call)?;
+        let name = params::name(&call, "templated policy Name")?;
         let shown = quote(&name);
         let absent = || Problem::Bad(format!("templated policy {shown} does not exist"));
         let template = templates::named(&name).ok_or_else(absent)?;

@@ -15,7 +15,6 @@ use catalog::{Command, ConfigEntryKey, View};
 use lang::json::Json;
 use lang::quote;
 use model::{Index, Row};
-use seams::Consistency;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -57,14 +56,12 @@ async fn change(
     has_ids: bool,
     edit: impl Fn(&mut Vec<Value>, &Value) -> Result<(), Problem>,
 ) -> Result<(), Problem> {
-    let (access, limit) = (call.access()?, call.context.settings.hold_limit);
-    let auth = access.reader.view().authorizer(&call.token);
+    let (access, auth) = (call.access()?, call.authorizer());
     must_write(&auth, INTENTIONS, destination)?;
     let key = ConfigEntryKey::new(auth.tenant(), INTENTIONS, destination);
     for _ in 0..MOST_ATTEMPTS {
-        let view = access.reader.current(Consistency::Default).await?;
-        let stored = |view: &View| Ok(view.config_entry(&key)?.value.cloned());
-        let stored = seams::evaluate(&*access.reader, view, limit, stored).await?;
+        let stored =
+            call.evaluate_current(|view| Ok(view.config_entry(&key)?.value.cloned())).await?;
         let unchanged = Some(stored.as_ref().map_or(Index(0), |row| row.modified));
         let mut entry = Entry::intentions(destination, stored.as_ref().map(|row| &row.claim));
         let mut sources = items(&entry.fields["Sources"]).to_vec();
@@ -175,15 +172,13 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
 
 /// The destination of the intention with an id, if there is one. The token must be allowed to write it.
 async fn destination_of(call: &Call, id: &str) -> Result<Option<String>, Problem> {
-    let reader = &*call.requested_datacenter()?.reader;
-    let (view, limit) =
-        (reader.current(Consistency::Default).await?, call.context.settings.hold_limit);
+    call.requested_datacenter()?;
     let find = |view: &View| {
         let entries = view.config_entries(view.authorizer(&call.token).tenant(), INTENTIONS)?.value;
         let has_it = |row: &&Arc<Row<_>>| of_entry(row).iter().any(|of| of["ID"] == id);
         Ok(entries.into_iter().find(has_it).map(|row| row.name.to_string()))
     };
-    let destination = seams::evaluate(reader, view, limit, find).await?;
+    let destination = call.evaluate_current(find).await?;
     destination.iter().try_for_each(|name| must_write(&call.authorizer(), INTENTIONS, name))?;
     Ok(destination)
 }

@@ -15,8 +15,7 @@ use crate::answer::Answer;
 use crate::call::Call;
 use crate::long::{self, Rows, member};
 use crate::problem::Problem;
-use catalog::Authorizer;
-use model::{Check, CheckId, Instance, InstanceId, Status, Text};
+use model::{Check, CheckId, Instance, Status, Text};
 use seams::{ExistingChecks, RegisterError};
 
 /// `PUT service/register`: a service and its sidecar.
@@ -53,21 +52,12 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
-fn find_instance(call: &Call, id: &str) -> Option<Instance> {
-    call.context.registrar.instance(&InstanceId::from(id))
-}
-
 /// `PUT service/deregister/:id`; also removes its sidecar.
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
-    let id = call.name();
-    let unknown = || RegisterError::UnknownInstance(id.clone());
-    let instance = find_instance(&call, &id);
-    let name = instance.as_ref().map_or(id.as_str(), |instance| instance.service.as_str());
-    Problem::unless(call.authorizer().service_write(name), "service:write", name)?;
-    let instance = instance.as_ref().ok_or_else(unknown)?;
+    let instance = rights::instance_to_write(&call, &call.name())?;
     let registrar = &call.context.registrar;
     let sidecar = sidecar::registered(&**registrar, &instance.id);
-    registrar.deregister(instance.id.clone(), call.author()).await?;
+    registrar.deregister(instance.id, call.author()).await?;
     if let Some(sidecar) = sidecar {
         match registrar.deregister(sidecar.id, call.author()).await {
             // Another request has removed it meanwhile.
@@ -89,10 +79,10 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
         id => {
             let absent =
                 || Problem::Absent(format!("ServiceID {} does not exist", lang::quote(id)));
-            Some(find_instance(&call, id).ok_or_else(absent)?)
+            Some(call.context.registrar.instance(&id.into()).ok_or_else(absent)?)
         }
     };
-    allow_check(&call, &call.authorizer(), instance.as_ref().map(|is| is.service.as_str()))?;
+    allow_check(&call, instance.as_ref().map(|is| is.service.as_str()))?;
     let mut check = definition.into_check_of_request();
     check_check(&check)?;
     rights::allow_replacing(&call, &call.authorizer(), &check)?;
@@ -106,12 +96,9 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     Ok(Answer::empty())
 }
 
-fn allow_check(call: &Call, authorizer: &Authorizer, service: Option<&str>) -> Result<(), Problem> {
-    rights::must_write_check(
-        authorizer,
-        call.context.identity.node_name.as_str(),
-        service.unwrap_or_default(),
-    )
+fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
+    let node = call.context.identity.node_name.as_str();
+    rights::must_write_check(&call.authorizer(), node, service.unwrap_or_default())
 }
 
 /// The id of the check in the path, if it exists and the caller may write it.
@@ -119,7 +106,7 @@ fn known_check(call: &Call) -> Result<CheckId, Problem> {
     let id = call.name();
     let check = call.context.registrar.check(&CheckId::from(id.as_str()));
     let service = check.as_ref().map(|check| check.service.as_str());
-    allow_check(call, &call.authorizer(), service)?;
+    allow_check(call, service)?;
     check.map(|check| check.id).ok_or_else(|| RegisterError::UnknownCheck(id).into())
 }
 

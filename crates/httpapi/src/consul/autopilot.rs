@@ -4,7 +4,7 @@
 
 use super::json::{FieldPath, members as fields, nanos};
 use super::members;
-use super::operator::{access, may_read, may_write, servers};
+use super::operator::{must_read, must_write, servers};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -32,7 +32,7 @@ async fn in_effect(call: &Call, is_stale: bool) -> Result<(Autopilot, Index), Pr
 
 /// `GET configuration`.
 pub async fn configuration(call: Call) -> Result<Answer, Problem> {
-    may_read(&access(&call)?.1)?;
+    must_read(&call)?;
     let (it, modified) = in_effect(&call, call.query.has("stale")).await?;
     Ok(Answer::json(&json!({
         "CleanupDeadServers": it.cleanup_dead_servers,
@@ -63,10 +63,9 @@ pub async fn configure(mut call: Call) -> Result<Answer, Problem> {
     }
     let bad = |error| Problem::Bad(format!("Error parsing cas value: {error}"));
     let unchanged = call.query.first("cas").map(number::parse_uint).transpose().map_err(bad)?;
-    let (access, authorizer) = access(&call)?;
-    may_write(&authorizer)?;
+    must_write(&call)?;
     let command = Command::PutAutopilot(Box::new(it), unchanged.map(Index));
-    Ok(Answer::json(&json!(call.write(&access, &authorizer, vec![command], "").await?)))
+    Ok(Answer::json(&call.write(call.here(), &call.authorizer(), vec![command], "").await?))
 }
 
 fn read(body: &Json) -> Result<Autopilot, Problem> {
@@ -162,9 +161,8 @@ impl Server {
 
 /// The servers with their health. An error if there is no leader.
 pub(crate) async fn examine(call: &Call) -> Result<Vec<Server>, Problem> {
-    let (access, authorizer) = access(call)?;
-    may_read(&authorizer)?;
-    access.reader.current(Consistency::Default).await?;
+    must_read(call)?;
+    call.here().reader.current(Consistency::Default).await?;
     let (all, (limits, _)) = (servers(call).await?, in_effect(call, true).await?);
     let leader = all.iter().find(|one| one.server.is_leader);
     let (index, term) = leader.map_or((0, 0), |leader| (leader.last_index, leader.last_term));

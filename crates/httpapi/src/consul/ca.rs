@@ -6,7 +6,7 @@ pub mod authorize;
 pub mod settings;
 
 use super::blocking::ReadKind;
-use super::operator::{access, may_write};
+use super::operator::must_write;
 use super::params;
 use crate::answer::{Answer, Content};
 use crate::call::Call;
@@ -179,10 +179,10 @@ fn leaf_shape(service: &str, issued: &Issued) -> Value {
 
 /// `GET /v1/connect/ca/configuration`. It needs the right to write, as in Consul.
 pub async fn configuration(call: Call) -> Result<Answer, Problem> {
-    let (certificates, (access, authorizer)) = (certificates(&call)?, access(&call)?);
-    may_write(&authorizer)?;
+    let certificates = certificates(&call)?;
+    must_write(&call)?;
     if !call.query.has("stale") {
-        access.reader.current(Consistency::Default).await?;
+        call.here().reader.current(Consistency::Default).await?;
     }
     let authority = certificates.authority().await?;
     Ok(Answer::json(&json!({
@@ -198,7 +198,7 @@ pub async fn configuration(call: Call) -> Result<Answer, Problem> {
 /// `PUT /v1/connect/ca/configuration`.
 pub async fn configure(mut call: Call) -> Result<Answer, Problem> {
     certificates(&call)?;
-    may_write(&access(&call)?.1)?;
+    must_write(&call)?;
     let wrong = |why: String| Problem::Bad(format!("Request decode failed: {why}"));
     let cas = call.query.given("cas").map(number::parse_uint).transpose();
     let unchanged =

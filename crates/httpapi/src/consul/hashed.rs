@@ -3,14 +3,14 @@
 //! The agent's own state has no index, so a hash identifies the definition that a client has. Proxies wait
 //! here for their configuration. Source: Consul, "HTTP API: features", hash-based blocking queries.
 
-use super::params;
 use super::shapes::AgentService;
+use super::{params, rights};
 use crate::answer::{Answer, json};
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::read::jitter;
 use http::header::{HeaderName, HeaderValue};
-use model::{Instance, InstanceId};
+use model::Instance;
 use seams::ReadError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -67,9 +67,7 @@ fn changed_response(
 /// The instance in the path, if the caller may read it.
 fn readable_instance(call: &Call) -> Result<Instance, Problem> {
     let id = call.name();
-    let instance = call.context.registrar.instance(&InstanceId::from(id.as_str()));
-    let name = instance.as_ref().map_or(id.as_str(), |instance| instance.service.as_str());
-    Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
+    let instance = rights::instance_to_read(call, &id)?;
     instance.ok_or_else(|| Problem::Absent(format!("unknown service ID: {id}")))
 }
 

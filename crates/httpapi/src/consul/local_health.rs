@@ -3,20 +3,16 @@
 //! Load balancers and systemd units evaluate only the status: 200, 429 or 503, or 404 if it is not registered
 //! here. Source: Consul, "Service HTTP API", local service health; recorded answers.
 
+use super::rights;
 use super::shapes::{AgentService, LocalCheck};
 use crate::answer::{Answer, Content, json};
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::why::is_maintenance;
 use http::header::{ACCEPT, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
 use model::{Check, Instance, InstanceId, Status};
 use serde::Serialize;
-
-/// The id of the check that puts the node into maintenance mode.
-pub const NODE_MAINTENANCE: &str = "_node_maintenance";
-/// The beginning of the id of the check that puts an instance into maintenance mode. The instance's id
-/// follows.
-pub const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// The combined status of the checks of an instance and its node; the worst is the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,16 +25,11 @@ enum Aggregate {
 
 impl Aggregate {
     fn of(checks: &[Check]) -> Aggregate {
-        let each = checks.iter().map(|check| {
-            let id = check.id.as_str();
-            match check.status {
-                _ if id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE) => {
-                    Aggregate::Maintenance
-                }
-                Status::Passing => Aggregate::Passing,
-                Status::Warning => Aggregate::Warning,
-                Status::Critical | Status::Other(_) => Aggregate::Critical,
-            }
+        let each = checks.iter().map(|check| match check.status {
+            _ if is_maintenance(check) => Aggregate::Maintenance,
+            Status::Passing => Aggregate::Passing,
+            Status::Warning => Aggregate::Warning,
+            Status::Critical | Status::Other(_) => Aggregate::Critical,
         });
         each.max().unwrap_or(Aggregate::Passing)
     }
@@ -101,10 +92,7 @@ pub async fn by_id(call: Call) -> Result<Answer, Problem> {
     if id.is_empty() {
         return Err(Problem::invalid("Missing serviceID"));
     }
-    let instance = call.context.registrar.instance(&InstanceId::from(id.as_str()));
-    let name = instance.as_ref().map_or(id.as_str(), |instance| instance.service.as_str());
-    Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
-    let Some(instance) = instance else {
+    let Some(instance) = rights::instance_to_read(&call, &id)? else {
         let absent = Shape { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
         return Ok(answer(&call, StatusCode::NOT_FOUND, &reason, &absent));
@@ -175,7 +163,7 @@ mod tests {
         check(&[("a", Passing), ("b", Warning)], "warning", 429);
         check(&[("a", Critical), ("b", Warning)], "critical", 503);
         check(&[("a", Other("odd".into()))], "critical", 503);
-        check(&[("a", Critical), (NODE_MAINTENANCE, Critical)], "maintenance", 503);
+        check(&[("a", Critical), ("_node_maintenance", Critical)], "maintenance", 503);
         check(&[("_service_maintenance:web", Critical), ("a", Passing)], "maintenance", 503);
         check(&[("_node_maintenance_of_mine", Passing)], "passing", 200);
     }

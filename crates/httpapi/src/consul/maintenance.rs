@@ -3,14 +3,18 @@
 //! Maintenance mode is a critical check that is never run, so it works with all clients that evaluate checks.
 //! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
 
-use super::local_health::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
-use super::params;
+use super::{params, rights};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
 use lang::{number, quote};
-use model::{Check, CheckDetails, CheckId, InstanceId, Status, Text};
+use model::{Check, CheckDetails, CheckId, Status, Text};
 use seams::RegisterError;
+
+/// The id of the node's check.
+const NODE_MAINTENANCE: &str = "_node_maintenance";
+/// The beginning of the id of an instance's check; the instance's id follows.
+const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
 
 /// `PUT /v1/agent/maintenance`: this node.
 pub async fn of_node(call: Call) -> Result<Answer, Problem> {
@@ -30,10 +34,7 @@ pub async fn of_node(call: Call) -> Result<Answer, Problem> {
 pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
     let id = params::name(&call, "service ID")?;
     let enable = enable(&call)?;
-    let instance = call.context.registrar.instance(&InstanceId::from(id.as_str()));
-    let name = instance.as_ref().map_or(id.as_str(), |instance| instance.service.as_str());
-    Problem::unless(call.authorizer().service_write(name), "service:write", name)?;
-    let instance = instance.ok_or_else(|| RegisterError::UnknownInstance(id.clone()))?;
+    let instance = rights::instance_to_write(&call, &id)?;
     let check = Check {
         id: CheckId::new(Text::from(format!("{SERVICE_MAINTENANCE}{}", instance.id))),
         name: Text::new("Service Maintenance Mode"),

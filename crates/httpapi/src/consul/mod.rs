@@ -41,7 +41,7 @@ mod paths;
 mod proxy;
 pub mod query;
 pub mod register;
-mod rights;
+pub mod rights;
 pub mod routes;
 mod services;
 pub mod session;

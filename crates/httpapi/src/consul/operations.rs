@@ -5,6 +5,7 @@
 use super::error::format_errors;
 use super::json::{FieldPath, members};
 use super::majority;
+use super::rights::must_write_agent;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -22,14 +23,9 @@ const DIAL_LIMIT: Duration = Duration::from_secs(10);
 /// The most addresses that are tried for a name.
 const MOST_ADDRESSES: usize = 8;
 
-fn agent_write(call: &Call) -> Result<(), Problem> {
-    let node = call.context.identity.node_name.as_str();
-    Problem::unless(call.authorizer().agent_write(node), "agent:write", node)
-}
-
 /// `PUT join/:address`: an IP address or a host name, with or without a port.
 pub async fn join(call: Call) -> Result<Answer, Problem> {
-    agent_write(&call)?;
+    must_write_agent(&call)?;
     let is_wan = call.query.given("wan").is_some();
     let joined = tokio::select! {
         joined = join_any(&call, is_wan) => joined,
@@ -159,7 +155,7 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT leave`: this node leaves the cluster, and the process stops after the response.
 pub async fn leave(call: Call) -> Result<Answer, Problem> {
-    agent_write(&call)?;
+    must_write_agent(&call)?;
     majority::may_leave(&call.context)?;
     let (membership, lifecycle) =
         (call.context.membership.clone(), Arc::clone(&call.context.lifecycle));
@@ -178,7 +174,7 @@ pub async fn leave(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT reload`.
 pub async fn reload(call: Call) -> Result<Answer, Problem> {
-    agent_write(&call)?;
+    must_write_agent(&call)?;
     let reloaded = call.context.lifecycle.reload().await;
     reloaded.map_err(|error| Problem::Invalid(error.to_string()))?;
     Ok(Answer::empty())
@@ -186,12 +182,11 @@ pub async fn reload(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT token/:type`: replaces one of the agent's tokens.
 pub async fn token(mut call: Call) -> Result<Answer, Problem> {
-    let (rights, name) = (call.authorizer(), call.name());
-    if !rights.is_enforced() {
+    if !call.authorizer().is_enforced() {
         return Err(Problem::Disabled("ACL"));
     }
-    let node = call.context.identity.node_name.as_str();
-    Problem::unless(rights.agent_write(node), "agent:write", node)?;
+    must_write_agent(&call)?;
+    let name = call.name();
     let (body, path, mut secret) = (call.json().await?, FieldPath::root(""), Text::default());
     members(&body, "api.AgentToken", true, &mut |key, value| match key {
         "token" => path.text("Token", value, &mut secret).map(|()| true),

@@ -10,26 +10,23 @@ use crate::answer::{Answer, json as compact};
 use crate::call::Call;
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadInput, ReadOutput};
-use catalog::{Authorizer, Watch};
+use catalog::Watch;
 use lang::quote;
-use seams::{CatalogAccess, LogServer, MembershipError, ServerHealth, ServerRef};
+use seams::{LogServer, MembershipError, ServerHealth, ServerRef};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Access to the requested datacenter, and the caller's rights there.
-pub(super) fn access(call: &Call) -> Result<(CatalogAccess, Authorizer), Problem> {
-    let access = call.access()?;
-    let authorizer = access.reader.view().authorizer(&call.token);
-    Ok((access, authorizer))
+/// Rejects the request unless its datacenter is known, and the token may read as an operator there.
+pub(super) fn must_read(call: &Call) -> Result<(), Problem> {
+    call.requested_datacenter()?;
+    Problem::unless(call.authorizer().operator_read(), "operator:read", "")
 }
 
-pub(super) fn may_read(authorizer: &Authorizer) -> Result<(), Problem> {
-    Problem::unless(authorizer.operator_read(), "operator:read", "")
-}
-
-pub(super) fn may_write(authorizer: &Authorizer) -> Result<(), Problem> {
-    Problem::unless(authorizer.operator_write(), "operator:write", "")
+/// The same for writing.
+pub(super) fn must_write(call: &Call) -> Result<(), Problem> {
+    call.requested_datacenter()?;
+    Problem::unless(call.authorizer().operator_write(), "operator:write", "")
 }
 
 /// The servers of the log as the leader knows them; with `?stale` as this server knows them.
@@ -55,7 +52,7 @@ pub(super) async fn servers(call: &Call) -> Result<Vec<ServerHealth>, Problem> {
 
 /// `GET raft/configuration`: the servers of the log.
 pub async fn raft_configuration(call: Call) -> Result<Answer, Problem> {
-    may_read(&access(&call)?.1)?;
+    must_read(&call)?;
     let servers = servers(&call).await?.into_iter().map(|health| {
         let LogServer { id, name, address, is_leader, has_vote } = health.server;
         json!({
@@ -85,9 +82,10 @@ pub async fn remove_peer(call: Call) -> Result<Answer, Problem> {
         (Some(id), None) => ("id", id, ServerRef::Id(id.to_owned())),
         (None, Some(address)) => ("address", address, ServerRef::Address(address.to_owned())),
     };
-    may_write(&access(&call)?.1)?;
+    must_write(&call)?;
     let all = members::servers_for(&call);
-    let is_given = |one: &LogServer| [&one.id, &one.address].iter().any(|it| is_same(it, given));
+    let is_given =
+        |one: &LogServer| [&one.id, &one.address].iter().any(|it| it.eq_ignore_ascii_case(given));
     let removed = match call.membership() {
         _ if all.len() == 1 && all.iter().any(is_given) => {
             let why =
@@ -107,18 +105,14 @@ pub async fn remove_peer(call: Call) -> Result<Answer, Problem> {
     }
 }
 
-fn is_same(one: &str, other: &str) -> bool {
-    one.eq_ignore_ascii_case(other)
-}
-
 /// `POST raft/transfer-leader`: makes another server the leader, by default the one that has caught up best.
 pub async fn transfer_leader(call: Call) -> Result<Answer, Problem> {
-    may_write(&access(&call)?.1)?;
+    must_write(&call)?;
     let all = members::servers_for(&call);
     let to = match call.query.given("id") {
         None if all.len() < 2 => return Err(Problem::invalid("cannot find peer")),
         None => None,
-        Some(id) => match all.iter().find(|server| is_same(&server.id, id)) {
+        Some(id) => match all.iter().find(|server| server.id.eq_ignore_ascii_case(id)) {
             Some(server) if server.is_leader => {
                 return Err(Problem::invalid("cannot transfer leadership to itself"));
             }
@@ -142,7 +136,7 @@ const MESH_KINDS: [&str; 5] =
 
 /// `GET usage`: the numbers of nodes, services and instances.
 pub fn usage(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    may_read(input.auth)?;
+    Problem::unless(input.auth.operator_read(), "operator:read", "")?;
     let tenant = input.tenant();
     let nodes = input.view.nodes(tenant)?;
     let instances = input.view.services(tenant)?;

@@ -114,15 +114,16 @@ fn id(text: &str, prefix: &str) -> Result<QueryId, Problem> {
     })
 }
 
-/// `GET /v1/query`. Queries without a name are listed only for tokens that may manage everything.
+/// Whether a query is listed for a token. Those without a name are only for tokens that may manage everything.
+pub fn may_read(auth: &Authorizer, query: &PreparedQuery) -> bool {
+    if query.is_named() { auth.query_read(&query.name) } else { auth.acl_write() }
+}
+
+/// `GET /v1/query`.
 pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let (auth, all) = (input.auth.clone(), input.view.queries(input.tenant())?);
-    let may_read = |row: &Row<PreparedQuery>| match row.is_named() {
-        true => auth.query_read(&row.name),
-        false => auth.acl_write(),
-    };
-    let filtered = all.value.iter().any(|row| row.is_named() && !may_read(row));
-    let rows = all.value.into_iter().filter(|row| may_read(row)).cloned().collect();
+    let filtered = all.value.iter().any(|row| row.is_named() && !may_read(&auth, row));
+    let rows = all.value.into_iter().filter(|row| may_read(&auth, row)).cloned().collect();
     let render = move |row: &Arc<Row<PreparedQuery>>, out: &mut Vec<u8>| {
         append(out, &shape(row, &row.service, &auth));
     };

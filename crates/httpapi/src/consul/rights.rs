@@ -1,11 +1,33 @@
-//! The rights that writes of nodes, instances and checks need. Replacing a row needs the right to write the old one.
+//! The rights that several endpoints need. Replacing a node, an instance or a check needs the right to write the old one.
 
 use super::mesh::destination;
 use crate::call::Call;
 use crate::problem::{Problem, Stop};
 use catalog::{Authorizer, Command, NodeKey, View};
 use model::{Check, Instance, Node, Registration};
-use seams::CatalogAccess;
+use seams::{CatalogAccess, RegisterError};
+
+/// Rejects the request unless the token may change this agent.
+pub fn must_write_agent(call: &Call) -> Result<(), Problem> {
+    let node = call.context.identity.node_name.as_str();
+    Problem::unless(call.authorizer().agent_write(node), "agent:write", node)
+}
+
+/// An instance of this agent, if the token may read it. For an unknown id, the right for a service of that name counts.
+pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Problem> {
+    let instance = call.context.registrar.instance(&id.into());
+    let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
+    Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
+    Ok(instance)
+}
+
+/// An instance of this agent that must exist, if the token may write it.
+pub fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
+    let instance = call.context.registrar.instance(&id.into());
+    let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
+    must_write_service(&call.authorizer(), name)?;
+    instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()).into())
+}
 
 fn must_write_service(rights: &Authorizer, name: &str) -> Result<(), Problem> {
     Problem::unless(rights.service_write(name), "service:write", name)

@@ -321,9 +321,7 @@ fn may_read(row: &AnyRow, auth: &Authorizer) -> bool {
     match row {
         AnyRow::Kv(key, _) => auth.key_read(&super::shapes::to_text(key.as_bytes())),
         AnyRow::Node(row) => auth.node_read(row.name.as_str()),
-        AnyRow::Instance(row) => {
-            auth.node_read(row.node.as_str()) && auth.service_read(row.service.as_str())
-        }
+        AnyRow::Instance(row) => auth.instance_read(row),
         AnyRow::Check(row) => {
             let service = row.service.as_str();
             auth.node_read(row.node.as_str()) && (service.is_empty() || auth.service_read(service))

@@ -267,7 +267,7 @@ pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
             continue;
         }
         let name = row.service.as_str();
-        if !input.auth.service_read(name) || !input.auth.node_read(row.node.as_str()) {
+        if !input.auth.instance_read(row) {
             filtered = true;
             continue;
         }

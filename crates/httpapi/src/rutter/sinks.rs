@@ -4,6 +4,7 @@ use super::complaints::{ComplaintShape, by_cause, failure};
 use super::response::seconds;
 use crate::answer::{Answer, Content};
 use crate::call::Call;
+use crate::consul::rights::must_write_agent;
 use crate::problem::Problem;
 use http::{Method, StatusCode};
 use seams::{Page, SinkReport, Sinks};
@@ -53,8 +54,7 @@ pub async fn page(call: Call) -> Result<Answer, Problem> {
     if call.request.head.method == Method::GET {
         call.must_read_agent()?;
     } else {
-        let node = call.context.identity.node_name.as_str();
-        Problem::unless(call.authorizer().agent_write(node), "agent:write", node)?;
+        must_write_agent(&call)?;
     }
     call.must_read_registry()?;
     let path = call.name();

@@ -1,7 +1,7 @@
 //! `GET /v1/query/:name/execute` and `explain`. Their index is always 1, as in Consul.
 
-use super::not_found;
 use super::shape::shape;
+use super::{may_read, not_found};
 use crate::answer::{append, json};
 use crate::call::Call;
 use crate::consul::catalog::datacenter;
@@ -11,13 +11,10 @@ use crate::consul::shapes::{BareCheck, BareService, NodeShape};
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadInput, ReadOptions, ReadOutput};
 use bytes::Bytes;
-use catalog::Offer;
-use catalog::View;
-use catalog::query::Execution;
-use catalog::query::{self, Caller, Resolved, Unresolved};
+use catalog::query::{self, Caller, Execution, Resolved, Unresolved};
+use catalog::{Offer, View};
 use lang::number;
-use model::Index;
-use model::Tenant;
+use model::{Index, Tenant};
 use seams::Reader;
 use serde_json::json as value;
 use std::borrow::Cow;
@@ -168,9 +165,7 @@ fn append_instance(view: &View, datacenter: &str, offer: &Offer<'_>, out: &mut V
 /// The query that a name stands for, after a template was filled in.
 pub fn explain(input: &ReadInput, name: &str) -> Result<ReadOutput, Stop> {
     let Resolved { row, service, .. } = resolve(input, name)?;
-    let may_read =
-        if row.is_named() { input.auth.query_read(&row.name) } else { input.auth.acl_write() };
-    Problem::unless(may_read, "query:read", &row.name)?;
+    Problem::unless(may_read(input.auth, row), "query:read", &row.name)?;
     Ok(output(json(&value!({ "Query": shape(row, &service, input.auth) })), false))
 }
 

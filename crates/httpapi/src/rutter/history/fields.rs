@@ -2,8 +2,8 @@
 //!
 //! The names are those of Consul's JSON, with a dot between the levels. Fields with their default value are omitted.
 
-use crate::consul::config;
 use crate::consul::shapes::{BareCheck, NodeService, NodeShape, SessionShape};
+use crate::consul::{config, query};
 use crate::rutter::response::shortened;
 use catalog::timeline::Version;
 use catalog::{Authorizer, ValueDigest};
@@ -89,8 +89,7 @@ pub fn may_read(auth: &Authorizer, version: &Version) -> bool {
             auth.key_read(&key) && auth.key_list(&key)
         }
         Version::Session(row) => auth.session_read(row.node.as_str()),
-        Version::Query(row) if row.is_named() => auth.query_read(&row.name),
-        Version::Query(_) => auth.acl_write(),
+        Version::Query(row) => query::may_read(auth, row),
         Version::ConfigEntry(row) => {
             row.kind != crate::imported::KIND && config::may_read(auth, &row.kind, &row.name)
         }

@@ -12,62 +12,34 @@ pub(super) mod schema;
 pub(super) mod validate;
 
 use super::blocking::ReadKind;
-use super::{error, filter};
-use crate::answer::{Answer, Content};
+use super::filter;
+use super::objects::ObjectFormat;
+use crate::answer::Answer;
 use crate::call::Call;
 use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
+use crate::read::{Body, Read, ReadInput, ReadOutput};
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Command, ConfigEntryKey, Watch};
 use entry::{Entry, undecodable};
 use http::header::{HeaderName, HeaderValue};
 use lang::{number, quote};
 use model::{ConfigEntry, Index, Row};
-use seams::{CatalogAccess, Reader};
 use std::sync::Arc;
 
 /// `GET /v1/config/:kind` and `:kind/:name`.
-pub const READ: Read = Read::new(&Format, read);
+pub const READ: Read = Read::new(&FORMAT, read);
 
 /// A kind of Consul Enterprise. It can be read, and has no entries.
 const REQUEST_LIMIT: &str = "control-plane-request-limit";
 
-/// An entry that does not exist has an index to wait with, and a text. Errors have no index.
-struct Format;
+/// Errors have no index.
+const FORMAT: ObjectFormat = ObjectFormat { admit: |_| Ok(()), absent, errors: ReadKind::Kv };
 
-impl ReadFormat for Format {
-    fn options(&self, call: &Call) -> Result<ReadOptions, Problem> {
-        ReadKind::Plain.options(call)
-    }
-
-    fn access<'c>(&self, call: &'c Call) -> Result<&'c CatalogAccess, Problem> {
-        call.requested_datacenter()
-    }
-
-    fn ignored(&self) -> &'static [&'static str] {
-        ReadKind::Plain.ignored()
-    }
-
-    fn found(
-        &self,
-        call: &Call,
-        options: &ReadOptions,
-        found: ReadOutput,
-        reader: &dyn Reader,
-    ) -> Answer {
-        let is_absent = found.body == Body::Absent;
-        let mut answer = ReadKind::Kv.found(call, options, found, reader);
-        if let (true, Some((kind, name))) = (is_absent, call.name().split_once('/')) {
-            let text = format!("Config entry not found for {} / {}", quote(kind), quote(name));
-            answer.content = Content::Text(text.into());
-        }
-        answer
-    }
-
-    fn failed(&self, _: &Call, _: &ReadOptions, problem: &Problem) -> Answer {
-        error::answer(problem)
-    }
+fn absent(call: &Call) -> String {
+    let path = call.name();
+    let (kind, name) = path.split_once('/').unwrap_or_default();
+    format!("Config entry not found for {} / {}", quote(kind), quote(name))
 }
 
 /// The right that reading an entry needs; `None` for those that every proxy reads.

@@ -34,6 +34,7 @@ pub mod metrics;
 mod monitor;
 mod names;
 mod near;
+mod objects;
 pub mod operations;
 pub mod operator;
 pub mod params;

@@ -1,101 +1,62 @@
 //! The reads of objects and of their lists, which all support blocking queries.
 
 use super::super::blocking::ReadKind;
+use super::super::objects::ObjectFormat;
 use super::scope::{Scope, noun};
 use super::{admit, forbidden, shape};
 use crate::access::DownPolicy;
-use crate::answer::{Answer, append, json};
+use crate::answer::{append, json};
 use crate::call::Call;
 use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
-use crate::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
+use crate::read::{Body, Read, ReadInput, ReadOutput};
 use catalog::Watch;
 use catalog::acl::{Stored, templates};
 use model::acl::{ANONYMOUS, ANONYMOUS_SECRET, Kind, Links, Object, Secret, Token};
-use seams::{CatalogAccess, Reader};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// `GET /v1/acl/tokens`.
-pub const TOKENS: Read = Read::new(&Format, |input| list(input, Kind::Token));
+pub const TOKENS: Read = Read::new(&FORMAT, |input| list(input, Kind::Token));
 /// `GET /v1/acl/token/:accessor`.
-pub const TOKEN: Read = Read::new(&Format, token);
+pub const TOKEN: Read = Read::new(&FORMAT, token);
 /// `GET /v1/acl/token/self`.
-pub const OWN_TOKEN: Read = Read::new(&Format, own_token);
+pub const OWN_TOKEN: Read = Read::new(&FORMAT, own_token);
 /// `GET /v1/acl/policies`.
-pub const POLICIES: Read = Read::new(&Format, |input| list(input, Kind::Policy));
+pub const POLICIES: Read = Read::new(&FORMAT, |input| list(input, Kind::Policy));
 /// `GET /v1/acl/policy/:id`.
-pub const POLICY: Read = Read::new(&Format, |input| by_id(input, Kind::Policy, "policy ID"));
+pub const POLICY: Read = Read::new(&FORMAT, |input| by_id(input, Kind::Policy, "policy ID"));
 /// `GET /v1/acl/policy/name/:name`.
-pub const NAMED_POLICY: Read = Read::new(&Format, |input| by_name(input, Kind::Policy));
+pub const NAMED_POLICY: Read = Read::new(&FORMAT, |input| by_name(input, Kind::Policy));
 /// `GET /v1/acl/roles`.
-pub const ROLES: Read = Read::new(&Format, |input| list(input, Kind::Role));
+pub const ROLES: Read = Read::new(&FORMAT, |input| list(input, Kind::Role));
 /// `GET /v1/acl/role/:id`.
-pub const ROLE: Read = Read::new(&Format, |input| by_id(input, Kind::Role, "role ID"));
+pub const ROLE: Read = Read::new(&FORMAT, |input| by_id(input, Kind::Role, "role ID"));
 /// `GET /v1/acl/role/name/:name`.
-pub const NAMED_ROLE: Read = Read::new(&Format, |input| by_name(input, Kind::Role));
+pub const NAMED_ROLE: Read = Read::new(&FORMAT, |input| by_name(input, Kind::Role));
 /// `GET /v1/acl/auth-methods`.
-pub const AUTH_METHODS: Read = Read::new(&Format, |input| list(input, Kind::AuthMethod));
+pub const AUTH_METHODS: Read = Read::new(&FORMAT, |input| list(input, Kind::AuthMethod));
 /// `GET /v1/acl/auth-method/:name`.
 pub const AUTH_METHOD: Read =
-    Read::new(&Format, |input| by_id(input, Kind::AuthMethod, "auth method name"));
+    Read::new(&FORMAT, |input| by_id(input, Kind::AuthMethod, "auth method name"));
 /// `GET /v1/acl/binding-rules`.
-pub const BINDING_RULES: Read = Read::new(&Format, |input| list(input, Kind::BindingRule));
+pub const BINDING_RULES: Read = Read::new(&FORMAT, |input| list(input, Kind::BindingRule));
 /// `GET /v1/acl/binding-rule/:id`.
 pub const BINDING_RULE: Read =
-    Read::new(&Format, |input| by_id(input, Kind::BindingRule, "binding rule ID"));
+    Read::new(&FORMAT, |input| by_id(input, Kind::BindingRule, "binding rule ID"));
 
 /// The parameters that filter the list of tokens. Consul accepts one at a time.
 const TOKEN_FILTERS: [&str; 4] = ["policy", "role", "servicename", "authmethod"];
 
 const NO_TOKEN: &str = "token does not exist: ACL not found";
 
-/// As other reads, except for two kinds of bodies. `Absent` has a text and an index, so that a client can wait for
-/// an object to be created. `Raw` is JSON that is never shared with other tokens, even if they have the same rights.
-struct Format;
+const FORMAT: ObjectFormat = ObjectFormat { admit, absent, errors: ReadKind::Plain };
 
-impl ReadFormat for Format {
-    fn options(&self, call: &Call) -> Result<ReadOptions, Problem> {
-        admit(call)?;
-        ReadKind::Plain.options(call)
-    }
-
-    fn access<'c>(&self, call: &'c Call) -> Result<&'c CatalogAccess, Problem> {
-        call.requested_datacenter()
-    }
-
-    fn ignored(&self) -> &'static [&'static str] {
-        ReadKind::Plain.ignored()
-    }
-
-    fn found(
-        &self,
-        call: &Call,
-        options: &ReadOptions,
-        found: ReadOutput,
-        reader: &dyn Reader,
-    ) -> Answer {
-        let with = |body| {
-            ReadKind::Plain.found(call, options, ReadOutput { body, ..found.clone() }, reader)
-        };
-        match &found.body {
-            Body::Absent => {
-                let kind = call.endpoint.pattern.split('/').nth(3).unwrap_or_default();
-                let text =
-                    format!("Requested {} does not exist: ACL not found", kind.replace('-', " "));
-                let headers = with(Body::NothingBelow).headers;
-                Answer { headers, ..call.dialect().refuse(&Problem::Absent(text)) }
-            }
-            Body::Raw(json) => with(Body::Json(json.clone())),
-            body => with(body.clone()),
-        }
-    }
-
-    fn failed(&self, call: &Call, options: &ReadOptions, problem: &Problem) -> Answer {
-        ReadKind::Plain.failed(call, options, problem)
-    }
+fn absent(call: &Call) -> String {
+    let kind = call.endpoint.pattern.split('/').nth(3).unwrap_or_default();
+    format!("Requested {} does not exist: ACL not found", kind.replace('-', " "))
 }
 
 fn output(scope: &Scope, body: Body) -> ReadOutput {

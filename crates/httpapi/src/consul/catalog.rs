@@ -283,14 +283,10 @@ fn on_node<'v>(input: &ReadInput<'v>) -> Result<OnNode<'v>, Stop> {
             watches.push(Watch::Node(key.clone()));
         }
     }
-    let Some(node) = found.value else {
-        let (node, instances) = (None, Vec::new());
-        return Ok(OnNode { node, instances, index: found.index, watches, filtered: false });
+    let Some(node) = found.value.filter(|node| input.auth.node_read(node.name.as_str())) else {
+        let (instances, filtered) = (Vec::new(), found.value.is_some());
+        return Ok(OnNode { node: None, instances, index: found.index, watches, filtered });
     };
-    if !input.auth.node_read(node.name.as_str()) {
-        let (node, instances) = (None, Vec::new());
-        return Ok(OnNode { node, instances, index: found.index, watches, filtered: true });
-    }
     let all = input.view.instances_on(&NodeKey::new(input.tenant(), &node.name))?;
     let count = all.len();
     let readable = all.into_iter().filter(|row| input.auth.service_read(row.service.as_str()));
@@ -317,12 +313,8 @@ pub fn node_services(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let on = on_node(input)?;
     if on.node.is_none() {
         let body = Body::Json(Bytes::from_static(br#"{"Node":null,"Services":null}"#));
-        return Ok(ReadOutput {
-            body,
-            index: on.index,
-            watches: on.watches,
-            filtered: on.filtered,
-        });
+        let OnNode { index, watches, filtered, .. } = on;
+        return Ok(ReadOutput { body, index, watches, filtered });
     }
     let render = |row: &Arc<Row<Instance>>, out: &mut Vec<u8>| append(out, &NodeService(row));
     Ok(on.found(input, |rows| Rows::list(rows, render)))

@@ -12,13 +12,15 @@ mod search;
 pub use config::{INTENTION, JsonRow, SERVICE_DEFAULTS};
 pub use search::{Search, retain, search_error};
 
-use super::shapes::NodeShape;
+use super::shapes::{NodeShape, id};
 use crate::call::Call;
 use crate::problem::Problem;
 use catalog::View;
 use lang::filter::{Fields, Filter, FilterError, Kind, List, Map, Schema, Value};
 use lang::json::{self, Json};
-use model::{Check, Instance, NamedPort, Node, Opaque, Row, ServiceAddress, Tenant, Text, TextMap};
+use model::{
+    Check, Instance, NamedPort, Node, Opaque, Row, ServiceAddress, Tenant, Text, TextMap, Weights,
+};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,7 +58,7 @@ pub fn of_first_row<'c>(
 }
 
 /// The error for an invalid expression.
-pub fn invalid_filter(error: FilterError) -> Problem {
+fn invalid_filter(error: FilterError) -> Problem {
     Problem::Invalid(format!("Failed to create boolean expression evaluator: {error}"))
 }
 
@@ -240,7 +242,7 @@ impl Fields for NodeShape<'_> {
         let NodeShape(row, datacenter) = *self;
         let node: &Node = row;
         match name {
-            "ID" => Value::Text(node.id.map(|id| id.to_string()).unwrap_or_default().into()),
+            "ID" => Value::Text(id(node).into()),
             "Node" => node.name.as_str().into(),
             "Address" => node.address.as_str().into(),
             "Datacenter" => datacenter.into(),
@@ -295,10 +297,7 @@ impl Fields for InstanceRow<'_> {
             "Port" => Value::Int(is.port),
             "Ports" => Value::List(&self.ports),
             "SocketPath" => is.socket_path.as_str().into(),
-            "Weights" => Value::Made(Box::new(Ints([
-                ("Passing", is.weights.passing),
-                ("Warning", is.weights.warning),
-            ]))),
+            "Weights" => Value::Made(Box::new(WeightsRow(is.weights))),
             "EnableTagOverride" => Value::Bool(is.enable_tag_override),
             "Proxy" => parsed(&self.proxy, is.proxy.as_ref()),
             "Connect" => parsed(&self.connect, is.connect.as_ref()),
@@ -318,12 +317,15 @@ impl Fields for InstanceRow<'_> {
     }
 }
 
-struct Ints<const N: usize>([(&'static str, i64); N]);
+struct WeightsRow(Weights);
 
-impl<const N: usize> Fields for Ints<N> {
+impl Fields for WeightsRow {
     fn field(&self, name: &str) -> Value<'_> {
-        let found = self.0.iter().find(|(field, _)| *field == name);
-        found.map_or(NOTHING, |(_, number)| Value::Int(*number))
+        match name {
+            "Passing" => Value::Int(self.0.passing),
+            "Warning" => Value::Int(self.0.warning),
+            _ => NOTHING,
+        }
     }
 }
 

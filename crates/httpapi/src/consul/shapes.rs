@@ -25,11 +25,7 @@ impl Serialize for NodeShape<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let NodeShape(row, datacenter) = self;
         let mut map = to.serialize_map(None)?;
-        map.serialize_entry("ID", &id(row))?;
-        map.serialize_entry("Node", row.name.as_str())?;
-        map.serialize_entry("Address", row.address.as_str())?;
-        map.serialize_entry("Datacenter", datacenter)?;
-        map.serialize_entry("TaggedAddresses", &row.tagged_addresses.as_ref().map(Pairs))?;
+        node_members(&mut map, row, datacenter)?;
         map.serialize_entry("Meta", &row.meta.as_ref().map(Pairs))?;
         if let Some(locality) = &row.locality {
             map.serialize_entry("Locality", &LocalityShape(locality))?;
@@ -39,28 +35,21 @@ impl Serialize for NodeShape<'_> {
     }
 }
 
+/// The members with which a node begins, alone or with an instance.
+fn node_members<M: SerializeMap>(map: &mut M, node: &Node, dc: &str) -> Result<(), M::Error> {
+    map.serialize_entry("ID", &id(node))?;
+    map.serialize_entry("Node", node.name.as_str())?;
+    map.serialize_entry("Address", node.address.as_str())?;
+    map.serialize_entry("Datacenter", dc)?;
+    map.serialize_entry("TaggedAddresses", &node.tagged_addresses.as_ref().map(Pairs))
+}
+
 /// Key and value pairs.
 pub struct Pairs<'v>(pub &'v TextMap);
 
 impl Serialize for Pairs<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.collect_map(self.0.iter().map(|(key, value)| (key.as_str(), value.as_str())))
-    }
-}
-
-struct Texts<'v>(&'v [Text]);
-
-impl Serialize for Texts<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_seq(self.0.iter().map(Text::as_str))
-    }
-}
-
-struct Header<'v>(&'v BTreeMap<Text, Vec<Text>>);
-
-impl Serialize for Header<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_map(self.0.iter().map(|(name, values)| (name.as_str(), Texts(values))))
     }
 }
 
@@ -157,7 +146,7 @@ pub struct NodeService<'v>(pub &'v Row<Instance>);
 
 impl Serialize for NodeService<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.write(Some(Texts(&self.0.tags)), to)
+        self.write(Some(&self.0.tags), to)
     }
 }
 
@@ -170,12 +159,12 @@ impl Serialize for BareService<'_> {
     }
 }
 
-fn some_texts(texts: &[Text]) -> Option<Texts<'_>> {
-    (!texts.is_empty()).then_some(Texts(texts))
+fn some_texts(texts: &[Text]) -> Option<&[Text]> {
+    (!texts.is_empty()).then_some(texts)
 }
 
 impl NodeService<'_> {
-    fn write<S: Serializer>(&self, tags: Option<Texts<'_>>, to: S) -> Result<S::Ok, S::Error> {
+    fn write<S: Serializer>(&self, tags: Option<&[Text]>, to: S) -> Result<S::Ok, S::Error> {
         let row = self.0;
         let mut map = to.serialize_map(None)?;
         if !row.kind.is_empty() {
@@ -226,16 +215,12 @@ impl Serialize for ServiceNode<'_> {
         let (node, row) = (self.node, self.instance);
         let none = TextMap::new();
         let mut map = to.serialize_map(None)?;
-        map.serialize_entry("ID", &id(node))?;
-        map.serialize_entry("Node", node.name.as_str())?;
-        map.serialize_entry("Address", node.address.as_str())?;
-        map.serialize_entry("Datacenter", self.datacenter)?;
-        map.serialize_entry("TaggedAddresses", &node.tagged_addresses.as_ref().map(Pairs))?;
+        node_members(&mut map, node, self.datacenter)?;
         map.serialize_entry("NodeMeta", &node.meta.as_ref().map(Pairs))?;
         map.serialize_entry("ServiceKind", row.kind.as_str())?;
         map.serialize_entry("ServiceID", row.id.as_str())?;
         map.serialize_entry("ServiceName", row.service.as_str())?;
-        map.serialize_entry("ServiceTags", &Texts(&row.tags))?;
+        map.serialize_entry("ServiceTags", &*row.tags)?;
         map.serialize_entry("ServiceAddress", row.address.as_str())?;
         if let Some(addresses) = &row.tagged_addresses {
             map.serialize_entry("ServiceTaggedAddresses", &Addresses(addresses))?;
@@ -279,7 +264,7 @@ impl<'v> CheckShape<'v> {
 
 impl Serialize for CheckShape<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        self.write(Some(Texts(&self.check.service_tags)), to)
+        self.write(Some(&self.check.service_tags), to)
     }
 }
 
@@ -293,18 +278,10 @@ impl Serialize for BareCheck<'_> {
 }
 
 impl CheckShape<'_> {
-    fn write<S: Serializer>(&self, tags: Option<Texts<'_>>, to: S) -> Result<S::Ok, S::Error> {
+    fn write<S: Serializer>(&self, tags: Option<&[Text]>, to: S) -> Result<S::Ok, S::Error> {
         let check = self.check;
         let mut map = to.serialize_map(None)?;
-        map.serialize_entry("Node", check.node.as_str())?;
-        map.serialize_entry("CheckID", check.id.as_str())?;
-        map.serialize_entry("Name", check.name.as_str())?;
-        map.serialize_entry("Status", check.status.as_str())?;
-        map.serialize_entry("Notes", check.notes.as_str())?;
-        map.serialize_entry("Output", check.output.as_str())?;
-        map.serialize_entry("ServiceID", check.instance.as_str())?;
-        map.serialize_entry("ServiceName", check.service.as_str())?;
-        map.serialize_entry("ServiceTags", &tags)?;
+        check_members(&mut map, check, tags)?;
         map.serialize_entry("Type", check.kind.as_str())?;
         map.serialize_entry("Interval", check.interval.as_str())?;
         map.serialize_entry("Timeout", check.timeout.as_str())?;
@@ -315,6 +292,23 @@ impl CheckShape<'_> {
         map.serialize_entry("ModifyIndex", &self.indexes.1)?;
         map.end()
     }
+}
+
+/// The members with which each form of a check begins.
+fn check_members<M: SerializeMap>(
+    map: &mut M,
+    check: &Check,
+    tags: Option<&[Text]>,
+) -> Result<(), M::Error> {
+    map.serialize_entry("Node", check.node.as_str())?;
+    map.serialize_entry("CheckID", check.id.as_str())?;
+    map.serialize_entry("Name", check.name.as_str())?;
+    map.serialize_entry("Status", check.status.as_str())?;
+    map.serialize_entry("Notes", check.notes.as_str())?;
+    map.serialize_entry("Output", check.output.as_str())?;
+    map.serialize_entry("ServiceID", check.instance.as_str())?;
+    map.serialize_entry("ServiceName", check.service.as_str())?;
+    map.serialize_entry("ServiceTags", &tags)
 }
 
 /// A check in `agent/health`. Consul uses another type there, which has fewer members and omits none.
@@ -331,16 +325,7 @@ impl Serialize for LocalCheck<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let check = self.0;
         let mut map = to.serialize_map(None)?;
-        map.serialize_entry("Node", check.node.as_str())?;
-        map.serialize_entry("CheckID", check.id.as_str())?;
-        map.serialize_entry("Name", check.name.as_str())?;
-        map.serialize_entry("Status", check.status.as_str())?;
-        map.serialize_entry("Notes", check.notes.as_str())?;
-        map.serialize_entry("Output", check.output.as_str())?;
-        map.serialize_entry("ServiceID", check.instance.as_str())?;
-        map.serialize_entry("ServiceName", check.service.as_str())?;
-        let tags = (!check.service_tags.is_empty()).then_some(Texts(&check.service_tags));
-        map.serialize_entry("ServiceTags", &tags)?;
+        check_members(&mut map, check, some_texts(&check.service_tags))?;
         map.serialize_entry("Type", "")?;
         map.serialize_entry("ExposedPort", &0)?;
         map.serialize_entry("Definition", &StoredJson(None, NO_DEFINITION))?;
@@ -397,10 +382,10 @@ impl Serialize for Definition<'_> {
             map.serialize_entry("OutputMaxSize", &is.output_max_size)?;
         }
         if !is.script_args.is_empty() {
-            map.serialize_entry("ScriptArgs", &Texts(&is.script_args))?;
+            map.serialize_entry("ScriptArgs", &is.script_args)?;
         }
         if !is.header.is_empty() {
-            map.serialize_entry("Header", &Header(&is.header))?;
+            map.serialize_entry("Header", &is.header)?;
         }
         map.end()
     }
@@ -506,7 +491,7 @@ impl Serialize for AgentService<'_> {
         }
         map.serialize_entry("ID", is.id.as_str())?;
         map.serialize_entry("Service", is.service.as_str())?;
-        map.serialize_entry("Tags", &Texts(&is.tags))?;
+        map.serialize_entry("Tags", &*is.tags)?;
         map.serialize_entry("Meta", &Pairs(is.meta.as_ref().unwrap_or(&none)))?;
         map.serialize_entry("Port", &is.port)?;
         if !is.ports.is_empty() {

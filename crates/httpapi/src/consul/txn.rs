@@ -242,12 +242,8 @@ impl Renderer<'_> {
                 Ok(ReadOutput { body, index: Index(1), watches: Vec::new(), filtered: false })
             },
         );
-        let content = match made.await?.body {
-            Body::Json(body) | Body::Raw(body) => Content::Json(body),
-            Body::Long(list) => Content::Long(list),
-            Body::Absent | Body::NothingBelow => Content::Nothing,
-        };
-        Ok(Answer::new(status, content))
+        let answer = Answer::list(made.await?.body);
+        Ok(Answer { status, ..answer })
     }
 
     fn answer(&self, outcome: Result<Vec<Shown>, Vec<Failure>>) -> Answer {

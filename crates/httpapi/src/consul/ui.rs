@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 /// A node with its instances and checks.
 #[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
 struct NodeDump<'v> {
     #[serde(skip)]
     row: &'v Row<Node>,
@@ -26,15 +27,10 @@ struct NodeDump<'v> {
     id: String,
     #[serde(rename = "Node")]
     name: &'v str,
-    #[serde(rename = "Address")]
     address: &'v str,
-    #[serde(rename = "TaggedAddresses")]
     tagged_addresses: Option<Pairs<'v>>,
-    #[serde(rename = "Meta")]
     meta: Option<Pairs<'v>>,
-    #[serde(rename = "Services")]
     services: All<BareService<'v>>,
-    #[serde(rename = "Checks")]
     checks: All<BareCheck<'v>>,
 }
 
@@ -105,20 +101,11 @@ fn dump<'v>(
     }
     let key = NodeKey::new(auth.tenant(), &row.name);
     let seen = |service: &str| service.is_empty() || auth.service_read(service);
-    let instances = view.instances_on(&key)?;
-    let checks = view.checks_on(&key)?.value;
+    let (mut instances, mut checks) = (view.instances_on(&key)?, view.checks_on(&key)?.value);
     let count = instances.len() + checks.len();
-    let services: Vec<_> = instances
-        .into_iter()
-        .filter(|row| seen(row.service.as_str()))
-        .map(|row| BareService(row))
-        .collect();
-    let checks: Vec<_> = checks
-        .into_iter()
-        .filter(|row| seen(row.service.as_str()))
-        .map(|row| BareCheck(row))
-        .collect();
-    let filtered = services.len() + checks.len() < count;
+    instances.retain(|row| seen(row.service.as_str()));
+    checks.retain(|row| seen(row.service.as_str()));
+    let filtered = instances.len() + checks.len() < count;
     let dump = NodeDump {
         row,
         id: id(row),
@@ -126,8 +113,8 @@ fn dump<'v>(
         address: row.address.as_str(),
         tagged_addresses: row.tagged_addresses.as_ref().map(Pairs),
         meta: row.meta.as_ref().map(Pairs),
-        services: All(services),
-        checks: All(checks),
+        services: All(instances.into_iter().map(|row| BareService(row)).collect()),
+        checks: All(checks.into_iter().map(|row| BareCheck(row)).collect()),
     };
     Ok((Some(dump), filtered))
 }
@@ -219,8 +206,8 @@ impl<'v> Summary<'v> {
 }
 
 /// A sorted list; `null` if it is empty.
-fn listed(set: &BTreeSet<&str>) -> Option<Vec<String>> {
-    (!set.is_empty()).then(|| set.iter().map(|text| (*text).to_owned()).collect())
+fn listed(set: &BTreeSet<&str>) -> Value {
+    object!((!set.is_empty()).then_some(set))
 }
 
 fn shown(name: &str, datacenter: &str, summary: &Summary<'_>) -> Value {

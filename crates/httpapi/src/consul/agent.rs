@@ -71,8 +71,7 @@ pub async fn deregister(call: Call) -> Result<Answer, Problem> {
 /// `PUT check/register`.
 pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     let body = call.json().await?;
-    let definition =
-        Definition::read(&body, DefinedIn::CheckRequest, &FieldPath::root("").inside("Alias", ""))?;
+    let definition = Definition::read(&body, DefinedIn::CheckRequest, &FieldPath::alias())?;
     definition.validate_request()?;
     let instance = match definition.instance.as_str() {
         "" => None,

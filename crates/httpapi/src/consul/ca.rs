@@ -72,11 +72,9 @@ fn with_cache(answer: Answer, is_hit: bool) -> Answer {
 
 /// `GET /v1/connect/ca/roots`. As in Consul, `?pem` needs a value.
 pub async fn roots(call: Call) -> Result<Answer, Problem> {
-    let is_pem = match call.query.given("pem") {
-        None | Some("0" | "f" | "F" | "false" | "False" | "FALSE") => false,
-        Some("1" | "t" | "T" | "true" | "True" | "TRUE") => true,
-        Some(_) => return Err(Problem::bad("The 'pem' query parameter must be a boolean value")),
-    };
+    let is_pem = call.query.given("pem").map_or(Ok(false), number::parse_bool);
+    let is_pem =
+        is_pem.map_err(|_| Problem::bad("The 'pem' query parameter must be a boolean value"))?;
     list_roots(&call, params::read_options(&call)?, is_pem).await
 }
 

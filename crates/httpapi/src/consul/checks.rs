@@ -154,7 +154,7 @@ impl Definition {
     }
 
     /// Whether the initial status is valid.
-    pub fn has_known_status(&self) -> bool {
+    fn has_known_status(&self) -> bool {
         matches!(self.status.as_str(), "" | "passing" | "warning" | "critical")
     }
 
@@ -340,7 +340,7 @@ mod tests {
     #[track_caller]
     fn check(body: &str, defined_in: DefinedIn, expected: Result<&str, &str>) {
         let json = lang::json::parse(body.as_bytes()).unwrap();
-        let path = FieldPath::root("").inside("Alias", "");
+        let path = FieldPath::alias();
         let read = Definition::read(&json, defined_in, &path);
         let read = read.and_then(|definition| definition.validate().map(|()| definition));
         let said = match &read {
@@ -360,7 +360,7 @@ mod tests {
             (r#"{"TCP":"a:1"}"#, false),
         ] {
             let json = lang::json::parse(body.as_bytes()).unwrap();
-            let path = FieldPath::root("").inside("Alias", "");
+            let path = FieldPath::alias();
             let read = Definition::read(&json, DefinedIn::CheckRequest, &path).unwrap();
             assert_eq!(read.run.h2ping_use_tls, tls, "{body}");
         }

@@ -42,7 +42,7 @@ impl Service {
 /// Parses a check like the body of `agent/check/register`, but the name defaults to the id. The error is
 /// Consul's text.
 pub fn check(json: &Json) -> Result<Check, String> {
-    let path = FieldPath::root("").inside("Alias", "");
+    let path = FieldPath::alias();
     let mut definition = Definition::read(json, DefinedIn::CheckRequest, &path).map_err(text)?;
     if definition.name.is_empty() {
         definition.name = definition.id.clone();
@@ -55,7 +55,7 @@ pub fn check(json: &Json) -> Result<Check, String> {
 
 /// Validates a check in a service definition. The error is the same as for the service's registration.
 pub fn embedded_check(json: &Json) -> Result<(), String> {
-    let path = FieldPath::root("").inside("Alias", "");
+    let path = FieldPath::alias();
     let definition = Definition::read(json, DefinedIn::Service, &path).map_err(text)?;
     match definition.is_empty() {
         true => Ok(()),

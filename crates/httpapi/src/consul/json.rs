@@ -18,8 +18,15 @@ pub struct FieldPath {
 
 type Done = Result<(), Problem>;
 
-fn decode(text: String) -> Problem {
-    Problem::Decode(text)
+/// Parses a body that was read already.
+pub fn parse(body: &[u8]) -> Result<Json, Problem> {
+    lang::json::parse(body).map_err(|error| Problem::Decode(error.to_string()))
+}
+
+/// The error for a whole value that does not have the type that Go calls `wanted`.
+pub fn wrong_type(value: &Json, wanted: &str) -> Problem {
+    let kind = value.kind();
+    Problem::Decode(format!("json: cannot unmarshal {kind} into Go value of type {wanted}"))
 }
 
 /// Calls `each` for the members of an object; `null` has none.
@@ -35,12 +42,7 @@ pub fn members(
     let members = match json {
         Json::Object(members) => members,
         Json::Null => return Ok(()),
-        other => {
-            let kind = other.kind();
-            return Err(decode(format!(
-                "json: cannot unmarshal {kind} into Go value of type {whole}"
-            )));
-        }
+        other => return Err(wrong_type(other, whole)),
     };
     each_member(members, strict, each)
 }
@@ -54,7 +56,7 @@ pub fn each_member(
     let mut short = [0; SHORT_KEY];
     for (key, value) in members {
         if !each(&lower(key, &mut short), value)? && strict {
-            return Err(decode(format!("json: unknown field {}", quote(key))));
+            return Err(Problem::Decode(format!("json: unknown field {}", quote(key))));
         }
     }
     Ok(())
@@ -81,6 +83,11 @@ impl FieldPath {
         FieldPath { object, path: String::new() }
     }
 
+    /// The same if Go decodes it through an unnamed struct that embeds an alias of its type.
+    pub fn alias() -> FieldPath {
+        FieldPath::root("").inside("Alias", "")
+    }
+
     /// The path of the object in the field `name`, whose type in Go is `object`.
     pub fn inside(&self, name: &str, object: &'static str) -> FieldPath {
         FieldPath { object, path: format!("{}{name}.", self.path) }
@@ -94,7 +101,7 @@ impl FieldPath {
             other => other.kind().to_owned(),
         };
         let FieldPath { object, path } = self;
-        decode(format!(
+        Problem::Decode(format!(
             "json: cannot unmarshal {kind} into Go struct field {object}.{path}{name} of type \
              {wanted}"
         ))
@@ -119,7 +126,8 @@ impl FieldPath {
     pub fn bytes(&self, name: &str, value: &Json, out: &mut Vec<u8>) -> Done {
         match value {
             Json::String(text) => {
-                *out = lang::base64::decode(text).map_err(|error| decode(error.to_string()))?;
+                *out = lang::base64::decode(text)
+                    .map_err(|error| Problem::Decode(error.to_string()))?;
             }
             Json::Null => out.clear(),
             other => return Err(self.wrong(name, other, "[]uint8")),
@@ -232,7 +240,8 @@ pub fn nanos(value: &Json, out: &mut Nanos) -> Done {
     match value {
         Json::String(text) if text.is_empty() => {}
         Json::String(text) => {
-            *out = Nanos(duration::parse(text).map_err(|error| decode(error.to_string()))?);
+            *out =
+                Nanos(duration::parse(text).map_err(|error| Problem::Decode(error.to_string()))?);
         }
         Json::Number(text) => *out = Nanos(float(text)),
         _ => {}

@@ -11,8 +11,8 @@ use super::members::{is_server, of_datacenter};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
+use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use base64::{DecodeError, Engine};
 use http::Method;
 use lang::json::Json;
 use lang::number;
@@ -46,8 +46,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         let errors = [format!("WAN error: {why}"), format!("{dc} (LAN) error: {why}")];
         Problem::Invalid(format_errors(&errors))
     };
-    let key = decode(key.as_str());
-    let key = key.map_err(|at| in_both(&format!("illegal base64 data at input byte {at}")))?;
+    let key = lang::base64::decode(&key).map_err(|error| in_both(&error.to_string()))?;
     if !call.context.identity.encrypted
         && !call.context.pool.as_ref().is_some_and(|pool| pool.stats().has_key)
     {
@@ -207,14 +206,6 @@ fn read_key(body: &Json) -> Result<Text, Problem> {
     Ok(key)
 }
 
-/// Decodes a key. The error is the offset that Go reports.
-fn decode(key: &str) -> Result<Vec<u8>, usize> {
-    STANDARD.decode(key).map_err(|error| match error {
-        DecodeError::InvalidByte(at, _) | DecodeError::InvalidLastSymbol(at, _) => at,
-        _ => key.len() - key.len() % 4,
-    })
-}
-
 fn check_relay(call: &Call) -> Result<(), Problem> {
     let Some(text) = call.query.given("relay-factor") else { return Ok(()) };
     let factor = number::parse_int(text)
@@ -234,22 +225,5 @@ fn is_local_only(call: &Call, lists: bool) -> Result<bool, Problem> {
             "Invalid use of local-only: local-only can only be set for list requests",
         )),
         false => Ok(local),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_error_for_an_invalid_key_has_its_offset() {
-        for (key, offset) in [
-            ("x", Err(0)),
-            ("pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=", Ok(())),
-            ("ab*d", Err(2)),
-            ("abcdx", Err(4)),
-        ] {
-            assert_eq!(decode(key).map(drop), offset, "{key}");
-        }
     }
 }

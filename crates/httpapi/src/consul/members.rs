@@ -258,10 +258,8 @@ fn stats(call: &Call, members: &[Member], wan: &[Member]) -> Value {
     });
     if let (false, Value::Object(stats)) = (is.server, &mut stats) {
         // A client agent has no log and is not in the pool between datacenters.
-        let is_alive = |member: &&Member| member.status == MemberStatus::Alive;
-        let is_server =
-            |member: &&Member| member.tags.get("role").is_some_and(|role| role == "consul");
-        let known = members.iter().filter(is_alive).filter(is_server).count().to_string();
+        let known = members.iter().filter(|it| it.status == MemberStatus::Alive && is_server(it));
+        let known = known.count().to_string();
         stats.retain(|name, _| !["raft", "serf_wan"].contains(&name.as_str()));
         stats["consul"] = json!({ "acl": acl, "known_servers": known, "server": "false" });
     }

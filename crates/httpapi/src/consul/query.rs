@@ -180,8 +180,7 @@ pub async fn update(mut call: Call) -> Result<Answer, Problem> {
         return Ok(refused);
     }
     let bytes = call.body().await?;
-    let json = lang::json::parse(if bytes.is_empty() { b"{}" } else { &bytes });
-    let given = body::read(&json.map_err(|error| Problem::Decode(error.to_string()))?)?;
+    let given = body::read(&super::json::parse(if bytes.is_empty() { b"{}" } else { &bytes })?)?;
     change(&call, |auth, id| {
         may_write(auth, &given.query)?;
         Ok(Command::UpdateQuery(given.validated(id)?))

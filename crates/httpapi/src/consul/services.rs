@@ -145,7 +145,7 @@ impl ServiceDefinition {
     /// Parses a service and its sidecar.
     pub fn read(json: &Json) -> Result<ServiceDefinition, Problem> {
         let mut given = ServiceDefinition::default();
-        let path = FieldPath::root("").inside("Alias", "");
+        let path = FieldPath::alias();
         members(json, AGENT_SERVICE, true, &mut |key, value| given.member(key, value, &path))?;
         ports::set_default_port(&mut given.instance);
         Ok(given)
@@ -205,7 +205,7 @@ pub fn agent_service(
 }
 
 fn embedded(json: &Json) -> Result<Definition, Problem> {
-    Definition::read(json, DefinedIn::Service, &FieldPath::root("").inside("Alias", ""))
+    Definition::read(json, DefinedIn::Service, &FieldPath::alias())
 }
 
 fn names_sidecar(key: &str) -> bool {

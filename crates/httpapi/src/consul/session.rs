@@ -2,7 +2,7 @@
 //!
 //! Source: Consul, "Session HTTP API"; stories 11 and 42.
 
-use super::json::{FieldPath, float, members};
+use super::json::{FieldPath, float, members, parse};
 use super::params;
 use super::shapes::SessionShape;
 use crate::answer::{Answer, append};
@@ -66,8 +66,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
         ..Session::default()
     };
     if !body.is_empty() {
-        let json = lang::json::parse(&body).map_err(|error| Problem::Decode(error.to_string()))?;
-        read(&json, &mut session)?;
+        read(&parse(&body)?, &mut session)?;
     }
     let access = call.access()?;
     if session.node.is_empty() {
@@ -84,7 +83,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
 const WHOLE: &str = "struct { LockDelay interface {}; *structs.Alias }";
 
 fn read(json: &Json, session: &mut Session) -> Result<(), Problem> {
-    let path = FieldPath::root("").inside("Alias", "");
+    let path = FieldPath::alias();
     let (mut node, mut behavior) = (None, Text::default());
     members(json, WHOLE, false, &mut |key, value| {
         match key {

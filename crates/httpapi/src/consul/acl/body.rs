@@ -38,7 +38,7 @@ pub async fn read<T>(
     let bytes = call.request.body(MAX_BODY_BYTES).await?;
     let json = match bytes.is_empty() && need == Need::Optional {
         true => Ok(Json::Null),
-        false => lang::json::parse(&bytes).map_err(|error| Problem::Decode(error.to_string())),
+        false => json::parse(&bytes),
     };
     json.and_then(|json| decode(&json)).map_err(|problem| match problem {
         Problem::Decode(why) => Problem::Bad(format!("{prefix}: {why}")),

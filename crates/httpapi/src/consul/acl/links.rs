@@ -12,7 +12,7 @@ use model::acl::{Identity, Kind, Links, Object, Templated};
 use uuid::Uuid;
 
 /// The most links of one kind in a token or a role.
-pub const MAX_LINKS: usize = 1024;
+const MAX_LINKS: usize = 1024;
 
 /// The longest name of a service or a node in an identity.
 const MAX_IDENTITY_NAME: usize = 256;
@@ -91,8 +91,11 @@ pub fn id_of(object: &Object) -> Option<Uuid> {
     }
 }
 
-/// Reads a member of an item, whose key is in lower case. Returns whether the key is known.
-type ReadMember<T> = fn(&mut T, &FieldPath, &str, &Json) -> Option<Result<(), Problem>>;
+/// The result of reading a member; `None` if its key is unknown.
+type Read = Option<Result<(), Problem>>;
+
+/// Reads a member of an item, whose key is in lower case.
+type ReadMember<T> = fn(&mut T, &FieldPath, &str, &Json) -> Read;
 
 fn list<T: Default>(
     at: &FieldPath,
@@ -115,7 +118,7 @@ fn list<T: Default>(
     items.iter().map(item).collect()
 }
 
-fn link(link: &mut Link, at: &FieldPath, key: &str, value: &Json) -> Option<Result<(), Problem>> {
+fn link(link: &mut Link, at: &FieldPath, key: &str, value: &Json) -> Read {
     match key {
         "id" => Some(at.text("ID", value, &mut link.id)),
         "name" => Some(at.text("Name", value, &mut link.name)),
@@ -123,12 +126,7 @@ fn link(link: &mut Link, at: &FieldPath, key: &str, value: &Json) -> Option<Resu
     }
 }
 
-fn service(
-    it: &mut Identity,
-    at: &FieldPath,
-    key: &str,
-    value: &Json,
-) -> Option<Result<(), Problem>> {
+fn service(it: &mut Identity, at: &FieldPath, key: &str, value: &Json) -> Read {
     match key {
         "servicename" => Some(at.text("ServiceName", value, &mut it.name)),
         "datacenters" => Some(at.texts("Datacenters", value, &mut it.datacenters)),
@@ -136,7 +134,7 @@ fn service(
     }
 }
 
-fn node(it: &mut Identity, at: &FieldPath, key: &str, value: &Json) -> Option<Result<(), Problem>> {
+fn node(it: &mut Identity, at: &FieldPath, key: &str, value: &Json) -> Read {
     match key {
         "nodename" => Some(at.text("NodeName", value, &mut it.name)),
         "datacenter" => {
@@ -147,12 +145,7 @@ fn node(it: &mut Identity, at: &FieldPath, key: &str, value: &Json) -> Option<Re
     }
 }
 
-fn templated(
-    it: &mut Templated,
-    at: &FieldPath,
-    key: &str,
-    value: &Json,
-) -> Option<Result<(), Problem>> {
+fn templated(it: &mut Templated, at: &FieldPath, key: &str, value: &Json) -> Read {
     match key {
         "templatename" => Some(at.text("TemplateName", value, &mut it.template)),
         "templatevariables" => Some(variable(value).map(|name| it.name = name)),

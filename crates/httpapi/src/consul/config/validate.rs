@@ -6,6 +6,7 @@
 
 use super::decode::is_set;
 use super::entry::INTENTIONS;
+use crate::consul::error::format_errors;
 use lang::quote;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -51,14 +52,7 @@ fn count(value: &Value, fields: &[&str]) -> usize {
 
 /// Several errors as one, in the form of Go's `multierror`.
 pub fn list(errors: Vec<String>) -> Checked {
-    let noun = if errors.len() == 1 { "error" } else { "errors" };
-    ensure!(
-        errors.is_empty(),
-        "{} {noun} occurred:\n\t* {}\n\n",
-        errors.len(),
-        errors.join("\n\t* ")
-    );
-    Ok(())
+    if errors.is_empty() { Ok(()) } else { Err(format_errors(&errors)) }
 }
 
 /// Validates an entry. `has_ids` is whether its intentions have ids.

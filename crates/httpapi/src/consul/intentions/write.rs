@@ -10,6 +10,7 @@ use crate::consul::config::decode::{decode, is_set};
 use crate::consul::config::entry::{Entry, INTENTIONS};
 use crate::consul::config::validate::{self, items, text};
 use crate::consul::config::{must_write, schema, without_effect};
+use crate::consul::json::wrong_type;
 use crate::problem::Problem;
 use catalog::{Command, ConfigEntryKey, View};
 use lang::json::Json;
@@ -24,12 +25,7 @@ const MOST_ATTEMPTS: usize = 64;
 
 /// Parses an intention.
 fn read(body: &Json) -> Result<Value, Problem> {
-    let Json::Object(members) = body else {
-        let kind = body.kind();
-        return Err(Problem::Decode(format!(
-            "json: cannot unmarshal {kind} into Go value of type structs.Intention"
-        )));
-    };
+    let Json::Object(members) = body else { return Err(wrong_type(body, "structs.Intention")) };
     let intention = decode(members, schema::INTENTION, &[]).map_err(|found| {
         let unknown =
             found.unknown.first().map(|key| format!("json: unknown field {}", quote(key)));

@@ -3,7 +3,7 @@
 //! Only the JSON is validated here. An unknown verb is an error of its operation.
 
 use super::check;
-use crate::consul::json::{FieldPath, each_member, members};
+use crate::consul::json::{self, FieldPath, each_member, members};
 use crate::consul::services::{locality, node_service};
 use crate::problem::Problem;
 use lang::json::Json;
@@ -74,15 +74,11 @@ pub fn read(body: &[u8]) -> Result<(Vec<Op>, usize), Problem> {
 }
 
 fn parse(body: &[u8]) -> Result<(Vec<Op>, usize), Problem> {
-    let json = lang::json::parse(body).map_err(|error| Problem::Decode(error.to_string()))?;
+    let json = json::parse(body)?;
     let items = match &json {
         Json::Array(items) => items.as_slice(),
         Json::Null => &[],
-        other => {
-            let kind = other.kind();
-            let text = format!("json: cannot unmarshal {kind} into Go value of type api.TxnOps");
-            return Err(Problem::Decode(text));
-        }
+        other => return Err(json::wrong_type(other, "api.TxnOps")),
     };
     let ops = items.iter().map(op).collect::<Result<Vec<_>, _>>()?;
     Ok((ops.into_iter().flatten().collect(), items.len()))

@@ -12,7 +12,7 @@ mod request;
 
 pub use directory::{Directory, Revision};
 pub(crate) use ids::{change_id, change_index, operation_id, operation_prefix};
-pub use ids::{service_id, variant_id};
+pub use ids::{id_hash, service_id, variant_id};
 pub use request::{
     ATTRIBUTES_MAX, Change, OPERATION_WINDOW, OPERATIONS_KEPT, Quota, Quotas, Rejection, Request,
     TAGS_MAX, TOKEN_WINDOW, Tagged,

@@ -1,13 +1,18 @@
-//! What the dialects of AWS share: their settings, and the verification of signatures.
+//! What the dialects of AWS share: their settings, the verification of signatures, names, and the outcome of a change.
 
+pub(crate) mod names;
 mod settings;
 mod signature;
 
 pub use settings::{AccessKey, Settings, SharedSettings, Signatures};
 pub use signature::{SignatureError, token_of, verify};
 
+use crate::problem::Problem;
+use catalog::cloud_map::Rejection;
+use catalog::{Outcome, Refusal, Reply};
 use http::HeaderValue;
 use http::header::HeaderName;
+use model::Text;
 
 /// The header in which SDKs expect the id of the request.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
@@ -20,4 +25,16 @@ pub fn request_id(id: &HeaderValue) -> HeaderValue {
     let uuid = uuid::Uuid::try_parse_ascii(id.as_bytes()).ok();
     let text = uuid.map(|uuid| HeaderValue::from_str(uuid.hyphenated().encode_lower(&mut [0; 36])));
     text.and_then(Result::ok).unwrap_or_else(|| id.clone())
+}
+
+/// The id that a change replies with, which is empty if it has none; or why the catalog rejected the change.
+pub(crate) fn id_of(outcome: Outcome) -> Result<Result<Text, Rejection>, Problem> {
+    match outcome {
+        Outcome::Done(mut replies) => match replies.pop() {
+            Some(Reply::Id(id)) => Ok(Ok(id)),
+            _ => Ok(Ok(Text::EMPTY)),
+        },
+        Outcome::Refused(Refusal::CloudMap(rejection)) => Ok(Err(rejection)),
+        Outcome::Refused(refusal) => Err(Problem::Refused { prefix: "", refusal: refusal.into() }),
+    }
 }

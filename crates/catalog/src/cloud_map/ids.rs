@@ -9,20 +9,20 @@ use sha2::{Digest, Sha256};
 /// A service that is deleted and created again has the same id, as on AWS.
 pub fn service_id(namespace: &Namespace, name: &str) -> Text {
     let hash = match namespace.kind {
-        NamespaceKind::Http => hash(&[&namespace.id, name]),
-        _ => hash(&[&namespace.id, &name.to_ascii_lowercase()]),
+        NamespaceKind::Http => id_hash(&[&namespace.id, name]),
+        _ => id_hash(&[&namespace.id, &name.to_ascii_lowercase()]),
     };
     format!("srv-{}", base32(&hash[..10])).into()
 }
 
 /// The id of the row of an instance whose own id is taken by one that differs only in case.
 pub fn variant_id(instance: &str) -> InstanceId {
-    InstanceId::new(format!("{instance}~{}", base32(&hash(&[instance])[..5])))
+    InstanceId::new(format!("{instance}~{}", base32(&id_hash(&[instance])[..5])))
 }
 
 /// The beginning of the ids of all operations on a target.
 pub(crate) fn operation_prefix(region: &str, target: &str) -> String {
-    format!("{}-", base32(&hash(&[region, target])[..20]))
+    format!("{}-", base32(&id_hash(&[region, target])[..20]))
 }
 
 /// The id of an operation. Those of one target sort by time.
@@ -40,7 +40,8 @@ pub(crate) fn change_index(id: &str) -> Option<Index> {
     u64::from_str_radix(id.strip_prefix('C')?, 36).ok().map(Index)
 }
 
-fn hash(parts: &[&str]) -> [u8; 32] {
+/// The hash from which ids are made.
+pub fn id_hash(parts: &[&str]) -> [u8; 32] {
     let add = |hash: Sha256, part: &&str| hash.chain_update(part).chain_update([0]);
     parts.iter().fold(Sha256::new(), add).finalize().into()
 }

@@ -120,6 +120,11 @@ impl Settings {
         self.arn(&namespace.region, "namespace", &namespace.id)
     }
 
+    /// The ARN of the service with this id in a namespace.
+    pub fn service_arn(&self, namespace: &Namespace, id: &str) -> String {
+        self.arn(&namespace.region, "service", id)
+    }
+
     /// The ARN of a resource of Cloud Map; `kind` is `namespace` or `service`.
     pub fn arn(&self, region: &str, kind: &str, id: &str) -> String {
         let partition = match region {

@@ -3,8 +3,9 @@
 //! Source: AWS Cloud Map API Reference, `RegisterInstance`.
 
 use super::error::Error;
-use super::namespaces::{is_domain, type_name};
+use super::namespaces::type_name;
 use crate::aws::Settings;
+use crate::aws::names::is_domain;
 use model::TextMap;
 use model::cloud_map::attribute::{ALIAS, CNAME, EC2_INSTANCE, INITIAL_HEALTH, IPV4, IPV6, PORT};
 use model::cloud_map::{HealthConfig, Namespace, NamespaceKind, RecordType, Routing, Service};

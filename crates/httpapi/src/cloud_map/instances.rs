@@ -2,9 +2,9 @@
 
 use super::attributes;
 use super::error::Error;
-use super::namespaces::is_domain;
 use super::paging::Page;
 use super::scope::{Listed, Response, Scope, Step, object, unless_empty};
+use crate::aws::names::is_domain;
 use catalog::cloud_map::Change;
 use model::cloud_map::{HealthStatus, RecordType};
 use serde_json::{Value, json};
@@ -29,12 +29,8 @@ pub fn register(scope: &Scope<'_>) -> Result<Step, Error> {
 pub fn deregister(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
     let id = scope.input.text("InstanceId");
-    scope.write(
-        &namespace,
-        id,
-        Change::Deregister(service.id.clone(), id.into()),
-        Response::Operation,
-    )
+    let change = Change::Deregister(service.id.clone(), id.into());
+    scope.write(&namespace, id, change, Response::Operation)
 }
 
 pub fn set_health(scope: &Scope<'_>) -> Result<Step, Error> {

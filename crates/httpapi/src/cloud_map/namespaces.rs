@@ -4,6 +4,7 @@ use super::error::Error;
 use super::input::Input;
 use super::paging::{Filter, Page};
 use super::scope::{Response, Scope, Step, seconds, unless_empty};
+use crate::aws::names::is_domain;
 use catalog::cloud_map::Change;
 use model::cloud_map::{Namespace, NamespaceKind, Vpc};
 use serde_json::{Value, json};
@@ -67,12 +68,6 @@ fn check_domain(scope: &Scope<'_>, domain: &str) -> Result<(), Error> {
         ))),
         None => Ok(()),
     }
-}
-
-/// Whether DNS can carry a name, which may end with a dot.
-pub fn is_domain(name: &str) -> bool {
-    let name = name.strip_suffix('.').unwrap_or(name);
-    name.len() <= 253 && name.split('.').all(|label| (1..=63).contains(&label.len()))
 }
 
 fn soa_ttl(input: Input<'_>) -> Option<u32> {

@@ -10,12 +10,11 @@ use crate::call::Call;
 use crate::problem::Problem;
 use catalog::acl::{Access, Resource};
 use catalog::cloud_map::Request;
-use catalog::{NotHeld, Outcome, Refusal, Reply, View};
+use catalog::{NotHeld, View};
 use http::StatusCode;
 use http::header::{AGE, HeaderValue};
 use jiff::Timestamp;
 use model::Owner;
-use net::http::BodyError;
 use seams::{Consistency, ReadError, Reader};
 use serde_json::json;
 use std::sync::Arc;
@@ -54,10 +53,7 @@ pub async fn serve(
     freshness: Freshness,
     evaluate: Evaluate,
 ) -> Result<Answer, Problem> {
-    let body = call.request.body(aws::BODY_MAX + 1).await?;
-    if body.len() > aws::BODY_MAX {
-        return Err(BodyError::TooLarge(body.len() as u64).into());
-    }
+    let body = call.request.body(aws::BODY_MAX).await?;
     let api = call.dialect_as::<CloudMap>().api.clone().expect("a disabled API routes nothing");
     match respond(&mut call, &api, &body, freshness, evaluate).await {
         Ok(answer) => Ok(answer),
@@ -149,19 +145,10 @@ async fn propose(
     let digest = if token.is_empty() { 0 } else { input.digest(call.endpoint.pattern) };
     let command = Request { change, token, digest, delay_ms, quotas }.into();
     let (owner, authorizer) = (Owner::cloud_map(&namespace.name), call.authorizer());
-    let id = match call.propose_as(owner, call.here(), &authorizer, vec![command]).await? {
-        Outcome::Done(mut replies) => match replies.pop() {
-            Some(Reply::Id(id)) => id,
-            _ => Default::default(),
-        },
-        Outcome::Refused(Refusal::CloudMap(rejection)) => {
-            let arn = |id: &str| settings.arn(&namespace.region, "service", id);
-            return Err(Error::of(&rejection, &resource, arn).into());
-        }
-        Outcome::Refused(refusal) => {
-            return Err(Problem::Refused { prefix: "", refusal: Box::new(refusal) }.into());
-        }
-    };
+    let outcome = call.propose_as(owner, call.here(), &authorizer, vec![command]).await?;
+    let id = aws::id_of(outcome)?.map_err(|rejection| {
+        Error::of(&rejection, &resource, |id| settings.service_arn(&namespace, id))
+    })?;
     Ok(match response {
         Response::Empty => json!({}),
         Response::Operation => json!({ "OperationId": id }),

@@ -2,10 +2,10 @@
 
 use super::error::Error;
 use super::input::Input;
-use super::namespaces::is_domain;
 use super::paging::{Filter, Page};
 use super::scope::{Response, Scope, Step, id_in, object, seconds, unless_empty};
 use crate::aws::Settings;
+use crate::aws::names::{PROTOCOLS, RECORD_TYPES, is_domain, name_of, named};
 use catalog::cloud_map::Change;
 use model::cloud_map::{
     DnsConfig, HealthConfig, Namespace, NamespaceKind, Probe, ProbeProtocol, RecordType, Routing,
@@ -15,16 +15,8 @@ use model::{Text, TextMap};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-const RECORD_TYPES: [(&str, RecordType); 4] = [
-    ("A", RecordType::A),
-    ("AAAA", RecordType::Aaaa),
-    ("SRV", RecordType::Srv),
-    ("CNAME", RecordType::Cname),
-];
 const ROUTINGS: [(&str, Routing); 2] =
     [("MULTIVALUE", Routing::Multivalue), ("WEIGHTED", Routing::Weighted)];
-const PROTOCOLS: [(&str, ProbeProtocol); 3] =
-    [("HTTP", ProbeProtocol::Http), ("HTTPS", ProbeProtocol::Https), ("TCP", ProbeProtocol::Tcp)];
 
 pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
     let (input, dns) = (scope.input, scope.input.part("DnsConfig"));
@@ -156,12 +148,8 @@ pub fn update(scope: &Scope<'_>) -> Result<Step, Error> {
 
 pub fn delete(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("Id"))?;
-    scope.write(
-        &namespace,
-        &service.name,
-        Change::DeleteService(service.id.clone()),
-        Response::Empty,
-    )
+    let change = Change::DeleteService(service.id.clone());
+    scope.write(&namespace, &service.name, change, Response::Empty)
 }
 
 pub fn get(scope: &Scope<'_>) -> Result<Step, Error> {
@@ -218,7 +206,7 @@ pub fn describe(
     };
     json!({
         "Id": service.id,
-        "Arn": settings.arn(&namespace.region, "service", &service.id),
+        "Arn": settings.service_arn(namespace, &service.id),
         "ResourceOwner": settings.account,
         "Name": service.name,
         "NamespaceId": namespace.id,
@@ -237,7 +225,7 @@ pub fn describe(
 pub fn get_attributes(scope: &Scope<'_>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
     Ok(Step::Respond(json!({ "ServiceAttributes": {
-        "ServiceArn": scope.settings.arn(&namespace.region, "service", &service.id),
+        "ServiceArn": scope.settings.service_arn(&namespace, &service.id),
         "ResourceOwner": scope.settings.account,
         "Attributes": object(&service.attributes),
     }})))
@@ -248,23 +236,12 @@ pub fn update_attributes(scope: &Scope<'_>) -> Result<Step, Error> {
 }
 
 pub fn delete_attributes(scope: &Scope<'_>) -> Result<Step, Error> {
-    change_attributes(
-        scope,
-        TextMap::new(),
-        scope.input.texts("Attributes").map(Text::new).collect(),
-    )
+    let remove = scope.input.texts("Attributes").map(Text::new).collect();
+    change_attributes(scope, TextMap::new(), remove)
 }
 
 fn change_attributes(scope: &Scope<'_>, set: TextMap, remove: Vec<Text>) -> Result<Step, Error> {
     let (namespace, service) = scope.service(scope.input.text("ServiceId"))?;
     let change = Change::ChangeAttributes { id: service.id.clone(), set, remove };
     scope.write(&namespace, &service.name, change, Response::Empty)
-}
-
-fn named<T: Copy>(names: &[(&str, T)], name: &str) -> Option<T> {
-    names.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
-}
-
-fn name_of<T: PartialEq>(names: &[(&'static str, T)], value: T) -> &'static str {
-    names.iter().find(|(_, known)| *known == value).map_or("", |(name, _)| name)
 }

@@ -12,8 +12,10 @@ const PRIVATE: [&str; 4] = [
     "ns-512.awsdns-00.net",
 ];
 
-/// AWS's TTL of the SOA record, and the minimum in it.
-const AWS_SOA: (u32, u32) = (900, 86_400);
+/// AWS's TTL of the SOA record.
+const AWS_SOA_TTL: u32 = 900;
+/// The minimum in that record.
+const AWS_MINIMUM: u32 = 86_400;
 
 /// The records.
 pub struct ApexRecords {
@@ -35,7 +37,7 @@ pub fn of(input: &Input, zone: Zone<'_>) -> ApexRecords {
             settings.names = of_aws(zone);
         }
         settings.mailbox.get_or_insert_with(|| "awsdns-hostmaster.amazon.com".to_owned());
-        (serial, soa_ttl, minimum) = (1, zone.hosted.soa_ttl.unwrap_or(AWS_SOA.0), AWS_SOA.1);
+        (serial, soa_ttl, minimum) = (1, zone.hosted.soa_ttl.unwrap_or(AWS_SOA_TTL), AWS_MINIMUM);
     }
     let names = settings.of(&zone.namespace.domain());
     let (primary, mailbox) = (printed(&names.primary), printed(&names.mailbox));

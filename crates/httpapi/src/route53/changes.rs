@@ -4,15 +4,17 @@ use super::error::{self, bad_request, invalid, managed, not_found};
 use super::input::{Input, Zone};
 use super::zones::MOST_VPCS;
 use super::{Output, timestamp};
+use crate::aws;
 use crate::problem::Problem;
 use catalog::cloud_map::Change;
-use catalog::{Outcome, Refusal, Reply};
 use http::StatusCode;
 use model::Text;
 use model::cloud_map::{Operation, Vpc};
 
 /// The most characters of the id of a VPC, of its region, and of a comment.
-const LONGEST: (usize, usize, usize) = (1024, 64, 256);
+const LONGEST_ID: usize = 1024;
+const LONGEST_REGION: usize = 64;
+const LONGEST_COMMENT: usize = 256;
 
 /// GetChange. DNS serves a change before it is acknowledged, so it is never pending.
 pub fn get(input: &Input) -> Output {
@@ -56,18 +58,12 @@ pub async fn disassociate(input: Input) -> Output {
     change_vpcs(&input, zone, change, comment.as_deref()).await
 }
 
-/// Makes a change of a zone. Returns the id of its operation, if it has one.
-pub async fn write(input: &Input, zone: Zone<'_>, change: Change) -> Result<Option<Text>, Problem> {
+/// Makes a change of a zone. Returns the id of its operation; empty if it has none.
+pub async fn write(input: &Input, zone: Zone<'_>, change: Change) -> Result<Text, Problem> {
     let Input { call, auth, .. } = input;
     Problem::unless(auth.operator_write(), "operator:write", zone.namespace.name.as_str())?;
-    match call.propose(call.here(), auth, vec![change.into()]).await? {
-        Outcome::Done(replies) => Ok(replies.into_iter().find_map(|reply| match reply {
-            Reply::Id(id) => Some(id),
-            _ => None,
-        })),
-        Outcome::Refused(Refusal::CloudMap(rejection)) => Err(error::rejected(&rejection, zone)),
-        Outcome::Refused(refusal) => Err(Problem::Refused { prefix: "", refusal: refusal.into() }),
-    }
+    let outcome = call.propose(call.here(), auth, vec![change.into()]).await?;
+    aws::id_of(outcome)?.map_err(|rejection| error::rejected(&rejection, zone))
 }
 
 async fn change_vpcs(
@@ -76,7 +72,7 @@ async fn change_vpcs(
     change: Change,
     comment: Option<&str>,
 ) -> Output {
-    let id = write(input, zone, change).await?.unwrap_or_default();
+    let id = write(input, zone, change).await?;
     let view = input.call.here().reader.view();
     let operation = view.cloud_map(input.auth.tenant()).ok().and_then(|all| all.operation(&id));
     let operation = operation.ok_or_else(|| {
@@ -93,15 +89,15 @@ fn parameters(input: &Input, zone: Zone<'_>) -> Result<(Vpc, Option<String>), Pr
     let is_word = |text: &str, most| {
         (1..=most).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
     };
-    let id = vpc.text_of("VPCId").filter(|id| is_word(id, LONGEST.0));
+    let id = vpc.text_of("VPCId").filter(|id| is_word(id, LONGEST_ID));
     let id = id.ok_or_else(|| bad_request("InvalidVPCId", "The VPC ID is invalid."))?;
     let region = vpc.text_of("VPCRegion").unwrap_or(&zone.namespace.region);
-    if !is_word(region, LONGEST.1) {
+    if !is_word(region, LONGEST_REGION) {
         return Err(invalid("VPCRegion is not the name of a region"));
     }
     let comment = request.text_of("Comment");
-    if comment.is_some_and(|comment| comment.chars().count() > LONGEST.2) {
-        return Err(invalid(format!("Comment must have at most {} characters", LONGEST.2)));
+    if comment.is_some_and(|comment| comment.chars().count() > LONGEST_COMMENT) {
+        return Err(invalid(format!("Comment must have at most {LONGEST_COMMENT} characters")));
     }
     Ok((Vpc { id: id.into(), region: region.into() }, comment.map(str::to_owned)))
 }

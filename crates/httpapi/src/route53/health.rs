@@ -9,16 +9,19 @@ use super::input::{Input, Page};
 use super::xml::Document;
 use super::zones::linked_service;
 use super::{Output, timestamp};
+use crate::aws::names::{PROTOCOLS, name_of};
 use crate::problem::Problem;
 use catalog::NodeKey;
+use catalog::cloud_map::id_hash;
 use jiff::Timestamp;
 use model::Instance;
-use model::cloud_map::{HealthConfig, HealthStatus, Namespace, ProbeProtocol, Service, attribute};
-use sha2::{Digest, Sha256};
+use model::cloud_map::{HealthConfig, HealthStatus, Namespace, Service, attribute};
 use uuid::Uuid;
 
-/// The most checks of a page, and the number without `maxitems`.
-const PAGE: (usize, usize) = (1000, 100);
+/// The most checks of a page.
+const PAGE: usize = 1000;
+/// The number without `maxitems`.
+const DEFAULT_PAGE: usize = 100;
 
 /// The seconds between two probes on AWS, which is the only value of this member that Cloud Map uses.
 const REQUEST_INTERVAL: u32 = 30;
@@ -45,7 +48,7 @@ pub fn id(service: &Service, instance: &Instance) -> Option<Uuid> {
 
 /// ListHealthChecks.
 pub fn list(input: &Input) -> Output {
-    let size = if input.call.query.has("maxitems") { input.page_size(PAGE.0)? } else { PAGE.1 };
+    let size = if input.call.query.has("maxitems") { input.page_size(PAGE)? } else { DEFAULT_PAGE };
     let marker = input.optional("marker");
     let start = marker.map(Uuid::try_parse).transpose();
     let start = start.map_err(|_| invalid("The marker is not the id of a health check"))?;
@@ -76,12 +79,13 @@ pub fn status(input: &Input) -> Output {
     let check = find(input, input.in_path(0))?;
     let node = NodeKey::new(input.auth.tenant(), &check.instance.node);
     let row = input.view.check(&node.check(&check.instance.cloud_map_check_id())).ok().flatten();
-    let (verdict, otherwise) = match check.is_healthy(input) {
+    let is_healthy = check.is_healthy(input);
+    let (verdict, otherwise) = match is_healthy {
         true => ("Success", "the instance is healthy"),
         false => ("Failure", "the instance is unhealthy"),
     };
     // An instance that is drained is unhealthy although its own check passes.
-    let agrees = row.filter(|row| (row.status == model::Status::Passing) == (verdict == "Success"));
+    let agrees = row.filter(|row| (row.status == model::Status::Passing) == is_healthy);
     let output = agrees.map(|row| row.output.as_str()).filter(|output| !output.is_empty());
     Ok(input.respond(|out| {
         out.list("HealthCheckObservations", [check], |out, check| {
@@ -138,7 +142,7 @@ impl HealthCheck<'_> {
     }
 
     fn service_arn(&self, input: &Input) -> String {
-        input.settings.arn(&self.namespace.region, "service", &self.service.id)
+        input.settings.service_arn(self.namespace, &self.service.id)
     }
 
     fn is_healthy(&self, input: &Input) -> bool {
@@ -167,12 +171,7 @@ impl HealthCheck<'_> {
         };
         out.optional("IPAddress", address(self.instance));
         out.text("Port", self.instance.port);
-        let kind = match probe.protocol {
-            ProbeProtocol::Http => "HTTP",
-            ProbeProtocol::Https => "HTTPS",
-            ProbeProtocol::Tcp => "TCP",
-        };
-        out.text("Type", kind);
+        out.text("Type", name_of(&PROTOCOLS, probe.protocol));
         out.optional("ResourcePath", Some(&probe.path).filter(|path| !path.is_empty()));
         out.text("RequestInterval", REQUEST_INTERVAL);
         out.text("FailureThreshold", probe.failure_threshold);
@@ -186,7 +185,5 @@ fn address(instance: &Instance) -> Option<&str> {
 }
 
 fn hash(parts: &[&str]) -> u64 {
-    let add = |hash: Sha256, part: &&str| hash.chain_update(part).chain_update([0]);
-    let hash = parts.iter().fold(Sha256::new(), add).finalize();
-    hash[..8].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+    u64::from_be_bytes(*id_hash(parts).first_chunk().expect("a hash has 32 bytes"))
 }

@@ -5,11 +5,10 @@ use super::input::{Input, Page, Zone};
 use super::names::{self, BadName, printed};
 use super::xml::Document;
 use super::{Output, authority, health};
+use crate::aws::names::{RECORD_TYPES, name_of, named};
 use crate::problem::Problem;
 use model::Instance;
-use model::cloud_map::{
-    Membership, Record, RecordData, RecordType, Routing, SRV_PRIORITY_AND_WEIGHT, Service,
-};
+use model::cloud_map::{Membership, Record, RecordData, Routing, SRV_PRIORITY_AND_WEIGHT, Service};
 use seams::NameServers;
 
 /// The most record sets of a page.
@@ -98,8 +97,7 @@ pub fn count(input: &Input, zone: Zone<'_>) -> Result<usize, Problem> {
 
 /// The number of a record type in a request.
 pub fn type_number(name: &str) -> Result<u16, Problem> {
-    let found = TYPES.iter().find(|(known, _)| *known == name);
-    found.map(|(_, number)| *number).ok_or_else(|| {
+    named(&TYPES, name).ok_or_else(|| {
         let known = TYPES.map(|(known, _)| known).join(", ");
         invalid(format!("The record type {name} is not one of [{known}]"))
     })
@@ -157,7 +155,10 @@ fn all<'v>(input: &'v Input, zone: Zone<'_>) -> Result<Vec<RecordSet<'v>>, Probl
             RecordData::TargetAddress(_) => (target(), None),
             _ => (service.domain(zone.namespace), Some(of)),
         };
-        sets.push(RecordSet { routed, ..RecordSet::new(name, type_name(kind), content) });
+        sets.push(RecordSet {
+            routed,
+            ..RecordSet::new(name, name_of(&RECORD_TYPES, kind), content)
+        });
     })?;
     sets.sort_by(|one, other| one.key().cmp(&other.key()));
     // Instances whose ids differ only in case have the same target.
@@ -172,15 +173,6 @@ fn all<'v>(input: &'v Input, zone: Zone<'_>) -> Result<Vec<RecordSet<'v>>, Probl
         is_same
     });
     Ok(sets)
-}
-
-fn type_name(kind: RecordType) -> &'static str {
-    match kind {
-        RecordType::A => "A",
-        RecordType::Aaaa => "AAAA",
-        RecordType::Srv => "SRV",
-        RecordType::Cname => "CNAME",
-    }
 }
 
 impl<'v> RecordSet<'v> {

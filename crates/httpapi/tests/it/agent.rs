@@ -5,15 +5,6 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-#[track_caller]
-fn status_and_body(reply: &Reply) -> (u16, &str) {
-    (reply.status, reply.body.as_str())
-}
-
-fn body(reply: &Reply) -> Value {
-    serde_json::from_str(&reply.body).expect("JSON")
-}
-
 const WEB: &str =
     r#"{"Name":"web","Port":1,"Tags":["v1"],"Check":{"TTL":"60s","Status":"passing"}}"#;
 
@@ -38,9 +29,9 @@ async fn invalid_maintenance_requests_have_consuls_error() {
         ("service/maintenance/nope?enable=true", 404, unknown),
     ] {
         let reply = face.put(&format!("/v1/agent/{path}"), "").await;
-        assert_eq!(status_and_body(&reply), (status, text), "{path}");
+        assert_eq!(reply.said(), (status, text), "{path}");
     }
-    let checks = body(&face.get("/v1/agent/checks").await);
+    let checks = face.get("/v1/agent/checks").await.json();
     assert_eq!(checks.as_object().map(|checks| checks.len()), Some(1), "nothing changed");
 }
 
@@ -53,7 +44,7 @@ async fn maintenance_is_a_check_and_keeps_its_first_reason() {
     ] {
         face.must(&format!("/v1/agent/{path}?enable=1&reason=first"), "").await;
         face.must(&format!("/v1/agent/{path}?enable=true&reason=second"), "").await;
-        let check = body(&face.get("/v1/agent/checks").await)[id].clone();
+        let check = face.get("/v1/agent/checks").await.json()[id].clone();
         assert_eq!(check["Notes"], "first");
         assert_eq!(check["Name"], format!("{what} Maintenance Mode"));
         assert_eq!((&check["Status"], &check["Type"]), (&json!("critical"), &json!("maintenance")));
@@ -61,10 +52,10 @@ async fn maintenance_is_a_check_and_keeps_its_first_reason() {
         assert_eq!(listed.body, "[]", "{path}");
         face.must(&format!("/v1/agent/{path}?enable=F"), "").await;
         face.must(&format!("/v1/agent/{path}?enable=false"), "").await;
-        assert_eq!(body(&face.get("/v1/agent/checks").await)[id], Value::Null);
+        assert_eq!(face.get("/v1/agent/checks").await.json()[id], Value::Null);
         assert_ne!(face.get("/v1/health/service/web?passing").await.body, "[]", "{path}");
         face.must(&format!("/v1/agent/{path}?enable=t"), "").await;
-        let notes = body(&face.get("/v1/agent/checks").await)[id]["Notes"].clone();
+        let notes = face.get("/v1/agent/checks").await.json()[id]["Notes"].clone();
         let what = what.to_lowercase();
         assert_eq!(
             notes,
@@ -99,7 +90,7 @@ async fn the_status_of_a_response_is_the_local_health() {
             assert_eq!(text.body, word);
         }
     }
-    let rows = body(&face.get(name).await);
+    let rows = face.get(name).await.json();
     assert_eq!(rows[0]["AggregatedStatus"], "warning");
     assert_eq!(rows[1]["AggregatedStatus"], "passing", "each instance by itself");
     assert_eq!(rows[1]["Checks"], json!([]));
@@ -131,15 +122,15 @@ async fn local_health_of_an_unknown_instance_is_404() {
     is_local(&name, 404, "ServiceName nope Not Found", "application/json");
     assert_eq!(name.body, "[]");
     let empty = face.get("/v1/agent/health/service/id/").await;
-    assert_eq!(status_and_body(&empty), (500, "Missing serviceID"));
+    assert_eq!(empty.said(), (500, "Missing serviceID"));
     let empty = face.get("/v1/agent/health/service/name/").await;
-    assert_eq!(status_and_body(&empty), (500, "Missing service Name"));
+    assert_eq!(empty.said(), (500, "Missing service Name"));
 }
 
 async fn hash(face: &Face) -> String {
     let reply = face.get("/v1/agent/service/web").await;
     let hash = reply.header("X-Consul-ContentHash").expect("a hash").to_owned();
-    assert_eq!(body(&reply)["ContentHash"], json!(hash));
+    assert_eq!(reply.json()["ContentHash"], json!(hash));
     hash
 }
 
@@ -159,30 +150,30 @@ async fn a_request_with_a_hash_waits_until_the_definition_changes() {
     face.must("/v1/agent/check/warn/service:web", "").await;
     let (same, took) = waiting.await.expect("no panic");
     assert!(took >= Duration::from_millis(300), "answered after {took:?}");
-    assert_eq!((same.status, body(&same)["ContentHash"].as_str()), (200, Some(known.as_str())));
+    assert_eq!((same.status, same.json()["ContentHash"].as_str()), (200, Some(known.as_str())));
     assert_eq!(same.header("X-Consul-Index"), None);
 
     let waiting = wait(&face, &known, "60s");
     until("a request waits", || face.agent.watchers() == 1).await;
     face.must("/v1/agent/service/register", r#"{"Name":"web","Port":2}"#).await;
     let (changed, _) = waiting.await.expect("no panic");
-    assert_eq!((changed.status, &body(&changed)["Port"]), (200, &json!(2)));
+    assert_eq!((changed.status, &changed.json()["Port"]), (200, &json!(2)));
     let now = hash(&face).await;
     assert_eq!(changed.header("X-Consul-ContentHash"), Some(now.as_str()));
     assert_ne!(now, known);
 
     let (other, _) = wait(&face, &known, "60s").await.expect("no panic");
-    assert_eq!(body(&other)["ContentHash"], json!(now), "another hash is answered at once");
+    assert_eq!(other.json()["ContentHash"], json!(now), "another hash is answered at once");
     let (bad, _) = wait(&face, &now, "bad").await.expect("no panic");
-    assert_eq!(status_and_body(&bad), (400, "Invalid wait time"));
+    assert_eq!(bad.said(), (400, "Invalid wait time"));
 
     let waiting = wait(&face, &now, "60s");
     until("a request waits", || face.agent.watchers() == 1).await;
     face.must("/v1/agent/service/deregister/web", "").await;
     let (gone, _) = waiting.await.expect("no panic");
-    assert_eq!(status_and_body(&gone), (404, "unknown service ID: web"));
+    assert_eq!(gone.said(), (404, "unknown service ID: web"));
     let (never, _) = wait(&face, "00", "60s").await.expect("no panic");
-    assert_eq!(status_and_body(&never), (404, "unknown service ID: web"));
+    assert_eq!(never.said(), (404, "unknown service ID: web"));
 }
 
 #[tokio::test]
@@ -212,10 +203,10 @@ async fn leave_and_reload_control_the_process() {
     face.must("/v1/agent/reload", "").await;
     face.process.refuse("bad.json: unexpected end");
     let refused = face.put("/v1/agent/reload", "").await;
-    assert_eq!(status_and_body(&refused), (500, "bad.json: unexpected end"));
+    assert_eq!(refused.said(), (500, "bad.json: unexpected end"));
     assert_eq!((face.process.asked().reloads, face.process.asked().leaves), (2, 0));
     let left = face.put("/v1/agent/leave", "").await;
-    assert_eq!(status_and_body(&left), (200, ""));
+    assert_eq!(left.said(), (200, ""));
     assert_eq!(face.process.asked().leaves, 1);
 }
 
@@ -234,10 +225,10 @@ async fn a_failed_join_reports_the_connection_error() {
         "1 error occurred:\n\t* Failed to join {at}: dial tcp {at}: connect: connection \
          refused\n\n"
     );
-    assert_eq!(status_and_body(&reply), (500, text.as_str()));
+    assert_eq!(reply.said(), (500, text.as_str()));
     let reply = face.put("/v1/agent/join/", "").await;
     let text = "1 error occurred:\n\t* Failed to resolve : lookup : no such host\n\n";
-    assert_eq!(status_and_body(&reply), (500, text));
+    assert_eq!(reply.said(), (500, text));
     face.must("/v1/agent/join/127.0.0.1", "").await;
     face.must("/v1/agent/join/127.0.0.1:8302?wan=1", "").await;
 }
@@ -248,16 +239,16 @@ async fn only_a_member_can_be_forced_to_leave() {
     for name in ["nope", "", "n1.dc1"] {
         let reply = face.put(&format!("/v1/agent/force-leave/{name}"), "").await;
         let text = format!("agent: No node found with name '{name}'");
-        assert_eq!(status_and_body(&reply), (500, text.as_str()));
+        assert_eq!(reply.said(), (500, text.as_str()));
     }
     face.must("/v1/agent/force-leave/n1?prune", "").await;
     face.must("/v1/agent/force-leave/n1.dc1?wan", "").await;
-    assert_eq!(body(&face.get("/v1/agent/members").await)[0]["Status"], 1, "it is alive");
+    assert_eq!(face.get("/v1/agent/members").await.json()[0]["Status"], 1, "it is alive");
 }
 
 #[tokio::test]
 async fn the_host_has_consuls_fields() {
-    let host = body(&start().get("/v1/agent/host").await);
+    let host = start().get("/v1/agent/host").await.json();
     assert!(host["Memory"]["total"].is_u64() && host["CPU"][0]["cores"].is_u64(), "{host}");
     assert!(host["Host"]["kernelVersion"].is_string() && host["Disk"]["path"] == "/", "{host}");
     assert!(host["CollectionTime"].is_u64() && host["Errors"].is_null(), "{host}");
@@ -268,7 +259,7 @@ async fn agent_tokens_cannot_be_set_without_acls() {
     let face = start();
     for path in ["default", "bogus"] {
         let reply = face.put(&format!("/v1/agent/token/{path}"), "{bad").await;
-        assert_eq!(status_and_body(&reply), (401, "ACL support disabled"));
+        assert_eq!(reply.said(), (401, "ACL support disabled"));
     }
 }
 
@@ -278,7 +269,7 @@ async fn a_sidecar_is_registered_and_removed_with_its_service() {
     let with = r#"{"Name":"side","Port":8080,"Connect":{"SidecarService":{}}}"#;
     face.must("/v1/agent/service/register", with).await;
     face.must("/v1/agent/service/register", with).await;
-    let services = body(&face.get("/v1/agent/services").await);
+    let services = face.get("/v1/agent/services").await.json();
     assert_eq!(services["side"]["Connect"], Value::Null);
     let sidecar = &services["side-sidecar-proxy"];
     assert_eq!((&sidecar["Kind"], &sidecar["Port"]), (&json!("connect-proxy"), &json!(21_000)));
@@ -289,7 +280,7 @@ async fn a_sidecar_is_registered_and_removed_with_its_service() {
             "LocalServiceAddress": "127.0.0.1", "LocalServicePort": 8080, "MeshGateway": {},
         })
     );
-    let row = body(&face.get("/v1/catalog/service/side-sidecar-proxy").await);
+    let row = face.get("/v1/catalog/service/side-sidecar-proxy").await.json();
     assert_eq!(row[0]["ServiceProxy"]["Mode"], "");
     face.must("/v1/agent/service/deregister/side", "").await;
     assert_eq!(face.get("/v1/agent/services").await.body, "{}");
@@ -299,11 +290,11 @@ async fn a_sidecar_is_registered_and_removed_with_its_service() {
     face.must("/v1/agent/service/register", own).await;
     face.must("/v1/agent/service/register", WEB).await;
     face.must("/v1/agent/service/deregister/web", "").await;
-    let services = body(&face.get("/v1/agent/services").await);
+    let services = face.get("/v1/agent/services").await.json();
     assert!(services["web-sidecar-proxy"].is_object(), "a service of its own stays: {services}");
     let refused = r#"{"Name":"side","Connect":{"SidecarService":{"ID":"x"}}}"#;
     let reply = face.put("/v1/agent/service/register", refused).await;
     let text = "Validation failed: 1 error occurred:\n\t* A SidecarService cannot specify an ID as \
                 this is managed by the agent\n\n";
-    assert_eq!(status_and_body(&reply), (400, text));
+    assert_eq!(reply.said(), (400, text));
 }

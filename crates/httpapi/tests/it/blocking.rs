@@ -1,7 +1,7 @@
 //! Blocking queries return when their own result has changed, and only then. The exception are empty lists of
 //! keys.
 
-use crate::support::{Face, Reply, ask, start, until};
+use crate::support::{Face, Reply, start, until};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, View};
 use model::{Check, Instance, KvKey, Node, Session, Status, Tenant};
 use proptest::prelude::*;
@@ -46,8 +46,7 @@ struct Waiting {
 
 async fn wait(face: &Face, path: &'static str) -> Waiting {
     let now = face.get(path).await;
-    let (at, query) = (face.address(), format!("{path}&index={}&wait=60s", now.index()));
-    let task = tokio::spawn(async move { ask(at, "GET", &query, "", "").await });
+    let task = face.begin(&format!("{path}&index={}&wait=60s", now.index()));
     Waiting { path, result: format!("{} {}", now.status, now.body), task }
 }
 
@@ -190,9 +189,7 @@ async fn a_write_without_a_change_ends_no_query_but_increases_the_index() {
     let face = start();
     face.must("/v1/kv/k/a", "1").await;
     let now = face.get("/v1/kv/k/?keys").await;
-    let at = face.address();
-    let path = format!("/v1/kv/k/?keys&index={}&wait=2s", now.index());
-    let reader = tokio::spawn(async move { ask(at, "GET", &path, "", "").await });
+    let reader = face.begin(&format!("/v1/kv/k/?keys&index={}&wait=2s", now.index()));
     until("it waits", || face.catalog.waiters().watched() == 1).await;
     face.must("/v1/kv/k/a", "2").await;
     face.must("/v1/kv/elsewhere", "3").await;
@@ -205,11 +202,8 @@ async fn a_timeout_needs_a_leader_unless_the_query_is_stale() {
     let face = start();
     face.must("/v1/kv/a", "1").await;
     let index = face.get("/v1/kv/a").await.index();
-    let at = face.address();
-    let readers = ["", "&consistent", "&stale"].map(|query| {
-        let path = format!("/v1/kv/a?index={index}&wait=2s{query}");
-        tokio::spawn(async move { ask(at, "GET", &path, "", "").await })
-    });
+    let readers = ["", "&consistent", "&stale"]
+        .map(|query| face.begin(&format!("/v1/kv/a?index={index}&wait=2s{query}")));
     until("all wait", || face.catalog.waiters().waiting() == 3).await;
     face.catalog.set_leadership(seams::Leadership::default());
     let mut statuses = Vec::new();
@@ -233,18 +227,14 @@ async fn losing_the_leader_fails_a_query_at_its_next_wakeup_unless_it_is_stale()
     let face = start();
     face.must("/v1/kv/a", "1").await;
     let index = face.get("/v1/kv/a").await.index();
-    let at = face.address();
-    let task = |query: &str| {
-        let path = format!("/v1/kv/a?index={index}&wait=60s{query}");
-        tokio::spawn(async move { ask(at, "GET", &path, "", "").await })
-    };
+    let task = |query: &str| face.begin(&format!("/v1/kv/a?index={index}&wait=60s{query}"));
     let (fresh, stale) = (task(""), task("&stale"));
     let both = || face.catalog.waiters().waiting() == 2;
     until("both wait", both).await;
     face.catalog.set_leadership(seams::Leadership::default());
     face.catalog.write(vec![put("a", 9)]);
     let fresh = fresh.await.unwrap();
-    assert_eq!((fresh.status, fresh.body.as_str()), (500, "No cluster leader"));
+    assert_eq!(fresh.said(), (500, "No cluster leader"));
     let stale = stale.await.unwrap();
     assert_eq!((stale.status, stale.header("X-Consul-KnownLeader")), (200, Some("false")));
 }
@@ -252,17 +242,14 @@ async fn losing_the_leader_fails_a_query_at_its_next_wakeup_unless_it_is_stale()
 #[tokio::test]
 async fn shutdown_ends_blocking_queries_and_disconnected_clients_leave_none() {
     let face = start();
-    let at = face.address();
-    let gone =
-        tokio::spawn(async move { ask(at, "GET", "/v1/kv/a?index=1&wait=60s", "", "").await });
+    let gone = face.begin("/v1/kv/a?index=1&wait=60s");
     until("it waits", || face.catalog.waiters().watched() == 1).await;
     gone.abort();
     until("its interest is gone", || face.catalog.waiters().watched() == 0).await;
-    let task =
-        tokio::spawn(async move { ask(at, "GET", "/v1/kv/a?index=1&wait=600s", "", "").await });
+    let task = face.begin("/v1/kv/a?index=1&wait=600s");
     until("it waits", || face.catalog.waiters().watched() == 1).await;
     face.server.shutdown().await;
     let answered = tokio::time::timeout(Duration::from_secs(300), task).await;
     let reply = answered.expect("before its time is over").unwrap();
-    assert_eq!((reply.status, reply.body.as_str()), (500, "shutting down"));
+    assert_eq!(reply.said(), (500, "shutting down"));
 }

@@ -1,13 +1,13 @@
 //! Members and servers of a cluster.
 
-use crate::support::{Face, Reply, socket, start_with};
+use crate::support::{Face, socket, start_with};
 use catalog::Acl;
 use model::{Autopilot, Index};
 use seams::{
     BoxFuture, DiskSpace, Leadership, LogServer, Member, MemberStatus, Membership, MembershipError,
     ServerHealth, ServerRef,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -133,27 +133,21 @@ fn three() -> (Face, Arc<ThreeServers>) {
     (face, servers)
 }
 
-#[track_caller]
-fn body(reply: &Reply) -> Value {
-    assert_eq!(reply.status, 200, "{}", reply.body);
-    serde_json::from_str(&reply.body).expect("JSON")
-}
-
 #[tokio::test]
 async fn members_are_listed_with_their_status() {
     let (face, servers) = three();
     *servers.failed.lock().unwrap() = Some("n3".to_owned());
-    let members = body(&face.get("/v1/agent/members").await);
+    let members = face.json("/v1/agent/members").await;
     let shown = |n: usize| json!([members[n]["Name"], members[n]["Addr"], members[n]["Status"]]);
     assert_eq!(shown(0), json!(["n1", "10.0.0.1", 1]));
     assert_eq!(shown(2), json!(["n3", "10.0.0.3", 4]));
     assert_eq!(members[1]["Tags"]["build"], "1.22.0:abc");
-    let failed = body(&face.get("/v1/agent/members?filter=Status%20%3D%3D%204").await);
+    let failed = face.json("/v1/agent/members?filter=Status%20%3D%3D%204").await;
     assert_eq!((failed[0]["Name"].as_str(), failed.as_array().unwrap().len()), (Some("n3"), 1));
-    let wan = body(&face.get("/v1/agent/members?wan=1").await);
+    let wan = face.json("/v1/agent/members?wan=1").await;
     assert_eq!((wan[0]["Name"].as_str(), wan.as_array().unwrap().len()), (Some("n1.dc1"), 1));
 
-    let own = body(&face.get("/v1/agent/self").await);
+    let own = face.json("/v1/agent/self").await;
     assert_eq!(own["Member"]["Addr"], "10.0.0.1");
     let serf = &own["Stats"]["serf_lan"];
     let figures = ["members", "failed", "left", "encrypted"].map(|name| serf[name].as_str());
@@ -193,9 +187,9 @@ async fn changes_of_the_members_are_requested() {
 #[tokio::test]
 async fn servers_of_the_log_are_listed_and_removed() {
     let (face, servers) = three();
-    let peers = body(&face.get("/v1/status/peers").await);
+    let peers = face.json("/v1/status/peers").await;
     assert_eq!(peers, json!(["10.0.0.1:8300", "10.0.0.2:8300", "10.0.0.3:8300"]));
-    let all = body(&face.get("/v1/operator/raft/configuration").await);
+    let all = face.json("/v1/operator/raft/configuration").await;
     let second = json!({
         "ID": id(2), "Node": "n2", "Address": "10.0.0.2:8300", "Leader": false,
         "ProtocolVersion": "3", "Voter": true, "LastIndex": 40,
@@ -207,18 +201,18 @@ async fn servers_of_the_log_are_listed_and_removed() {
         ("address=10.0.0.3:8300".to_owned(), "remove Address(\"10.0.0.3:8300\")".to_owned()),
     ] {
         let reply = face.ask("DELETE", &format!("/v1/operator/raft/peer?{query}"), "", "").await;
-        assert_eq!((reply.status, reply.body.as_str()), (200, ""));
+        assert_eq!(reply.said(), (200, ""));
         assert_eq!(servers.requested(), [removed]);
     }
     servers.refuse(MembershipError::NotFound("x".to_owned()));
     let reply = face.ask("DELETE", "/v1/operator/raft/peer?id=x", "", "").await;
     let text = "id \"x\" was not found in the Raft configuration";
-    assert_eq!((reply.status, reply.body.as_str()), (500, text));
+    assert_eq!(reply.said(), (500, text));
 
     servers.refuse(MembershipError::NoLeader);
     let reply = face.get("/v1/operator/raft/configuration").await;
-    assert_eq!((reply.status, reply.body.as_str()), (500, "No cluster leader"));
-    let all = body(&face.get("/v1/operator/raft/configuration?stale").await);
+    assert_eq!(reply.said(), (500, "No cluster leader"));
+    let all = face.json("/v1/operator/raft/configuration?stale").await;
     assert_eq!(all["Servers"].as_array().map(Vec::len), Some(3));
 }
 
@@ -237,7 +231,7 @@ async fn leadership_is_transferred_to_a_known_server() {
             Ok(_) => (200, "{\"Success\":true}"),
             Err(text) => (500, *text),
         };
-        assert_eq!((reply.status, reply.body.as_str()), expected, "{query}");
+        assert_eq!(reply.said(), expected, "{query}");
         assert_eq!(servers.requested(), outcome.ok().into_iter().collect::<Vec<_>>(), "{query}");
     }
 }
@@ -245,24 +239,24 @@ async fn leadership_is_transferred_to_a_known_server() {
 #[tokio::test]
 async fn a_failed_server_makes_the_cluster_unhealthy() {
     let (face, servers) = three();
-    let health = body(&face.get("/v1/operator/autopilot/health").await);
+    let health = face.json("/v1/operator/autopilot/health").await;
     assert_eq!((&health["Healthy"], &health["FailureTolerance"]), (&json!(true), &json!(1)));
     assert_eq!(health["Servers"][1]["LastContact"], "20ms");
 
     *servers.failed.lock().unwrap() = Some("n3".to_owned());
     let reply = face.get("/v1/operator/autopilot/health").await;
     assert_eq!(reply.status, 429, "{}", reply.body);
-    let health: Value = serde_json::from_str(&reply.body).expect("JSON");
+    let health = reply.json();
     assert_eq!((&health["Healthy"], &health["FailureTolerance"]), (&json!(false), &json!(0)));
     assert_eq!(health["Servers"][2]["SerfStatus"], "failed");
-    let state = body(&face.get("/v1/operator/autopilot/state").await);
+    let state = face.json("/v1/operator/autopilot/state").await;
     assert_eq!(state["Servers"][id(1)]["Status"], "leader");
     assert_eq!(state["Servers"][id(3)]["Healthy"], false);
     assert_eq!(state["Voters"].as_array().map(Vec::len), Some(3));
 
     face.catalog.set_leadership(Leadership::default());
     let reply = face.get("/v1/operator/autopilot/health").await;
-    assert_eq!((reply.status, reply.body.as_str()), (500, "No cluster leader"));
+    assert_eq!(reply.said(), (500, "No cluster leader"));
 }
 
 #[tokio::test]
@@ -285,7 +279,7 @@ async fn no_server_leaves_if_the_others_would_be_no_majority() {
 async fn what_needs_attention_is_listed_with_the_worst_first() {
     let (face, servers) = three();
     let findings = async || {
-        let health = body(&face.get("/v1/rutter/health").await);
+        let health = face.json("/v1/rutter/health").await;
         let all = health["Findings"].as_array().expect("a list").iter();
         all.map(|one| one["Kind"].as_str().expect("a text").to_owned()).collect::<Vec<_>>()
     };

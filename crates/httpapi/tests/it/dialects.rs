@@ -1,10 +1,9 @@
 //! A second dialect, together with Consul's on one port and alone on another.
 
 use crate::hosts::Hosts;
-use crate::support::{Face, Reply, ask, socket, start_on};
+use crate::support::{Face, Reply, ask, socket, start_on, with_metrics};
 use catalog::{Acl, NodeKey, Token};
 use httpapi::{Context, Listener};
-use prometheus_client::registry::Registry;
 use seams::{Leadership, Reader, WriteError};
 use std::sync::Arc;
 
@@ -27,12 +26,12 @@ const COUNT: &str = "X-Hosts-Target: Count\r\n";
 async fn each_request_goes_to_the_first_dialect_that_claims_it() {
     let face = start(|_| {});
     let version = alone(&face, "GET", "/v1/config", "").await;
-    assert_eq!((version.status, version.body.as_str()), (200, r#"{"version":1}"#));
+    assert_eq!(version.said(), (200, r#"{"version":1}"#));
     let consul = face.get("/v1/config").await;
-    assert_eq!((consul.status, consul.body.as_str()), (405, "method GET not allowed"));
+    assert_eq!(consul.said(), (405, "method GET not allowed"));
     for at in face.server.addresses() {
         let count = ask(*at, "POST", "/", COUNT, "").await;
-        assert_eq!((count.status, count.body.as_str()), (200, r#"{"nodes":1}"#));
+        assert_eq!(count.said(), (200, r#"{"nodes":1}"#));
         assert_eq!(count.header("X-Hosts-Request"), count.header("X-Rutter-Request-Id"));
         assert_eq!(count.header("X-Consul-Default-Acl-Policy"), None);
     }
@@ -92,7 +91,7 @@ async fn errors_have_the_format_of_the_dialect() {
 #[track_caller]
 fn says(reply: &Reply, status: u16, code: &str) {
     let expected = format!(r#"{{"error":"{code}"}}"#);
-    assert_eq!((reply.status, reply.body.as_str()), (status, expected.as_str()));
+    assert_eq!(reply.said(), (status, expected.as_str()));
     assert_eq!(reply.header("Content-Type"), Some("application/json"));
 }
 
@@ -108,11 +107,7 @@ async fn read_only_clients_cannot_write_in_any_dialect() {
 
 #[tokio::test]
 async fn metrics_name_the_endpoints_of_each_dialect() {
-    let face = start(|context| {
-        let mut registry = Registry::default();
-        context.meters.register(&mut registry);
-        context.metrics = httpapi::Metrics::new(registry);
-    });
+    let face = start(with_metrics);
     for _ in 0..2 {
         alone(&face, "GET", "/v1/config", "").await;
         face.ask("POST", "/", COUNT, "").await;

@@ -9,7 +9,7 @@ async fn a_write_is_seen_by_the_next_read_and_names_its_author() {
     let face = start();
     for n in 0..100 {
         let reply = face.put("/v1/kv/a", &n.to_string()).await;
-        assert_eq!((reply.status, reply.body.as_str()), (200, "true"));
+        assert_eq!(reply.said(), (200, "true"));
         assert!(reply.header("X-Rutter-Request-Id").is_some_and(|id| id.len() == 32));
         assert_eq!(face.get("/v1/kv/a?raw").await.body, n.to_string());
     }
@@ -53,7 +53,7 @@ async fn without_a_leader_only_stale_reads_work() {
     face.must("/v1/kv/a", "1").await;
     face.catalog.set_leadership(Leadership::default());
     let reply = face.get("/v1/catalog/nodes").await;
-    assert_eq!((reply.status, reply.body.as_str()), (500, "No cluster leader"));
+    assert_eq!(reply.said(), (500, "No cluster leader"));
     let reply = face.get("/v1/catalog/nodes?stale").await;
     assert_eq!((reply.status, reply.header("X-Consul-KnownLeader")), (200, Some("false")));
     assert_eq!(face.get("/v1/status/leader").await.body, "\"\"");
@@ -83,10 +83,7 @@ async fn a_registration_of_the_catalog_is_one_entry() {
     let before = face.catalog.view().index();
     let body = r#"{"Node":"x","Address":"10.0.0.1","Service":{"Service":"web"},"Checks":[{"CheckID":"a"},{"CheckID":"b","ServiceID":"nope"}]}"#;
     let reply = face.put("/v1/catalog/register", body).await;
-    assert_eq!(
-        (reply.status, reply.body.as_str()),
-        (500, "Unknown service ID 'nope' for check ID 'b'")
-    );
+    assert_eq!(reply.said(), (500, "Unknown service ID 'nope' for check ID 'b'"));
     assert_eq!(face.get("/v1/catalog/node/x").await.body, "null", "nothing of it was applied");
     face.must("/v1/catalog/register", &body.replace("nope", "web")).await;
     assert_eq!(face.catalog.view().index().0, before.0 + 2);

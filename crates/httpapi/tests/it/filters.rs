@@ -139,11 +139,11 @@ async fn agent_checks_validate_fields_only_if_there_is_a_row() {
     let face = start();
     let (unknown, broken) = ("/v1/agent/checks?filter=Nope==1", "/v1/agent/checks?filter=Nope");
     let reply = face.get(unknown).await;
-    assert_eq!((reply.status, reply.body.as_str()), (200, "{}"));
+    assert_eq!(reply.said(), (200, "{}"));
     assert_eq!(face.get(broken).await.status, 500);
     face.must("/v1/agent/check/register", r#"{"Name":"c","TTL":"1h"}"#).await;
     let reply = face.get(unknown).await;
-    assert_eq!((reply.status, reply.body.as_str()), (500, "Selector \"Nope\" is not valid"));
+    assert_eq!(reply.said(), (500, "Selector \"Nope\" is not valid"));
     let reply = face.get(broken).await;
     assert!(reply.body.starts_with("Failed to create boolean expression evaluator: 1:5 (4)"));
 }

@@ -1,11 +1,10 @@
 //! Lists that are rendered in pieces have the same content as those that are rendered at once.
 
-use crate::support::{Face, Reply, ask_bytes, start, start_with, until};
+use crate::support::{Face, Reply, ask_bytes, start, start_with, until, with_metrics};
 use catalog::{Acl, Command, KvCondition, KvWrite};
 use flate2::read::GzDecoder;
 use httpapi::Settings;
 use model::{Check, Instance, KvKey, Node, Session, Status};
-use prometheus_client::registry::Registry;
 use std::io::Read;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -90,9 +89,7 @@ fn in_pieces(settings: &mut Settings) {
 fn face() -> Face {
     start_with(Acl::Off, |context| {
         in_pieces(&mut context.settings);
-        let mut registry = Registry::default();
-        context.meters.register(&mut registry);
-        context.metrics = httpapi::Metrics::new(registry);
+        with_metrics(context);
     })
 }
 

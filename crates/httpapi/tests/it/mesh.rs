@@ -1,6 +1,6 @@
 //! The instances that serve a service in a mesh, and the errors in their registrations.
 
-use crate::support::{Face, Reply, ask, start, until};
+use crate::support::{Face, Reply, start, until};
 use serde_json::{Value, json};
 
 const ENDPOINTS: [(&str, &str); 2] = [("catalog", "/ServiceID"), ("health", "/Service/ID")];
@@ -64,8 +64,7 @@ async fn proxies_and_native_instances_serve_a_service_in_a_mesh() {
 /// Starts a blocking query, makes a change and returns the response.
 async fn woken(face: &Face, path: &str, change: Option<(&str, Value)>, remove: &str) -> Reply {
     let now = face.get(path).await.index();
-    let (at, query) = (face.address(), format!("{path}?index={now}&wait=60s"));
-    let reader = tokio::spawn(async move { ask(at, "GET", &query, "", "").await });
+    let reader = face.begin(&format!("{path}?index={now}&wait=60s"));
     until("the reader waits", || face.catalog.waiters().watched() > 0).await;
     // An instance of another service changes nothing.
     register(face, "z", json!({"Service": format!("unrelated-{now}")})).await;
@@ -107,16 +106,16 @@ async fn contradictory_settings_are_rejected_by_every_endpoint() {
     for (service, text) in [(native, unreachable), (blind, nameless)] {
         let body = json!({"Node": "x", "Address": "10.0.0.1", "Service": service});
         let reply = face.put("/v1/catalog/register", &body.to_string()).await;
-        assert_eq!((reply.status, reply.body.as_str()), (500, text));
+        assert_eq!(reply.said(), (500, text));
         let ops = json!([{"Service": {"Verb": "set", "Node": "x", "Service": service}}]);
         let reply = face.put("/v1/txn", &ops.to_string()).await;
-        let errors: Value = serde_json::from_str(&reply.body).expect("JSON");
+        let errors = reply.json();
         assert_eq!((reply.status, &errors["Errors"][0]["What"]), (409, &json!(text)));
         let mut given = service;
         given["Name"] = given.as_object_mut().and_then(|all| all.remove("Service")).expect("named");
         let reply = face.put("/v1/agent/service/register", &given.to_string()).await;
         let text = format!("Validation failed: {text}");
-        assert_eq!((reply.status, reply.body.as_str()), (400, text.as_str()));
+        assert_eq!(reply.said(), (400, text.as_str()));
     }
     assert_eq!(face.get("/v1/catalog/node/x").await.body, "null");
     assert_eq!(face.get("/v1/agent/services").await.body, "{}");

@@ -192,7 +192,7 @@ async fn an_unknown_name_is_an_empty_object_in_version_1_and_404_in_version_2() 
     ] {
         assert_eq!(served.json(&format!("/v1/{path}")).await, *expected, "{path}");
         let missing = served.face.get(&format!("/v2/{path}")).await;
-        assert_eq!((missing.status, missing.body.as_str()), (404, "[]"), "{path}");
+        assert_eq!(missing.said(), (404, "[]"), "{path}");
     }
     for path in ["hosts/leader.mesos", "services/_leader._tcp.mesos"] {
         let both = [1, 2].map(|version| format!("/v{version}/{path}"));
@@ -218,7 +218,7 @@ async fn requests_are_refused_as_by_the_original() {
         ("GET", "/v1/hosts/%zz", "", 400, "400: Bad Request"),
     ] {
         let reply = served.face.ask(method, path, accept, "").await;
-        assert_eq!((reply.status, reply.body.as_str()), (status, body), "{method} {path}");
+        assert_eq!(reply.said(), (status, body), "{method} {path}");
         let kind = reply.header("Content-Type");
         assert_eq!(kind, Some("text/plain; charset=utf-8"), "{method} {path}");
     }

@@ -130,14 +130,14 @@ async fn objects_with_unprintable_names_can_be_read_and_removed() {
     face.must("/v1/catalog/deregister", r#"{"Node":"a\nb"}"#).await;
     assert!(face.agent.instances().is_empty() && face.agent.checks().is_empty());
     let gone = face.get("/v1/kv/a%0Ab").await;
-    assert_eq!((gone.status, gone.body.as_str()), (400, ""), "as before it was there");
+    assert_eq!(gone.said(), (400, ""), "as before it was there");
 }
 
 #[tokio::test]
 async fn objects_with_too_long_names_can_be_read_and_removed() {
     let name = "a".repeat(70_000);
     let face = with_old_names(&[&name]).await;
-    let list: Value = serde_json::from_str(&face.get("/v1/kv/aaa?recurse").await.body).unwrap();
+    let list = face.json("/v1/kv/aaa?recurse").await;
     assert_eq!((list[0]["Key"].as_str(), &list[0]["Value"]), (Some(name.as_str()), &json!("dg==")));
     for verb in ["get", "delete"] {
         face.must("/v1/txn", &json!([{"KV": {"Verb": verb, "Key": name}}]).to_string()).await;

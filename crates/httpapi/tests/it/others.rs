@@ -32,9 +32,7 @@ async fn a_list_of_events_waits_until_there_is_a_newer_one() {
     let index = face.get("/v1/event/list?name=a").await.index();
     let path = format!("/v1/event/list?name=a&index={index}&wait=1ms");
     assert_eq!(face.get(&path).await.index(), index, "the time was up");
-    let path = format!("/v1/event/list?name=a&index={index}&wait=5m");
-    let address = face.address();
-    let waiting = tokio::spawn(async move { ask(address, "GET", &path, "", "").await });
+    let waiting = face.begin(&format!("/v1/event/list?name=a&index={index}&wait=5m"));
     face.must("/v1/event/fire/b", "").await;
     assert!(!waiting.is_finished(), "an event with another name does not wake it");
     face.must("/v1/event/fire/a", "2").await;
@@ -55,7 +53,7 @@ fn check(
     let address = face.address();
     async move {
         let reply = ask(address, method, path, "", body).await;
-        assert_eq!((reply.status, reply.body.as_str()), (status, text), "{place}: {method} {path}");
+        assert_eq!(reply.said(), (status, text), "{place}: {method} {path}");
     }
 }
 
@@ -117,8 +115,7 @@ async fn the_operator_endpoints_describe_the_only_server() {
 #[tokio::test]
 async fn agent_self_has_consuls_keys_and_xds_unless_disabled() {
     let keys = async |face: &Face| {
-        let own: serde_json::Value =
-            serde_json::from_str(&face.get("/v1/agent/self").await.body).unwrap();
+        let own = face.json("/v1/agent/self").await;
         let mut keys: Vec<String> = own.as_object().unwrap().keys().cloned().collect();
         keys.sort();
         (keys.join(" "), own["xDS"]["Ports"]["Plaintext"].as_i64())
@@ -148,7 +145,7 @@ async fn coordinates_are_validated_and_stored_or_disabled() {
     for path in ["/v1/coordinate/nodes", "/v1/coordinate/datacenters", "/v1/coordinate/node/n1"] {
         let reply = face.get(path).await;
         let text = "Coordinate support disabled";
-        assert_eq!((reply.status, reply.body.as_str()), (401, text), "{path}");
+        assert_eq!(reply.said(), (401, text), "{path}");
         assert!(reply.header("X-Consul-Index").is_none(), "{path}");
     }
 }
@@ -182,7 +179,7 @@ async fn blocked_paths_are_rejected_in_every_spelling() {
     let text = "Endpoint is blocked by agent configuration";
     for path in ["/v1/kv/secret", "/v1/kv/secretive", "/v1/kv/%73ecret/a", "/v1/kv/secret?raw"] {
         let reply = face.get(path).await;
-        assert_eq!((reply.status, reply.body.as_str()), (403, text), "{path}");
+        assert_eq!(reply.said(), (403, text), "{path}");
     }
     check(&face, ("PUT", "/v1/kv/secret", "1"), (403, text)).await;
     check(&face, ("POST", "/v1/kv/secret", "1"), (403, text)).await;
@@ -235,5 +232,5 @@ async fn the_web_interfaces_reads_count_each_check_once() {
     let reply = face.get("/v1/internal/ui/node/a").await;
     assert!(reply.body.contains(r#""ID":"w1","Service":"web","Tags":null"#), "{}", reply.body);
     let reply = face.get("/v1/internal/ui/node/none").await;
-    assert_eq!((reply.status, reply.body.as_str()), (404, ""));
+    assert_eq!(reply.said(), (404, ""));
 }

@@ -1,25 +1,19 @@
 //! Requests that are served while all permits are in use, and responses that are made once for many clients.
 
-use crate::support::{Face, Reply, ask, start, start_with, until};
+use crate::support::{Face, Reply, ask, start, start_with, until, with_metrics};
 use catalog::{Acl, Command};
 use httpapi::Settings;
 use model::{Instance, Node};
-use prometheus_client::registry::Registry;
 use serde_json::json;
-use std::net::SocketAddr;
 use tokio::task::JoinHandle;
 
 /// Occupies all permits with lists of the agent's services that do not end.
 async fn occupy_all_permits(face: &Face) -> Vec<JoinHandle<Reply>> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let list = || tokio::spawn(get(face.address(), "/v1/agent/services"));
+    let list = || face.begin("/v1/agent/services");
     let lists = (0..threads).map(|_| list()).collect();
     until("all permits are in use", || face.agent.listing() >= (threads - 1).max(1)).await;
     lists
-}
-
-async fn get(at: SocketAddr, path: &'static str) -> Reply {
-    ask(at, "GET", path, "", "").await
 }
 
 fn txn(verb: &str, key: &str) -> String {
@@ -42,7 +36,7 @@ async fn small_requests_are_served_while_all_permits_are_in_use() {
         "/v1/agent/members?filter=Name+matches+x",
     ];
     for search in searches {
-        assert_eq!(get(face.address(), search).await.body, "[]", "{search}");
+        assert_eq!(face.get(search).await.body, "[]", "{search}");
     }
     let shut = face.agent.shut();
     let lists = occupy_all_permits(&face).await;
@@ -71,7 +65,7 @@ async fn small_requests_are_served_while_all_permits_are_in_use() {
         "/v1/agent/members?filter=Name+matches+y",
     ];
     for path in lists_of_all.into_iter().chain(others) {
-        late.push(tokio::spawn(get(at, path)));
+        late.push(face.begin(path));
     }
     face.must("/v1/agent/check/pass/service:web", "").await;
     assert!(late.iter().all(|late| !late.is_finished()), "large responses have no permit yet");
@@ -129,9 +123,7 @@ async fn made_once(cache_bytes: usize) {
     const WAITERS: usize = 40;
     let face = start_with(Acl::DENY, |context| {
         context.settings.cache_bytes = cache_bytes;
-        let mut registry = Registry::default();
-        context.meters.register(&mut registry);
-        context.metrics = httpapi::Metrics::new(registry);
+        with_metrics(context);
     });
     face.catalog.add_token("secret", &catalog::acl::templates::built_in_policies()[0].rules);
     many_instances(&face);

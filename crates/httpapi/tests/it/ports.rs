@@ -10,12 +10,6 @@ fn ports() -> Value {
     ])
 }
 
-async fn read(face: &Face, path: &str) -> Value {
-    let reply = face.get(path).await;
-    assert_eq!(reply.status, 200, "{path}: {}", reply.body);
-    serde_json::from_str(&reply.body).expect("JSON")
-}
-
 /// An instance from each endpoint that registers one, and one without named ports.
 async fn start_with_services() -> Face {
     let face = start();
@@ -49,11 +43,11 @@ async fn every_read_returns_the_ports_and_the_default_one() {
         ("/v1/health/service/web", "/1/Service"),
         ("/v1/internal/ui/node/a", "/Services/1"),
     ] {
-        let body = read(&face, path).await;
+        let body = face.json(path).await;
         let service = body.pointer(pointer).unwrap_or_else(|| panic!("{path}{pointer}: {body}"));
         assert_eq!((&service["Port"], &service["Ports"]), (&json!(8080), &ports()), "{path}");
     }
-    for row in read(&face, "/v1/catalog/service/web").await.as_array().expect("rows") {
+    for row in face.json("/v1/catalog/service/web").await.as_array().expect("rows") {
         assert_eq!((&row["ServicePort"], &row["ServicePorts"]), (&json!(8080), &ports()));
     }
     for path in ["/v1/catalog/service/plain", "/v1/health/service/plain"] {
@@ -70,25 +64,25 @@ async fn ports_can_be_filtered_and_change_the_hash() {
         ("/v1/catalog/service/web?filter=ServicePorts.Port==9090", 2),
         ("/v1/catalog/service/plain?filter=ServicePorts+is+empty", 1),
     ] {
-        assert_eq!(read(&face, path).await.as_array().expect("rows").len(), rows, "{path}");
+        assert_eq!(face.json(path).await.as_array().expect("rows").len(), rows, "{path}");
     }
     let hash = |body: Value| body["ContentHash"].as_str().expect("a hash").to_owned();
-    let before = hash(read(&face, "/v1/agent/service/own").await);
+    let before = hash(face.json("/v1/agent/service/own").await);
     let mut ports = ports();
     ports[1]["Port"] = 9091.into();
     let changed = json!({"Name": "own", "Ports": ports});
     face.must("/v1/agent/service/register", &changed.to_string()).await;
-    assert_ne!(hash(read(&face, "/v1/agent/service/own").await), before);
+    assert_ne!(hash(face.json("/v1/agent/service/own").await), before);
 }
 
 #[tokio::test]
 async fn a_response_can_be_registered_again() {
     let face = start_with_services().await;
-    let mut service = read(&face, "/v1/health/service/web").await[0]["Service"].take();
+    let mut service = face.json("/v1/health/service/web").await[0]["Service"].take();
     service["Tags"] = json!(["new"]);
     let back = json!({"Node": "a", "SkipNodeUpdate": true, "Service": service});
     face.must("/v1/catalog/register", &back.to_string()).await;
-    let after = read(&face, "/v1/health/service/web?tag=new").await;
+    let after = face.json("/v1/health/service/web?tag=new").await;
     assert_eq!(after[0]["Service"]["Ports"], ports());
 }
 
@@ -109,5 +103,5 @@ async fn every_endpoint_rejects_contradictory_ports() {
         let reply = face.put(path, &body.to_string()).await;
         assert!(reply.status >= 400 && reply.body.contains(error), "{path}: {}", reply.body);
     }
-    assert_eq!(read(&face, "/v1/catalog/service/bad").await, json!([]));
+    assert_eq!(face.json("/v1/catalog/service/bad").await, json!([]));
 }

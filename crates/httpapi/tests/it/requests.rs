@@ -1,13 +1,11 @@
 //! Invalid paths, methods, parameters and bodies.
 
-use crate::support::{start, start_with};
+use crate::support::{ask_bytes, start, start_with};
 use catalog::Acl;
 use flate2::read::GzDecoder;
 use proptest::prelude::*;
 use serde_json::json;
 use std::io::Read;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 #[tokio::test]
 async fn paths_are_routed_as_in_consul() {
@@ -40,14 +38,14 @@ async fn paths_are_routed_as_in_consul() {
     ];
     for (method, path, status, body) in table {
         let reply = face.ask(method, path, "", "").await;
-        assert_eq!((reply.status, reply.body.as_str()), (status, body), "{method} {path}");
+        assert_eq!(reply.said(), (status, body), "{method} {path}");
     }
     let redirect = face.ask("PUT", "/v1/kv/a//b?cas=1", "", "").await;
     assert_eq!(redirect.header("Location"), Some("/v1/kv/a/b?cas=1"));
     let allow = face.ask("OPTIONS", "/v1/kv/a", "", "").await;
     assert_eq!(allow.header("Allow"), Some("OPTIONS,GET,PUT,DELETE"));
     let head = face.ask("HEAD", "/v1/agent/self", "", "").await;
-    assert_eq!((head.status, head.body.as_str()), (405, ""));
+    assert_eq!(head.said(), (405, ""));
 }
 
 #[tokio::test]
@@ -63,7 +61,7 @@ async fn every_endpoint_rejects_unsupported_methods() {
 #[tokio::test]
 async fn options_for_the_whole_server_has_a_response() {
     let reply = start().ask("OPTIONS", "*", "", "").await;
-    assert_eq!((reply.status, reply.body.as_str()), (200, ""));
+    assert_eq!(reply.said(), (200, ""));
 }
 
 #[tokio::test]
@@ -85,10 +83,10 @@ async fn an_unsupported_parameter_is_rejected() {
     ];
     for (path, status, text) in table {
         let reply = face.get(path).await;
-        assert_eq!((reply.status, reply.body.as_str()), (status, text), "{path}");
+        assert_eq!(reply.said(), (status, text), "{path}");
     }
     let reply = face.ask("GET", "/v1/kv/a", "Cache-Control: max-age=x\r\n", "").await;
-    assert_eq!((reply.status, reply.body.as_str()), (400, "Invalid Cache-Control header."));
+    assert_eq!(reply.said(), (400, "Invalid Cache-Control header."));
 }
 
 /// Consul validates the namespace first, and ignores it for transactions.
@@ -140,10 +138,7 @@ async fn too_large_and_invalid_bodies_change_nothing() {
     assert_eq!(reply.status, 413);
     assert!(reply.body.starts_with("Request body(11 bytes) too large, max size: 10 bytes."));
     let reply = face.put("/v1/catalog/register", &" ".repeat(1001)).await;
-    assert_eq!(
-        (reply.status, reply.body.as_str()),
-        (413, "request body of 1001 bytes is too large")
-    );
+    assert_eq!(reply.said(), (413, "request body of 1001 bytes is too large"));
     for (body, text) in [
         ("", "Request decode failed: EOF"),
         ("{\"Node\":\"x\"", "Request decode failed: unexpected EOF"),
@@ -153,7 +148,7 @@ async fn too_large_and_invalid_bodies_change_nothing() {
         ),
     ] {
         let reply = face.put("/v1/catalog/register", body).await;
-        assert_eq!((reply.status, reply.body.as_str()), (400, text), "{body}");
+        assert_eq!(reply.said(), (400, text), "{body}");
     }
     assert_eq!(face.get("/v1/kv/a").await.status, 404);
     assert_eq!(face.get("/v1/catalog/node/x").await.body, "null");
@@ -163,16 +158,11 @@ async fn too_large_and_invalid_bodies_change_nothing() {
 async fn a_large_response_is_compressed_if_the_client_accepts_it() {
     let face = start();
     face.must("/v1/kv/big", &"x".repeat(5000)).await;
-    let at = face.address();
-    let mut stream = TcpStream::connect(at).await.unwrap();
-    let request = "GET /v1/kv/big?raw HTTP/1.1\r\nHost: h\r\nConnection: close\r\nAccept-Encoding: gzip\r\n\r\n";
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await.unwrap();
-    let end = answer.windows(4).position(|part| part == b"\r\n\r\n").unwrap() + 4;
+    let gzip = "Accept-Encoding: gzip\r\n";
+    let (_, answer) = ask_bytes(face.address(), "GET", "/v1/kv/big?raw", gzip, "").await;
     assert!(answer.len() < 1000, "{} bytes", answer.len());
     let mut plain = String::new();
-    GzDecoder::new(&answer[end..]).read_to_string(&mut plain).unwrap();
+    GzDecoder::new(&answer[..]).read_to_string(&mut plain).unwrap();
     assert_eq!(plain, "x".repeat(5000));
     let whole = face.get("/v1/kv/big?raw").await;
     assert_eq!((whole.header("Content-Encoding"), whole.body.len()), (None, 5000));

@@ -1,10 +1,9 @@
 //! Cached responses equal new ones: a server with a cache and one without return the same for a shared
 //! catalog, whatever changes in between.
 
-use crate::support::{Face, ask, start, start_with};
+use crate::support::{Face, ask, start, start_with, with_metrics};
 use catalog::{Acl, Command, Interest, View, Watch};
 use model::{Check, Instance, Node, Status};
-use prometheus_client::registry::Registry;
 use seams::fakes::FakeCatalog;
 use seams::{
     BoxFuture, CatalogAccess, Consistency, Datacenters, Leadership, LogPosition, Marks, ReadError,
@@ -111,11 +110,7 @@ fn change(random: &mut Random) -> Vec<Command> {
 
 #[tokio::test]
 async fn a_cached_response_equals_a_new_one() {
-    let cached = start_with(Acl::Off, |context| {
-        let mut registry = Registry::default();
-        context.meters.register(&mut registry);
-        context.metrics = httpapi::Metrics::new(registry);
-    });
+    let cached = start_with(Acl::Off, with_metrics);
     let uncached = without_cache(&cached);
     for seed in 1..=2 {
         let mut random = Random(seed);

@@ -203,7 +203,7 @@ async fn a_missing_session_is_obtained_before_its_right_is_checked() {
     let index = seams::Reader::view(&*face.catalog).index();
     let nobody = Uuid::from_u128(8);
     let reply = face.put(&format!("/v1/session/destroy/{nobody}"), "").await;
-    assert_eq!((reply.status, reply.body.as_str()), (200, "true"));
+    assert_eq!(reply.said(), (200, "true"));
     assert_eq!(face.put(&format!("/v1/session/renew/{nobody}"), "").await.status, 404);
     let now = seams::Reader::view(&*face.catalog).index();
     assert_eq!(now, index, "nothing is written for what is not there");

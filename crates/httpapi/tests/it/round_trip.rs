@@ -223,11 +223,11 @@ async fn run(node: Value, service: Value, check: Value) {
     sent["Service"] = service.clone();
     sent["Check"] = sent_check;
     let reply = face.put("/v1/catalog/register", &sent.to_string()).await;
-    assert_eq!((reply.status, reply.body.as_str()), (200, "true"), "{sent}");
+    assert_eq!(reply.said(), (200, "true"), "{sent}");
 
     let name = service["Service"].as_str().expect("a name");
     let rows = face.get(&format!("/v1/health/service/{}", encoded(name))).await;
-    let rows: Value = serde_json::from_str(&rows.body).expect("JSON");
+    let rows = rows.json();
     assert_eq!(rows.as_array().map(Vec::len), Some(1), "{rows}");
     assert_eq!(bare(rows[0]["Node"].clone()), expected_node(&node));
     assert_eq!(bare(rows[0]["Service"].clone()), expected_service(&service));
@@ -235,7 +235,7 @@ async fn run(node: Value, service: Value, check: Value) {
 
     let name = node["Node"].as_str().expect("a name");
     let on = face.get(&format!("/v1/catalog/node/{}", encoded(name))).await;
-    let on: Value = serde_json::from_str(&on.body).expect("JSON");
+    let on = on.json();
     let id = service["ID"].as_str().expect("an id");
     assert_eq!(on["Services"][id], rows[0]["Service"], "both endpoints return the same");
 }

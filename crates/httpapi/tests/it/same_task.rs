@@ -23,17 +23,11 @@ fn check(status: Status) -> Command {
     }))
 }
 
-async fn json(face: &Face, path: &str) -> Value {
-    let reply = face.get(path).await;
-    assert_eq!(reply.status, 200, "{path}: {}", reply.body);
-    serde_json::from_str(&reply.body).expect("JSON")
-}
-
 /// The ids in the lists of the service, which must be the same in all.
 async fn listed(face: &Face) -> Vec<String> {
-    let health = json(face, "/v1/health/service/web").await;
-    let catalog = json(face, "/v1/catalog/service/web").await;
-    let overview = json(face, "/v1/internal/ui/services").await;
+    let health = face.json("/v1/health/service/web").await;
+    let catalog = face.json("/v1/catalog/service/web").await;
+    let overview = face.json("/v1/internal/ui/services").await;
     let ids = |rows: &Value, pointer: &str| -> Vec<String> {
         let rows = rows.as_array().expect("a list").iter();
         rows.map(|row| row.pointer(pointer).and_then(Value::as_str).expect(pointer).to_owned())
@@ -60,12 +54,9 @@ async fn a_task_of_two_sources_is_listed_once_and_explained() {
     let waited = face.get(&format!("/v1/health/service/web?index={before}&wait=60s")).await;
     assert!(waited.index() > before);
     assert_eq!(listed(&face).await, ["marathon:t1"]);
-    assert_eq!(
-        json(&face, "/v1/health/service/web?passing").await.as_array().map(Vec::len),
-        Some(1)
-    );
+    assert_eq!(face.json("/v1/health/service/web?passing").await.as_array().map(Vec::len), Some(1));
 
-    let why = json(&face, "/v1/rutter/why/web?as=http").await;
+    let why = face.json("/v1/rutter/why/web?as=http").await;
     let of = |id: &str| {
         let instances = why["Instances"].as_array().expect("a list").iter();
         instances.clone().find(|one| one["ID"] == id).expect("all rows are explained")
@@ -76,11 +67,8 @@ async fn a_task_of_two_sources_is_listed_once_and_explained() {
     assert_eq!(cause["Text"], "source/marathon/main lists the same task: marathon:t1");
 
     face.catalog.write(vec![check(Status::Critical)]);
-    assert_eq!(
-        json(&face, "/v1/health/service/web?passing").await.as_array().map(Vec::len),
-        Some(0)
-    );
-    let all = json(&face, "/v1/health/service/web").await;
+    assert_eq!(face.json("/v1/health/service/web?passing").await.as_array().map(Vec::len), Some(0));
+    let all = face.json("/v1/health/service/web").await;
     let failed = &all[0]["Checks"][0];
     assert_eq!(failed["Status"], "critical", "clients see why it is not passing");
     assert_eq!(failed["ServiceID"], all[0]["Service"]["ID"], "and which instance it belongs to");

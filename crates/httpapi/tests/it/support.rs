@@ -3,12 +3,15 @@
 use catalog::{Acl, View};
 use httpapi::{Context, Identity, Listener, Server, Settings};
 use model::TextMap;
+use prometheus_client::registry::Registry;
 use seams::fakes::{FakeAgent, FakeCatalog, FakeProcess};
+use serde_json::Value;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
 use uuid::Uuid;
 
 pub struct Face {
@@ -31,6 +34,17 @@ impl Reply {
         found.map(|(_, value)| value.as_str())
     }
 
+    /// The status and the body, to compare both at once.
+    pub fn said(&self) -> (u16, &str) {
+        (self.status, &self.body)
+    }
+
+    #[track_caller]
+    pub fn json(&self) -> Value {
+        let parsed = serde_json::from_str(&self.body);
+        parsed.unwrap_or_else(|_| panic!("no JSON: {} {}", self.status, self.body))
+    }
+
     pub fn index(&self) -> u64 {
         self.header("X-Consul-Index").expect("an index").parse().expect("a number")
     }
@@ -43,6 +57,13 @@ pub fn start() -> Face {
 /// A server on node `n1`, after `change` has modified its context.
 pub fn start_with(acl: Acl, change: impl FnOnce(&mut Context)) -> Face {
     start_on(vec![Listener::http(socket())], acl, change)
+}
+
+/// Lets `/metrics` show the meters of the server.
+pub fn with_metrics(context: &mut Context) {
+    let mut registry = Registry::default();
+    context.meters.register(&mut registry);
+    context.metrics = httpapi::Metrics::new(registry);
 }
 
 /// A socket on a free port.
@@ -112,6 +133,19 @@ impl Face {
 
     pub async fn get(&self, path: &str) -> Reply {
         self.ask("GET", path, "", "").await
+    }
+
+    /// The JSON of a read that must succeed.
+    pub async fn json(&self, path: &str) -> Value {
+        let reply = self.get(path).await;
+        assert_eq!(reply.status, 200, "GET {path}: {}", reply.body);
+        reply.json()
+    }
+
+    /// Sends a read that may wait, in a task of its own.
+    pub fn begin(&self, path: &str) -> JoinHandle<Reply> {
+        let (at, path) = (self.address(), path.to_owned());
+        tokio::spawn(async move { ask(at, "GET", &path, "", "").await })
     }
 
     pub async fn put(&self, path: &str, body: &str) -> Reply {

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 
 async fn txn(face: &Face, ops: &Value) -> (u16, Value) {
     let reply = face.put("/v1/txn", &ops.to_string()).await;
-    let body = serde_json::from_str(&reply.body);
-    (reply.status, body.unwrap_or_else(|_| panic!("{}: {}", reply.status, reply.body)))
+    (reply.status, reply.json())
 }
 
 /// Sends a transaction that succeeds, and returns its results.
@@ -333,8 +332,8 @@ async fn errors_contain_the_session_as_sent() {
     let face = start();
     let lock =
         |verb: &str, session: &str| json!({"KV": {"Verb": verb, "Key": "l", "Session": session}});
-    let made = face.put("/v1/session/create", r#"{"NodeChecks":[],"LockDelay":"20s"}"#).await.body;
-    let made: Value = serde_json::from_str(&made).expect("JSON");
+    let made =
+        face.put("/v1/session/create", r#"{"NodeChecks":[],"LockDelay":"20s"}"#).await.json();
     let id = made["ID"].as_str().expect("an id");
     let errors = failed(
         &face,
@@ -365,8 +364,7 @@ async fn errors_contain_the_session_as_sent() {
     assert_eq!(errors, [format!("0: {current}\"\""), format!("1: {current}\"x\"")]);
     face.must(&format!("/v1/session/destroy/{id}"), "").await;
     done(&face, json!([lock("check-session", "")])).await;
-    let second = face.put("/v1/session/create", r#"{"NodeChecks":[]}"#).await.body;
-    let second: Value = serde_json::from_str(&second).expect("JSON");
+    let second = face.put("/v1/session/create", r#"{"NodeChecks":[]}"#).await.json();
     let errors = failed(&face, json!([lock("lock", second["ID"].as_str().expect("an id"))])).await;
     assert_eq!(errors, ["0: failed to lock key \"l\" due to lock delay"]);
 }
@@ -396,8 +394,7 @@ fn with_limits(kv: usize, txn: usize) -> Face {
 #[tokio::test]
 async fn bodies_values_and_lists_are_limited() {
     let face = with_limits(10, 100);
-    let too_large =
-        |reply: Reply, text: &str| assert_eq!((reply.status, reply.body.as_str()), (413, text));
+    let too_large = |reply: Reply, text: &str| assert_eq!(reply.said(), (413, text));
     let see = "See https://www.consul.io/docs/agent/config/config-files#txn_max_req_len.";
     let body = |size: usize| " ".repeat(size - 2) + "[]";
     assert_eq!(face.put("/v1/txn", &body(100)).await.status, 200);
@@ -444,7 +441,7 @@ async fn a_read_obtains_missing_data_and_writes_no_entry() {
     face.catalog.set_leadership(Default::default());
     let get = json!([kv("get", "t/1")]).to_string();
     let reply = face.put("/v1/txn", &get).await;
-    assert_eq!((reply.status, reply.body.as_str()), (500, "No cluster leader"));
+    assert_eq!(reply.said(), (500, "No cluster leader"));
     let reply = face.put("/v1/txn?stale", &get).await;
     assert_eq!((reply.status, reply.header("X-Consul-KnownLeader")), (200, Some("false")));
     let set = json!([kv("set", "t/1")]).to_string();

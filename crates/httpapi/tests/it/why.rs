@@ -86,8 +86,7 @@ async fn compare(
     service: &str,
     query: &str,
 ) -> BTreeMap<(String, String), Vec<Value>> {
-    let served_by_http = face.get(&format!("/v1/health/service/{service}?{query}")).await.body;
-    let served_by_http: Value = serde_json::from_str(&served_by_http).expect("JSON");
+    let served_by_http = face.get(&format!("/v1/health/service/{service}?{query}")).await.json();
     let served_by_http: BTreeSet<(String, String)> = served_by_http
         .as_array()
         .expect("a list")
@@ -98,7 +97,7 @@ async fn compare(
         })
         .collect();
     let explanation = face.get(&format!("/v1/rutter/why/{service}?as=http&{query}")).await;
-    let explanation: Value = serde_json::from_str(&explanation.body).expect("JSON");
+    let explanation = explanation.json();
     let (mut served, mut out) = (BTreeSet::new(), BTreeMap::new());
     for instance in explanation["Instances"].as_array().expect("a list") {
         let verdict = &instance["Verdicts"][0];
@@ -195,8 +194,7 @@ async fn a_name_is_a_service_a_node_or_both_with_an_at_sign() {
         ("@n9", "node", "n9", 0, "no_such_node"),
         ("wep", "service", "wep", 0, "no_such_service"),
     ] {
-        let reply = face.get(&format!("/v1/rutter/why/{path}")).await;
-        let explanation: Value = serde_json::from_str(&reply.body).expect("JSON");
+        let explanation = explain(&face, path).await;
         assert_eq!(
             (&explanation["Kind"], &explanation["Name"]),
             (&kind.into(), &name.into()),
@@ -209,24 +207,15 @@ async fn a_name_is_a_service_a_node_or_both_with_an_at_sign() {
         );
         assert_eq!(explanation["Absence"]["Name"].as_str().unwrap_or_default(), absence, "{path}");
     }
-    let nearest = |path: &str| {
-        let (face, path) = (&face, format!("/v1/rutter/why/{path}"));
-        async move {
-            let explanation: Value =
-                serde_json::from_str(&face.get(&path).await.body).expect("JSON");
-            explanation["Nearest"].as_str().map(str::to_owned)
-        }
-    };
+    let nearest = async |path| explain(&face, path).await["Nearest"].as_str().map(str::to_owned);
     assert_eq!(nearest("wep").await.as_deref(), Some("web"));
     assert_eq!(nearest("web@n77").await.as_deref(), Some("n7"));
     assert_eq!(nearest("payments").await, None);
     assert_eq!(nearest("web?node=n8").await, None, "never the name itself");
     assert_eq!(nearest("n7?node=n8").await.as_deref(), Some("n1"), "nor among nodes");
-    let elsewhere = face.get("/v1/rutter/why/web@n8").await.body;
-    let elsewhere: Value = serde_json::from_str(&elsewhere).expect("JSON");
+    let elsewhere = face.get("/v1/rutter/why/web@n8").await.json();
     assert_eq!(elsewhere["Elsewhere"], serde_json::json!({"Nodes": ["n7"], "Count": 1}));
-    let tagged = face.get("/v1/rutter/why/n7?tag=none").await.body;
-    let tagged: Value = serde_json::from_str(&tagged).expect("JSON");
+    let tagged = face.get("/v1/rutter/why/n7?tag=none").await.json();
     assert_eq!(tagged["Instances"][0]["Verdicts"][0]["Causes"][0]["Name"], "tag", "{tagged}");
 }
 
@@ -235,15 +224,11 @@ async fn the_authors_of_registration_and_removal_are_returned() {
     let face = start();
     let body = r#"{"Node":"n7","Address":"10.0.0.7","Service":{"ID":"w","Service":"web"}}"#;
     face.must("/v1/catalog/register", body).await;
-    let ask = |path: &str| {
-        let (face, path) = (&face, format!("/v1/rutter/why/{path}"));
-        async move { serde_json::from_str::<Value>(&face.get(&path).await.body).expect("JSON") }
-    };
-    let explanation = ask("web").await;
+    let explanation = explain(&face, "web").await;
     let registered = &explanation["Instances"][0]["Registered"];
     assert_eq!((&registered["Door"], &registered["Actor"]), (&"http".into(), &"anonymous".into()));
     face.must("/v1/catalog/deregister", r#"{"Node":"n7","ServiceID":"w"}"#).await;
-    let explanation = ask("web").await;
+    let explanation = explain(&face, "web").await;
     assert_eq!(explanation["Absence"]["Name"], "no_such_service");
     assert_eq!(
         (&explanation["Gone"][0]["ID"], &explanation["Gone"][0]["Node"]),
@@ -271,8 +256,7 @@ async fn removed_instances_can_be_limited_to_a_node() {
         face.must("/v1/catalog/deregister", &body).await;
     }
     for (path, count) in [("web", 10), ("web@n7", 10), ("web@n8", 1)] {
-        let reply = face.get(&format!("/v1/rutter/why/{path}")).await;
-        let explanation: Value = serde_json::from_str(&reply.body).expect("JSON");
+        let explanation = explain(&face, path).await;
         assert_eq!(explanation["Gone"].as_array().map(Vec::len), Some(count), "{path}");
     }
 }
@@ -289,13 +273,9 @@ async fn a_remedy_does_not_change_the_rest_of_a_row() {
                  "Definition":{"HTTP":"http://x/","Interval":"10s","Timeout":"2s",
                                "Header":{"X":["y"]}}}}"#;
     face.must("/v1/catalog/register", body).await;
-    let read = async || {
-        let body = face.get("/v1/health/service/web").await.body;
-        serde_json::from_str::<Value>(&body).expect("JSON")[0].clone()
-    };
+    let read = async || face.json("/v1/health/service/web").await[0].clone();
     let before = read().await;
-    let explanation = face.get("/v1/rutter/why/web?tag=beta&passing").await.body;
-    let explanation: Value = serde_json::from_str(&explanation).expect("JSON");
+    let explanation = face.get("/v1/rutter/why/web?tag=beta&passing").await.json();
     let causes =
         explanation["Instances"][0]["Verdicts"][0]["Causes"].as_array().expect("a list").clone();
     assert_eq!(causes.len(), 2, "{causes:?}");
@@ -328,8 +308,7 @@ fn instance(node: &str, id: &str, service: &str) -> Command {
 }
 
 async fn explain(face: &Face, path: &str) -> Value {
-    let reply = face.get(&format!("/v1/rutter/why/{path}")).await;
-    serde_json::from_str(&reply.body).expect("JSON")
+    face.json(&format!("/v1/rutter/why/{path}")).await
 }
 
 fn instance_ids(explanation: &Value) -> Vec<&str> {
@@ -553,8 +532,7 @@ async fn an_instance_missing_in_the_dns_response_is_not_served() {
         let body =
             format!(r#"{{"Node":"n7","Address":"10.0.0.7","Service":{{"Service":"{service}"}}}}"#);
         face.must("/v1/catalog/register", &body).await;
-        let explanation = face.get(&format!("/v1/rutter/why/{service}")).await.body;
-        let explanation: Value = serde_json::from_str(&explanation).expect("JSON");
+        let explanation = face.get(&format!("/v1/rutter/why/{service}")).await.json();
         let [dns, http] = [0, 1].map(|nth| &explanation["Instances"][0]["Verdicts"][nth]);
         assert_eq!((&dns["Door"], &dns["Served"]), (&"dns".into(), &false.into()), "{explanation}");
         assert_eq!(dns["Causes"][0]["Name"], expected, "{explanation}");
@@ -580,7 +558,7 @@ async fn invalid_parameters_are_rejected() {
         ("/v1/rutter/why/web?passing=maybe", "Invalid value for ?passing"),
     ] {
         let reply = face.get(path).await;
-        assert_eq!((reply.status, reply.body.as_str()), (400, expected), "{path}");
+        assert_eq!(reply.said(), (400, expected), "{path}");
     }
     let reply = face.get("/v1/rutter/why/web?type=MX").await;
     assert!(reply.status == 400 && reply.body.starts_with("Invalid type: one of A, "));

@@ -9,7 +9,7 @@ use crate::call::Call;
 use crate::consul::params;
 use crate::problem::Problem;
 use catalog::why::nearest;
-use catalog::{Command, InstanceKey, NodeKey, ServiceKey, Token, View, drain};
+use catalog::{Command, InstanceKey, NodeKey, ServiceKey, View, drain};
 use jiff::Timestamp;
 use model::{Check, Folded, Index, Instance, NodeName, Row, Tenant};
 use seams::{Complaint, Consistency, Position};
@@ -59,9 +59,7 @@ struct Use {
 }
 
 /// The instances that a request is about.
-struct Subject<'v> {
-    rows: Vec<&'v Arc<Row<Instance>>>,
-}
+type Subject<'v> = Vec<&'v Arc<Row<Instance>>>;
 
 /// `PUT`: begins to drain the instances. Those that drain already keep their reason.
 pub async fn begin(call: Call) -> Result<Answer, Problem> {
@@ -89,8 +87,7 @@ async fn change(
 ) -> Result<Answer, Problem> {
     write_for_subject(call, commands).await?;
     let view = with_subject(call, call.here().reader.view()).await?;
-    let subject = Subject::of(&view, &call.token, &call.name())?;
-    Ok(Answer::json(&DrainShape { instances: subject.shapes(&view), uses: Vec::new() }))
+    Ok(answer(&view, &subject(call, &view)?, Vec::new()))
 }
 
 /// Writes the commands for each instance that `SERVICE@NODE` in the path means, if the token may write all of them.
@@ -102,12 +99,12 @@ pub(super) async fn write_for_subject(
     // The instance may just have been registered at another server.
     let view = with_subject(call, access.reader.current(Consistency::Default).await?).await?;
     let authorizer = view.authorizer(&call.token);
-    let subject = Subject::of(&view, &call.token, &call.name())?;
-    for row in &subject.rows {
+    let subject = subject(call, &view)?;
+    for row in &subject {
         let service = row.service.as_str();
         Problem::unless(authorizer.service_write(service), "service:write", service)?;
     }
-    let commands: Vec<Command> = subject.rows.iter().flat_map(|row| commands(&view, row)).collect();
+    let commands: Vec<Command> = subject.iter().flat_map(|row| commands(&view, row)).collect();
     if !commands.is_empty() {
         call.write(access, &authorizer, commands, "").await?;
     }
@@ -140,15 +137,15 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
     let known = call.query.first("uses").unwrap_or_default();
     loop {
         let view = with_subject(&call, call.here().reader.view()).await?;
-        let subject = Subject::of(&view, &call.token, &call.name())?;
+        let subject = subject(&call, &view)?;
         let mut uses = Vec::new();
-        for row in &subject.rows {
+        for row in &subject {
             uses.extend(uses_of(&call, &view, row).await);
         }
         let names: Vec<String> =
             uses.iter().map(|one| format!("{}:{}", one.by, one.state)).collect();
         if names.join(",") != known || Instant::now() >= ends || call.ending.is_cancelled() {
-            return Ok(Answer::json(&DrainShape { instances: subject.shapes(&view), uses }));
+            return Ok(answer(&view, &subject, uses));
         }
         drop(view);
         tokio::time::sleep(PAUSE.min(ends.saturating_duration_since(Instant::now()))).await;
@@ -234,55 +231,53 @@ fn dns_use(
     dns("cached", Some(seconds(left)), text)
 }
 
-impl<'v> Subject<'v> {
-    /// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. Of two rows for the same task,
-    /// only the served one is used.
-    fn of(view: &'v View, token: &Token, name: &str) -> Result<Subject<'v>, Problem> {
-        let Some((service, node)) =
-            name.rsplit_once('@').filter(|(service, _)| !service.is_empty())
-        else {
-            return Err(Problem::Bad(format!("{name:?} has no node; use SERVICE@NODE")));
-        };
-        let authorizer = view.authorizer(token);
-        Problem::unless(authorizer.node_read(node), "node:read", node)?;
-        let key = NodeKey::new(Tenant::DEFAULT, &NodeName::new(node));
-        if view.node(&key).ok().is_none_or(|found| found.value.is_none()) {
-            let nodes = view.nodes(Tenant::DEFAULT).map(|nodes| nodes.value).unwrap_or_default();
-            let names = nodes.iter().map(|node| node.name.as_str());
-            let similar = nearest(node, names.filter(|name| authorizer.node_read(name)));
-            return Err(absent(format!("there is no node {node:?}"), similar));
-        }
-        let mut on_node = view.instances_on(&key).unwrap_or_default();
-        on_node.retain(|row| authorizer.service_read(row.service.as_str()));
-        let is_served =
-            |row: &&&Arc<Row<Instance>>| view.served_instead(Tenant::DEFAULT, row).is_none();
-        let wanted = Folded::new(service);
-        let of_service = on_node.iter().filter(|row| row.service.fold() == wanted);
-        let mut rows: Vec<_> = of_service.filter(is_served).copied().collect();
-        if rows.is_empty() {
-            rows = on_node.iter().filter(|row| row.id.fold() == wanted).copied().collect();
-        }
-        if rows.is_empty() {
-            let names = on_node.iter().flat_map(|row| [row.service.as_str(), row.id.as_str()]);
-            let what = format!("node {node:?} has no service or instance {service:?}");
-            return Err(absent(what, nearest(service, names)));
-        }
-        Ok(Subject { rows })
+/// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. Of two rows for the same task,
+/// only the served one is used.
+fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
+    let name = call.name();
+    let Some((service, node)) = name.rsplit_once('@').filter(|(service, _)| !service.is_empty())
+    else {
+        return Err(Problem::Bad(format!("{name:?} has no node; use SERVICE@NODE")));
+    };
+    let authorizer = view.authorizer(&call.token);
+    Problem::unless(authorizer.node_read(node), "node:read", node)?;
+    let key = NodeKey::new(Tenant::DEFAULT, &NodeName::new(node));
+    if view.node(&key).ok().is_none_or(|found| found.value.is_none()) {
+        let nodes = view.nodes(Tenant::DEFAULT).map(|nodes| nodes.value).unwrap_or_default();
+        let names = nodes.iter().map(|node| node.name.as_str());
+        let similar = nearest(node, names.filter(|name| authorizer.node_read(name)));
+        return Err(absent(format!("there is no node {node:?}"), similar));
     }
+    let mut on_node = view.instances_on(&key).unwrap_or_default();
+    on_node.retain(|row| authorizer.service_read(row.service.as_str()));
+    let is_served =
+        |row: &&&Arc<Row<Instance>>| view.served_instead(Tenant::DEFAULT, row).is_none();
+    let wanted = Folded::new(service);
+    let of_service = on_node.iter().filter(|row| row.service.fold() == wanted);
+    let mut rows: Vec<_> = of_service.filter(is_served).copied().collect();
+    if rows.is_empty() {
+        rows = on_node.iter().filter(|row| row.id.fold() == wanted).copied().collect();
+    }
+    if rows.is_empty() {
+        let names = on_node.iter().flat_map(|row| [row.service.as_str(), row.id.as_str()]);
+        let what = format!("node {node:?} has no service or instance {service:?}");
+        return Err(absent(what, nearest(service, names)));
+    }
+    Ok(rows)
+}
 
-    fn shapes(&self, view: &View) -> Vec<InstanceShape> {
-        let shape = |row: &&Arc<Row<Instance>>| {
-            let check = view.draining(Tenant::DEFAULT, row);
-            InstanceShape {
-                node: row.node.to_string(),
-                id: row.id.to_string(),
-                service: row.service.to_string(),
-                is_draining: check.is_some(),
-                reason: check.map(|check| check.output.to_string()).unwrap_or_default(),
-            }
-        };
-        self.rows.iter().map(shape).collect()
-    }
+fn answer(view: &View, subject: &Subject<'_>, uses: Vec<Use>) -> Answer {
+    let shape = |row: &&Arc<Row<Instance>>| {
+        let check = view.draining(Tenant::DEFAULT, row);
+        InstanceShape {
+            node: row.node.to_string(),
+            id: row.id.to_string(),
+            service: row.service.to_string(),
+            is_draining: check.is_some(),
+            reason: check.map(|check| check.output.to_string()).unwrap_or_default(),
+        }
+    };
+    Answer::json(&DrainShape { instances: subject.iter().map(shape).collect(), uses })
 }
 
 fn absent(what: String, similar: Option<&str>) -> Problem {

@@ -7,6 +7,7 @@
 //! | target | bytes | rules |
 //! |---|---|---|
 //! | `packet` | a DNS message | responses are valid and not too long, and both paths agree |
+//! | `dns_response` | a response that `import consul` compares | it is parsed without a panic |
 //! | `hcl`, `json` | a configuration file, or rules | errors have a valid position; a written tree is parsed unchanged |
 //! | `list` | a plain list of instances | a line has at most one instance; a written list is parsed unchanged |
 //! | `marathon_events` | Marathon's stream of events | the events are the same in whatever parts it arrives |
@@ -52,6 +53,7 @@ pub type Target = (&'static str, fn(&[u8]));
 /// All targets. To add one: a function, a line here, and inputs in `fuzz/corpus/NAME`.
 pub const TARGETS: &[Target] = &[
     ("packet", packets::packet),
+    ("dns_response", |bytes| drop(dns::answer_lines(bytes))),
     ("hcl", files::hcl),
     ("json", files::json),
     ("list", lists::list),

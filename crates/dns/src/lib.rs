@@ -14,6 +14,7 @@
 //! | `listing` | lists the records of a zone for HTTP |
 //! | `recurse` | recursors, for names outside our zones |
 //! | `resolve` | answers a query as a client in a hosted zone would see it, for HTTP |
+//! | `record_text` | the records of a response as text, for `resolve` and for `import consul` |
 //! | `explain` | explains a response for the `why` command and API |
 //! | `responder` | what each thread needs to answer: table, settings, scratch memory |
 //! | `serve`, `tcp`, `slow`, `server` | sockets, threads and tasks |
@@ -39,6 +40,7 @@ mod listing;
 mod live;
 mod meters;
 mod presence;
+mod record_text;
 mod resolve;
 mod responder;
 mod serve;
@@ -58,6 +60,7 @@ pub use naming::{
     Entry, Listed, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Served, Srv,
     Subject, Ttl,
 };
+pub use record_text::answer_lines;
 pub use responder::{Responder, Round};
 pub use server::{Server, Sockets, StartError, bind, start};
 pub use slow::plain;

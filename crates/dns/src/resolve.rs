@@ -4,12 +4,13 @@ use crate::answer::{self, Channel, Context, Detour, Reply};
 use crate::explain::{code_name, packet};
 use crate::live::Live;
 use crate::pick::Scratch;
+use crate::record_text::data_text;
 use crate::recurse::Hosts;
 use crate::responder::now;
 use crate::slow::HOST_ROUNDS;
 use crate::zone::Viewer;
 use dnswire::Question;
-use domain::base::{Message, ParsedName};
+use domain::base::Message;
 use domain::rdata::AllRecordData;
 use seams::{HostedAnswer, HostedQuestion, NameQuestion};
 use std::net::{IpAddr, Ipv4Addr};
@@ -70,29 +71,6 @@ impl Live {
 fn described(reply: Reply, out: &[u8]) -> Option<HostedAnswer> {
     let message = Message::from_octets(&out[..reply.length]).ok()?;
     let records = message.answer().ok()?.limit_to::<AllRecordData<_, _>>();
-    let data = records.filter_map(|record| text(record.ok()?.data())).collect();
+    let data = records.filter_map(|record| data_text(record.ok()?.data())).collect();
     Some(HostedAnswer { code: code_name(reply.rcode), data, needs_tcp: reply.length > UDP_SIZE })
-}
-
-/// The data of a record as a zone file has it; `None` for types that hosted zones do not have.
-fn text(data: &AllRecordData<&[u8], ParsedName<&[u8]>>) -> Option<String> {
-    let name = |name: &ParsedName<&[u8]>| {
-        let labels = name.iter().filter(|label| !label.is_root());
-        labels.map(|label| seams::escaped_name(label.as_slice()) + ".").collect::<String>()
-    };
-    Some(match data {
-        AllRecordData::A(a) => a.addr().to_string(),
-        AllRecordData::Aaaa(aaaa) => aaaa.addr().to_string(),
-        AllRecordData::Cname(cname) => name(cname.cname()),
-        AllRecordData::Ns(ns) => name(ns.nsdname()),
-        AllRecordData::Srv(srv) => {
-            format!("{} {} {} {}", srv.priority(), srv.weight(), srv.port(), name(srv.target()))
-        }
-        AllRecordData::Soa(soa) => {
-            let times = [soa.refresh(), soa.retry(), soa.expire(), soa.minimum()];
-            let times = times.map(|time| time.as_secs().to_string()).join(" ");
-            format!("{} {} {} {times}", name(soa.mname()), name(soa.rname()), soa.serial())
-        }
-        _ => return None,
-    })
 }

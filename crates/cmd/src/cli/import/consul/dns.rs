@@ -3,7 +3,7 @@
 use super::system::Error;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,7 +13,6 @@ use tokio::net::TcpStream;
 pub type Type = (u16, &'static str);
 
 const A: Type = (1, "A");
-const CNAME: Type = (5, "CNAME");
 const AAAA: Type = (28, "AAAA");
 /// The type with ports.
 pub const SRV: Type = (33, "SRV");
@@ -24,9 +23,6 @@ pub const OF_NODES: [Type; 2] = [A, AAAA];
 
 /// The timeout of a query.
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The most labels and pointers of a name.
-const MOST_LABELS: usize = 256;
 
 /// A query.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,7 +85,7 @@ impl Server {
         let response = tokio::time::timeout(TIMEOUT, self.exchange(&encode(question))).await;
         let response = response.map_err(|_| failed("no response".to_owned()))?;
         let response = response.map_err(|error| failed(error.to_string()))?;
-        records(&response).ok_or_else(|| failed("the response is damaged".to_owned()))
+        dns::answer_lines(&response).ok_or_else(|| failed("the response is damaged".to_owned()))
     }
 
     async fn exchange(&self, query: &[u8]) -> std::io::Result<Vec<u8>> {
@@ -129,85 +125,4 @@ fn encode(question: &Question) -> Vec<u8> {
     let length = (query.len() - 2) as u16;
     query[..2].copy_from_slice(&length.to_be_bytes());
     query
-}
-
-/// The records in the answer section, and the response code if it is an error.
-fn records(message: &[u8]) -> Option<BTreeSet<String>> {
-    let number = |at: usize| Some(u16::from_be_bytes(message.get(at..at + 2)?.try_into().ok()?));
-    let mut found = BTreeSet::from_iter(match number(2)? & 15 {
-        0 => None,
-        3 => Some("NXDOMAIN".to_owned()),
-        code => Some(format!("RCODE {code}")),
-    });
-    let mut at = 12;
-    for _ in 0..number(4)? {
-        at = name(message, at)?.1 + 4;
-    }
-    for _ in 0..number(6)? {
-        at = name(message, at)?.1;
-        let (kind, start) = (number(at)?, at + 10);
-        at = start + usize::from(number(at + 8)?);
-        let data = message.get(start..at)?;
-        found.insert(match kind {
-            _ if kind == A.0 => format!("A {}", IpAddr::from(<[u8; 4]>::try_from(data).ok()?)),
-            _ if kind == AAAA.0 => {
-                format!("AAAA {}", IpAddr::from(<[u8; 16]>::try_from(data).ok()?))
-            }
-            _ if kind == CNAME.0 => format!("CNAME {}", name(message, start)?.0),
-            _ if kind == SRV.0 => {
-                let (weight, port) = (number(start + 2)?, number(start + 4)?);
-                format!("SRV {} {weight} {port} {}", number(start)?, name(message, start + 6)?.0)
-            }
-            _ => continue,
-        });
-    }
-    Some(found)
-}
-
-/// The name at a position, in lower case, and the position after it.
-fn name(message: &[u8], mut at: usize) -> Option<(String, usize)> {
-    let (mut text, mut end) = (String::new(), None);
-    for _ in 0..MOST_LABELS {
-        match usize::from(*message.get(at)?) {
-            0 => return Some((text.to_lowercase(), end.unwrap_or(at + 1))),
-            length @ 1..64 => {
-                text.push_str(&String::from_utf8_lossy(message.get(at + 1..=at + length)?));
-                text.push('.');
-                at += 1 + length;
-            }
-            high @ 192.. => {
-                end = end.or(Some(at + 2));
-                at = (high & 63) << 8 | usize::from(*message.get(at + 1)?);
-            }
-            _ => return None,
-        }
-    }
-    None
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    const RESPONSE: &[u8] = b"\0\x01\x84\0\0\x01\0\x02\0\0\0\0\x03web\x06consul\0\0\x21\0\x01\
-        \xc0\x0c\0\x21\0\x01\0\0\0\0\0\x0a\0\x01\0\x02\0\x50\x01N\xc0\x10\
-        \xc0\x0c\0\x01\0\x01\0\0\0\0\0\x04\x0a\0\0\x01";
-
-    #[test]
-    fn compressed_names_are_read_and_loops_rejected() {
-        let expected = ["A 10.0.0.1", "SRV 1 2 80 n.consul."].map(str::to_owned);
-        assert_eq!(records(RESPONSE), Some(expected.into()));
-        assert_eq!(records(&RESPONSE[..RESPONSE.len() - 1]), None);
-        assert_eq!(name(b"\x01a\xc0\0", 0), None);
-    }
-
-    proptest! {
-        #[test]
-        fn a_damaged_response_causes_no_panic(changes in prop::collection::vec((0..RESPONSE.len(), any::<u8>()), 1..4)) {
-            let mut response = RESPONSE.to_vec();
-            changes.into_iter().for_each(|(at, byte)| response[at] = byte);
-            records(&response);
-        }
-    }
 }

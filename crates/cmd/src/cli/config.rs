@@ -116,8 +116,7 @@ impl Read {
         let name = format!("{}/{}", required(&self.kind, "kind")?, required(&self.name, "name")?);
         let client = self.client.client()?;
         client::run(async {
-            let response = client.get(&path("/v1/config/", &name), &self.server.query()).await;
-            let entry = response.and_then(|response| response.json());
+            let entry = client.get_json(&path("/v1/config/", &name), &self.server.query()).await;
             let mut entry =
                 entry.map_err(|error| format!("Error reading config entry {name}: {error}"))?;
             // Consul's command does not print it.
@@ -149,10 +148,10 @@ impl List {
         let (kind, client) = (required(&self.kind, "kind")?, self.client.client()?);
         let query = self.server.query().with_some("filter", self.filter.as_deref());
         client::run(async {
-            let response = client.get(&path("/v1/config/", kind), &query).await;
-            let entries = response.and_then(|response| response.json()).map_err(|error| {
-                format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
-            })?;
+            let entries =
+                client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
+                    format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
+                })?;
             for entry in entries.as_array().into_iter().flatten() {
                 // The entry of the kind `mesh` has no field for its name.
                 output::print(&output::cell(entry.get("Name").unwrap_or(&entry["Kind"])));

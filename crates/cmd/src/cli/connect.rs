@@ -79,7 +79,7 @@ impl Connect {
 }
 
 async fn read(client: &Client, server: &ServerFlags) -> Result<Value, String> {
-    let response = client.get(PATH, &server.query()).await.and_then(|response| response.json());
+    let response = client.get_json(PATH, &server.query()).await;
     response.map_err(|error| format!("Error querying CA configuration: {error}"))
 }
 

@@ -3,7 +3,7 @@
 use super::client;
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
-use super::output::{self, Format, cell};
+use super::output::{Format, cell};
 use super::status;
 use clap::Args;
 use serde_json::Value;
@@ -34,15 +34,11 @@ impl Doctor {
     pub fn run(self) -> Outcome {
         let client = self.client.client()?;
         let found = client::run(async {
-            let found = client.get("/v1/rutter/doctor", &self.server.query()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json("/v1/rutter/doctor", &self.server.query()).await;
             Ok(found
                 .map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?)
         })?;
-        match self.format {
-            Format::Json => output::print_json(&found, "    ")?,
-            Format::Pretty => output::print(&text(&found)),
-        }
+        self.format.print(&found, || text(&found))?;
         if found["Problems"] == 0 { Ok(()) } else { Err(Failure::silent(status::HAS_COMPLAINTS)) }
     }
 }

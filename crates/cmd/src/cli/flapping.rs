@@ -42,8 +42,8 @@ impl Flapping {
 async fn list(client: &Client) -> Outcome {
     let filter = format!("Name == {CHECK_NAME:?}");
     let query = Query::new().with_some("filter", Some(filter.as_str()));
-    let found = client.get("/v1/health/state/critical", &query).await;
-    let found = found.and_then(|response| response.json()).map_err(status::reason)?;
+    let found =
+        client.get_json("/v1/health/state/critical", &query).await.map_err(status::reason)?;
     let checks = found.as_array().map(Vec::as_slice).unwrap_or_default();
     if checks.is_empty() {
         output::print("No instance is withheld because it flaps");

@@ -63,10 +63,7 @@ impl Haproxy {
                 let text = sink.page("status")?;
                 let found: Value = serde_json::from_str(&text)
                     .map_err(|error| format!("The agent's response is no JSON: {error}"))?;
-                match format {
-                    Format::Json => output::print_json(&found, "    ")?,
-                    Format::Pretty => output::print(&describe(&found)),
-                }
+                format.print(&found, || describe(&found))?;
             }
         }
         Ok(())
@@ -90,8 +87,7 @@ impl Sink {
 
 /// The name of the agent's only HAProxy.
 async fn only_sink(client: &Client) -> Result<String, Failure> {
-    let sinks = client.get("/v1/rutter/sinks", &Query::new()).await;
-    let sinks = sinks.and_then(|response| response.json()).map_err(status::reason)?;
+    let sinks = client.get_json("/v1/rutter/sinks", &Query::new()).await.map_err(status::reason)?;
     let sinks = sinks.as_array().into_iter().flatten().filter(|sink| sink["Kind"] == "haproxy");
     let names: Vec<String> = sinks.map(|sink| cell(&sink["Name"])).collect();
     match &names[..] {

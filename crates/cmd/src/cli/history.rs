@@ -7,7 +7,7 @@ mod text;
 use super::client::{self, Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
-use super::output::{self, Format};
+use super::output::Format;
 use super::status;
 use clap::Args;
 use httpapi::At;
@@ -159,14 +159,11 @@ impl Common {
         let path =
             path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
         let found = client::run(async {
-            let found = client.get(&path, query).await.and_then(|response| response.json());
+            let found = client.get_json(&path, query).await;
             Ok(found
                 .map_err(|why| format!("Error reading the history: {}", status::reason(why)))?)
         })?;
-        match self.format {
-            Format::Json => output::print_json(&found, "    ")?,
-            Format::Pretty => output::print(text(&found, &TimeZone::system()).trim_end()),
-        }
+        self.format.print(&found, || text(&found, &TimeZone::system()).trim_end().to_owned())?;
         Ok(text::items(&found["Rows"]).len())
     }
 }

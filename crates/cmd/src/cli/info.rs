@@ -23,16 +23,9 @@ impl Info {
     pub fn run(self) -> Outcome {
         let client = self.client.client()?;
         client::run(async {
-            let agent = client.get("/v1/agent/self", &Query::new()).await;
-            let agent = agent.and_then(|response| response.json());
+            let agent = client.get_json("/v1/agent/self", &Query::new()).await;
             let agent = agent.map_err(|error| format!("Error querying agent: {error}"))?;
-            match self.format {
-                Format::Json => output::print_json(&agent["Stats"], "    "),
-                Format::Pretty => {
-                    output::print(&groups(&agent["Stats"]));
-                    Ok(())
-                }
-            }
+            self.format.print(&agent["Stats"], || groups(&agent["Stats"]))
         })
     }
 }

@@ -94,7 +94,7 @@ impl Keyring {
         let (which, field) = if self.list { ("", "Keys") } else { ("primary ", "PrimaryKeys") };
         output::print(&format!("==> Gathering installed {which}encryption keys..."));
         let query = query.with_some("local-only", self.local_only.then_some("true"));
-        let pools = client.get(PATH, &query).await?.json()?;
+        let pools = client.get_json(PATH, &query).await?;
         pools
             .as_array()
             .into_iter()
@@ -113,7 +113,7 @@ async fn change(
 ) -> Result<(), ClientError> {
     client.request(method, PATH, query, json!({ "Key": key }).to_string()).await?;
     // The change is made, whether or not the members can be read.
-    let members = client.get("/v1/agent/members", &Query::new()).await.and_then(|it| it.json());
+    let members = client.get_json("/v1/agent/members", &Query::new()).await;
     let members = members.unwrap_or_default();
     // Consul's number for a failed member.
     let failed = members.as_array().into_iter().flatten().filter(|member| member["Status"] == 4);

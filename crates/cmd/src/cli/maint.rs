@@ -82,8 +82,7 @@ impl Maint {
 }
 
 async fn list(client: &Client, node: &str) -> Outcome {
-    let checks = client.get("/v1/agent/checks", &Query::new()).await;
-    let checks = checks.and_then(|response| response.json());
+    let checks = client.get_json("/v1/agent/checks", &Query::new()).await;
     let checks = checks.map_err(|error| format!("Error getting checks: {error}"))?;
     for block in blocks(&checks, node) {
         output::print(&block);

@@ -53,8 +53,7 @@ impl Members {
         };
         let query = query.with_some("filter", self.filter.as_deref());
         let found = client::run(async {
-            let members = client.get("/v1/agent/members", &query).await;
-            let members = members.and_then(|response| response.json());
+            let members = client.get_json("/v1/agent/members", &query).await;
             Ok(members.map_err(|error| format!("Error retrieving members: {error}"))?)
         })?;
         let Value::Array(mut members) = found else {

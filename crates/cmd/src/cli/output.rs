@@ -49,6 +49,17 @@ pub enum Format {
     Json,
 }
 
+impl Format {
+    /// Prints a response as JSON, or else the text that `pretty` returns.
+    pub fn print(self, response: &Value, pretty: impl FnOnce() -> String) -> Outcome {
+        match self {
+            Format::Json => return print_json(response, "    "),
+            Format::Pretty => print(&pretty()),
+        }
+        Ok(())
+    }
+}
+
 /// Prints JSON; Consul's commands differ in their `indent`.
 pub fn print_json(value: &Value, indent: &str) -> Outcome {
     print(&escaped_json(&json(value, indent)?));

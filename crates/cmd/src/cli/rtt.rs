@@ -59,7 +59,7 @@ impl Rtt {
     }
 
     async fn own_name(&self, client: &Client) -> Result<String, String> {
-        let agent = client.get("/v1/agent/self", &Query::new()).await.and_then(|it| it.json());
+        let agent = client.get_json("/v1/agent/self", &Query::new()).await;
         let agent = agent.map_err(|error| format!("Unable to look up agent info: {error}"))?;
         let [node, dc] = ["NodeName", "Datacenter"].map(|key| text(&agent["Config"][key]));
         Ok(if self.wan { format!("{node}.{dc}") } else { node.to_owned() })
@@ -68,7 +68,7 @@ impl Rtt {
     /// All coordinates, under the names that the arguments use.
     async fn coordinates(&self, client: &Client) -> Result<Vec<NodeCoordinate>, String> {
         let path = if self.wan { "/v1/coordinate/datacenters" } else { "/v1/coordinate/nodes" };
-        let list = client.get(path, &Query::new()).await.and_then(|response| response.json());
+        let list = client.get_json(path, &Query::new()).await;
         let list = list.map_err(|error| format!("Error getting coordinates: {error}"))?;
         if !self.wan {
             return Ok(rows(&list, ""));

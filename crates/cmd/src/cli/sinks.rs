@@ -28,21 +28,19 @@ impl Sinks {
     pub fn run(self) -> Outcome {
         let client = self.client.client()?;
         let found = client::run(async {
-            let found = client.get("/v1/rutter/sinks", &Query::new()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json("/v1/rutter/sinks", &Query::new()).await;
             Ok(found.map_err(|why| format!("Error listing sinks: {why}"))?)
         })?;
         let sinks = found.as_array().map(Vec::as_slice).unwrap_or_default();
-        match self.format {
-            Format::Json => output::print_json(&found, "    ")?,
-            Format::Pretty if sinks.is_empty() => output::print("No sink is configured"),
-            Format::Pretty => output::print(&table(sinks)),
-        }
+        self.format.print(&found, || table(sinks))?;
         status::outcome(sinks)
     }
 }
 
 fn table(sinks: &[Value]) -> String {
+    if sinks.is_empty() {
+        return "No sink is configured".to_owned();
+    }
     let header = ["Sink", "State", "Index", "Behind"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     rows.extend(sinks.iter().map(|sink| {

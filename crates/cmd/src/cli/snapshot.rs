@@ -132,7 +132,7 @@ impl Save {
         if self.append_filename.is_empty() {
             return Ok(self.file.clone());
         }
-        let agent = client.get("/v1/agent/self", &Query::new()).await.and_then(|it| it.json());
+        let agent = client.get_json("/v1/agent/self", &Query::new()).await;
         let agent = agent.map_err(|error| format!("Error querying Consul agent: {error}"))?;
         let config = |key: &str| output::cell(&agent["Config"][key]);
         let status =

@@ -28,21 +28,19 @@ impl Sources {
     pub fn run(self) -> Outcome {
         let client = self.client.client()?;
         let found = client::run(async {
-            let found = client.get("/v1/rutter/sources", &Query::new()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json("/v1/rutter/sources", &Query::new()).await;
             Ok(found.map_err(|why| format!("Error listing sources: {why}"))?)
         })?;
         let sources = found.as_array().map(Vec::as_slice).unwrap_or_default();
-        match self.format {
-            Format::Json => output::print_json(&found, "    ")?,
-            Format::Pretty if sources.is_empty() => output::print("No source is configured"),
-            Format::Pretty => output::print(&table(sources)),
-        }
+        self.format.print(&found, || table(sources))?;
         status::outcome(sources)
     }
 }
 
 fn table(sources: &[Value]) -> String {
+    if sources.is_empty() {
+        return "No source is configured".to_owned();
+    }
     let header = ["Source", "State", "Read", "Listed", "In catalog", "Held"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     rows.extend(sources.iter().map(|source| {

@@ -74,8 +74,8 @@ impl Template {
         }
         let client = self.client.client()?;
         let text = client::run(async {
-            let agent = client.get("/v1/agent/self", &Query::new()).await;
-            let agent = agent.and_then(|response| response.json()).map_err(status::reason)?;
+            let agent =
+                client.get_json("/v1/agent/self", &Query::new()).await.map_err(status::reason)?;
             let [node, datacenter] =
                 ["NodeName", "Datacenter"].map(|key| output::cell(&agent["Config"][key]));
             once.render(Identity { node, datacenter }, async |wanted| view(&client, wanted).await)

@@ -81,10 +81,7 @@ impl Vip {
 impl Shown {
     fn print(self, vip: &str, text: impl Fn(&Value) -> String) -> Result<Value, Failure> {
         let found = get(&self.client, vip)?;
-        match self.format {
-            Format::Json => output::print_json(&found, "    ")?,
-            Format::Pretty => output::print(&text(&found)),
-        }
+        self.format.print(&found, || text(&found))?;
         Ok(found)
     }
 }
@@ -96,7 +93,7 @@ fn get(client: &ClientFlags, vip: &str) -> Result<Value, Failure> {
         vip => client::path("/v1/rutter/vips/", vip),
     };
     client::run(async {
-        let found = client.get(&path, &Query::new()).await.and_then(|response| response.json());
+        let found = client.get_json(&path, &Query::new()).await;
         Ok(found.map_err(|why| format!("Error reading virtual IPs: {why}"))?)
     })
 }

@@ -94,8 +94,7 @@ impl Why {
             .with_some("type", self.qtype.as_deref())
             .with_some("edns", edns.as_deref());
         client::run(async {
-            let found = client.get(&path("/v1/rutter/why/", name), &query).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json(&path("/v1/rutter/why/", name), &query).await;
             let found =
                 found.map_err(|error| format!("Error querying the explanation: {error}"))?;
             match self.format {

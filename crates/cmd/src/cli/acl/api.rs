@@ -117,7 +117,7 @@ impl Api {
         rest: &str,
         more: impl FnOnce(Query) -> Query,
     ) -> Result<Value, ClientError> {
-        self.client.get(&path(PREFIX, rest), &more(self.server.query())).await?.json()
+        self.client.get_json(&path(PREFIX, rest), &more(self.server.query())).await
     }
 
     /// Reads a path; `None` for 404.

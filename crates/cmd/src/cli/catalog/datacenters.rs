@@ -30,8 +30,7 @@ impl ListDatacenters {
         no_arguments(&self.arguments)?;
         let client = self.client.client()?;
         client::run(async {
-            let found = client.get("/v1/catalog/datacenters", &self.server.query()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json("/v1/catalog/datacenters", &self.server.query()).await;
             let found = found.map_err(|error| format!("Error listing datacenters: {error}"))?;
             if self.format == Format::Json {
                 return output::print_json(&found, "    ");

@@ -60,7 +60,7 @@ impl ListNodes {
             None => ("/v1/catalog/nodes".to_owned(), "nodes"),
         };
         client::run(async {
-            let found = client.get(&path, &query).await.and_then(|response| response.json());
+            let found = client.get_json(&path, &query).await;
             let found = found.map_err(|error| format!("Error listing {what}: {error}"))?;
             if self.format == Format::Json {
                 return output::print_json(&found, "    ");

@@ -71,7 +71,7 @@ impl ListServices {
 }
 
 async fn all_services(client: &Client, query: &Query) -> Result<Services, ClientError> {
-    let found = client.get("/v1/catalog/services", query).await?.json()?;
+    let found = client.get_json("/v1/catalog/services", query).await?;
     let members = found.as_object().into_iter().flatten();
     Ok(members.map(|(name, tags)| (name.clone(), texts(tags))).collect())
 }
@@ -81,7 +81,7 @@ async fn services_of_node(
     node: &str,
     query: &Query,
 ) -> Result<Services, ClientError> {
-    let found = client.get(&path("/v1/catalog/node/", node), query).await?.json()?;
+    let found = client.get_json(&path("/v1/catalog/node/", node), query).await?;
     let mut services = Services::new();
     for (_, instance) in found["Services"].as_object().into_iter().flatten() {
         let tags = services.entry(cell(&instance["Service"])).or_default();

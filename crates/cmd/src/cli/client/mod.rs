@@ -28,6 +28,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use idle::{Connection, Idle};
 use redirect::{MAX_REDIRECTS, Target};
+use serde_json::Value;
 use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
@@ -122,6 +123,11 @@ impl Client {
         self.request(Method::GET, path, query, Bytes::new()).await
     }
 
+    /// Sends a GET request and parses the body.
+    pub async fn get_json(&self, path: &str, query: &Query) -> Result<Value, ClientError> {
+        self.get(path, query).await?.json()
+    }
+
     /// Sends a GET request; `None` for 404.
     pub async fn find(&self, path: &str, query: &Query) -> Result<Option<Response>, ClientError> {
         let response = self.send(Method::GET, path, query, Bytes::new()).await?;
@@ -144,8 +150,7 @@ impl Client {
 
     /// The name of the agent's node. Consul's commands query it first, to report an unreachable agent.
     pub async fn node_name(&self) -> Result<String, Failure> {
-        let response = self.get("/v1/agent/self", &Query::new()).await;
-        let agent = response.and_then(|response| response.json());
+        let agent = self.get_json("/v1/agent/self", &Query::new()).await;
         let agent = agent.map_err(|error| format!("Error querying Consul agent: {error}"))?;
         Ok(agent["Config"]["NodeName"].as_str().unwrap_or_default().to_owned())
     }

@@ -220,7 +220,7 @@ impl Server {
     }
 
     async fn get(&self, path: &str) -> anyhow::Result<Value> {
-        Ok(self.client()?.get(path, &Query::new()).await?.json()?)
+        Ok(self.client()?.get_json(path, &Query::new()).await?)
     }
 }
 

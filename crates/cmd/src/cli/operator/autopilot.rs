@@ -107,8 +107,7 @@ impl GetConfig {
     fn run(self) -> Outcome {
         let client = self.client.client()?;
         client::run(async {
-            let found = client.get(CONFIGURATION, &self.server.query()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json(CONFIGURATION, &self.server.query()).await;
             let found = found
                 .map_err(|error| format!("Error querying Autopilot configuration: {error}"))?;
             for name in [
@@ -145,9 +144,10 @@ impl SetConfig {
             ("UpgradeVersionTag", self.upgrade_version_tag.into()),
         ];
         client::run(async {
-            let found = client.get(CONFIGURATION, &self.server.write()).await;
-            let found =
-                found.and_then(|response| response.json()).map_err(|error| error.to_string());
+            let found = client
+                .get_json(CONFIGURATION, &self.server.write())
+                .await
+                .map_err(|error| error.to_string());
             let found = found
                 .and_then(|it| it.as_object().cloned().ok_or_else(|| "it is no object".to_owned()));
             let mut found = found
@@ -174,15 +174,10 @@ impl State {
     fn run(self) -> Outcome {
         let client = self.client.client()?;
         client::run(async {
-            let found = client.get("/v1/operator/autopilot/state", &self.server.query()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json("/v1/operator/autopilot/state", &self.server.query()).await;
             let found =
                 found.map_err(|error| format!("Error querying Autopilot state: {error}"))?;
-            match self.format {
-                Format::Json => return output::print_json(&found, "    "),
-                Format::Pretty => output::print(&pretty(&found)),
-            }
-            Ok(())
+            self.format.print(&found, || pretty(&found))
         })
     }
 }

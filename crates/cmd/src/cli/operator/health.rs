@@ -30,14 +30,10 @@ impl Health {
     pub fn run(self) -> Outcome {
         let client = self.client.client()?;
         client::run(async {
-            let found = client.get("/v1/rutter/health", &Query::new()).await;
-            let found = found.and_then(|response| response.json());
+            let found = client.get_json("/v1/rutter/health", &Query::new()).await;
             let found =
                 found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
-            match self.format {
-                Format::Json => output::print_json(&found, "    ")?,
-                Format::Pretty => output::print(&pretty(&found)),
-            }
+            self.format.print(&found, || pretty(&found))?;
             match list(&found["Findings"]) {
                 [] => Ok(()),
                 _ => Err(Failure::silent(NEEDS_ATTENTION)),

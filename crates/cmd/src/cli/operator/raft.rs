@@ -95,15 +95,12 @@ impl ListPeers {
         let client = self.client.client()?;
         let query = self.server.query();
         client::run(async {
-            let found = client.get("/v1/operator/raft/configuration", &query).await;
-            let found = found.and_then(|response| response.json()).map_err(|error| {
-                format!("Error getting peers: Failed to retrieve raft configuration: {error}")
-            })?;
-            match self.format {
-                Format::Json => return output::print_json(&found["Servers"], "    "),
-                Format::Pretty => output::print(&table(&found["Servers"])),
-            }
-            Ok(())
+            let found = client.get_json("/v1/operator/raft/configuration", &query).await.map_err(
+                |error| {
+                    format!("Error getting peers: Failed to retrieve raft configuration: {error}")
+                },
+            )?;
+            self.format.print(&found["Servers"], || table(&found["Servers"]))
         })
     }
 }

@@ -13,7 +13,7 @@ mod role;
 mod templated;
 mod token;
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::{kv, output};
@@ -57,19 +57,17 @@ enum Command {
 
 impl Acl {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
-        client::run(async {
-            match self.command {
-                Command::AuthMethod(command) => command.run().await,
-                Command::BindingRule(command) => command.run().await,
-                Command::Bootstrap(command) => command.run().await,
-                Command::Policy(command) => command.run().await,
-                Command::Role(command) => command.run().await,
-                Command::SetAgentToken(command) => command.run().await,
-                Command::TemplatedPolicy(command) => command.run().await,
-                Command::Token(command) => command.run().await,
-            }
-        })
+    pub async fn run(self) -> Outcome {
+        match self.command {
+            Command::AuthMethod(command) => command.run().await,
+            Command::BindingRule(command) => command.run().await,
+            Command::Bootstrap(command) => command.run().await,
+            Command::Policy(command) => command.run().await,
+            Command::Role(command) => command.run().await,
+            Command::SetAgentToken(command) => command.run().await,
+            Command::TemplatedPolicy(command) => command.run().await,
+            Command::Token(command) => command.run().await,
+        }
     }
 }
 

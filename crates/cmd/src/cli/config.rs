@@ -30,12 +30,12 @@ enum Command {
 
 impl Config {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Delete(command) => command.run(),
-            Command::List(command) => command.run(),
-            Command::Read(command) => command.run(),
-            Command::Write(command) => command.run(),
+            Command::Delete(command) => command.run().await,
+            Command::List(command) => command.run().await,
+            Command::Read(command) => command.run().await,
+            Command::Write(command) => command.run().await,
         }
     }
 }
@@ -74,7 +74,7 @@ struct Write {
 }
 
 impl Write {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let [file] = self.arguments.as_slice() else {
             return Err(
                 "Must provide exactly one positional argument to specify the config entry to write"
@@ -83,16 +83,14 @@ impl Write {
         };
         let (entry, name) = load(file)?;
         let (client, query) = (self.client.client()?, self.condition.query(&self.server));
-        client::run(async {
-            let response = client.put("/v1/config", &query, entry.canonical()).await;
-            let response =
-                response.map_err(|error| format!("Error writing config entry {name}: {error}"))?;
-            if !response.is_true() {
-                return Err(format!("Config entry not updated: {name}").into());
-            }
-            output::print(&format!("Config entry written: {name}"));
-            Ok(())
-        })
+        let response = client.put("/v1/config", &query, entry.canonical()).await;
+        let response =
+            response.map_err(|error| format!("Error writing config entry {name}: {error}"))?;
+        if !response.is_true() {
+            return Err(format!("Config entry not updated: {name}").into());
+        }
+        output::print(&format!("Config entry written: {name}"));
+        Ok(())
     }
 }
 
@@ -112,17 +110,15 @@ struct Read {
 }
 
 impl Read {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let name = format!("{}/{}", required(&self.kind, "kind")?, required(&self.name, "name")?);
         let client = self.client.client()?;
-        client::run(async {
-            let entry = client.get_json(&path("/v1/config/", &name), &self.server.query()).await;
-            let mut entry =
-                entry.map_err(|error| format!("Error reading config entry {name}: {error}"))?;
-            // Consul's command does not print it.
-            entry.as_object_mut().map(|fields| fields.shift_remove("Hash"));
-            output::print_json(&entry, "    ")
-        })
+        let entry = client.get_json(&path("/v1/config/", &name), &self.server.query()).await;
+        let mut entry =
+            entry.map_err(|error| format!("Error reading config entry {name}: {error}"))?;
+        // Consul's command does not print it.
+        entry.as_object_mut().map(|fields| fields.shift_remove("Hash"));
+        output::print_json(&entry, "    ")
     }
 }
 
@@ -144,20 +140,18 @@ struct List {
 }
 
 impl List {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let (kind, client) = (required(&self.kind, "kind")?, self.client.client()?);
         let query = self.server.query().with_some("filter", self.filter.as_deref());
-        client::run(async {
-            let entries =
-                client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
-                    format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
-                })?;
-            for entry in entries.as_array().into_iter().flatten() {
-                // The entry of the kind `mesh` has no field for its name.
-                output::print(&output::cell(entry.get("Name").unwrap_or(&entry["Kind"])));
-            }
-            Ok(())
-        })
+        let entries =
+            client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
+                format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
+            })?;
+        for entry in entries.as_array().into_iter().flatten() {
+            // The entry of the kind `mesh` has no field for its name.
+            output::print(&output::cell(entry.get("Name").unwrap_or(&entry["Kind"])));
+        }
+        Ok(())
     }
 }
 
@@ -184,7 +178,7 @@ struct Delete {
 }
 
 impl Delete {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let name = match (&self.filename, self.kind.is_some() || self.name.is_some()) {
             (Some(_), true) => return Err("filename can't be used with kind or name".into()),
             (None, false) => return Err("Must specify the -kind or -filename parameter".into()),
@@ -199,17 +193,15 @@ impl Delete {
             _ => {}
         }
         let (client, query) = (self.client.client()?, self.condition.query(&self.server));
-        client::run(async {
-            let path = path("/v1/config/", &name);
-            let response = client.request(Method::DELETE, &path, &query, "").await;
-            let response =
-                response.map_err(|error| format!("Error deleting config entry {name}: {error}"))?;
-            if self.condition.cas && !response.is_true() {
-                return Err(format!("Config entry not deleted: {name}").into());
-            }
-            output::print(&format!("Config entry deleted: {name}"));
-            Ok(())
-        })
+        let path = path("/v1/config/", &name);
+        let response = client.request(Method::DELETE, &path, &query, "").await;
+        let response =
+            response.map_err(|error| format!("Error deleting config entry {name}: {error}"))?;
+        if self.condition.cas && !response.is_true() {
+            return Err(format!("Config entry not deleted: {name}").into());
+        }
+        output::print(&format!("Config entry deleted: {name}"));
+        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter connect ca`: reads and changes the configuration of the cluster's certificate authority.
 
-use super::client::{self, Client, Query};
+use super::client::{Client, Query};
 use super::failure::Outcome;
 use super::flags::{ClientFlags, ServerFlags};
 use super::output;
@@ -63,17 +63,15 @@ struct Change {
 
 impl Connect {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let Command::Ca(command) = self.command;
         match command {
             CaCommand::GetConfig(agent) => {
                 let client = agent.client.client()?;
-                client::run(async {
-                    output::print_json(&read(&client, &agent.server).await?, "\t")
-                })
+                output::print_json(&read(&client, &agent.server).await?, "\t")
             }
-            CaCommand::Rotate(change) => rotate(change),
-            CaCommand::SetConfig { config_file, change } => set(config_file, change),
+            CaCommand::Rotate(change) => rotate(change).await,
+            CaCommand::SetConfig { config_file, change } => set(config_file, change).await,
         }
     }
 }
@@ -90,7 +88,10 @@ async fn write(client: &Client, query: &Query, configuration: &Value, done: &str
     Ok(())
 }
 
-fn set(file: Option<PathBuf>, Change { force_without_cross_signing, agent }: Change) -> Outcome {
+async fn set(
+    file: Option<PathBuf>,
+    Change { force_without_cross_signing, agent }: Change,
+) -> Outcome {
     let file = file.ok_or("The -config-file flag is required")?;
     let text = std::fs::read(&file)
         .map_err(|error| format!("Error reading config file: {}: {error}", file.display()))?;
@@ -104,22 +105,15 @@ fn set(file: Option<PathBuf>, Change { force_without_cross_signing, agent }: Cha
         configuration.insert(FORCE.to_owned(), true.into());
     }
     let client = agent.client.client()?;
-    client::run(write(
-        &client,
-        &agent.server.write(),
-        &configuration.into(),
-        "Configuration updated!",
-    ))
+    write(&client, &agent.server.write(), &configuration.into(), "Configuration updated!").await
 }
 
-fn rotate(Change { force_without_cross_signing, agent }: Change) -> Outcome {
+async fn rotate(Change { force_without_cross_signing, agent }: Change) -> Outcome {
     let client = agent.client.client()?;
-    client::run(async {
-        let old = read(&client, &agent.server).await?;
-        let mut config = old["Config"].as_object().cloned().unwrap_or_default();
-        config.insert("Rotate".to_owned(), true.into());
-        let new = json!({ "Provider": old["Provider"], "Config": config, FORCE: force_without_cross_signing });
-        let query = agent.server.write().with_some("cas", Some(&old["ModifyIndex"].to_string()));
-        write(&client, &query, &new, "Root rotated!").await
-    })
+    let old = read(&client, &agent.server).await?;
+    let mut config = old["Config"].as_object().cloned().unwrap_or_default();
+    config.insert("Rotate".to_owned(), true.into());
+    let new = json!({ "Provider": old["Provider"], "Config": config, FORCE: force_without_cross_signing });
+    let query = agent.server.write().with_some("cas", Some(&old["ModifyIndex"].to_string()));
+    write(&client, &query, &new, "Root rotated!").await
 }

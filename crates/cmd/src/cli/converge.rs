@@ -1,6 +1,6 @@
 //! `rutter converge`: waits until everything that follows the catalog has applied it.
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, cell};
@@ -30,15 +30,13 @@ pub struct Converge {
 
 impl Converge {
     /// Waits, then prints the result.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         // A limit of zero would be the agent's default.
         let wait = self.timeout.max(Duration::from_millis(1));
-        let found = client::run(async {
-            let query = Query::new().blocking("index", self.index, wait);
-            let found = client.get("/v1/rutter/converge", &query).await;
-            Ok(found.and_then(|response| response.json()).map_err(status::reason)?)
-        })?;
+        let query = Query::new().blocking("index", self.index, wait);
+        let found = client.get("/v1/rutter/converge", &query).await;
+        let found = found.and_then(|response| response.json()).map_err(status::reason)?;
         let text = describe(&found);
         if found["Missing"].as_array().is_none_or(Vec::is_empty) {
             output::print(&text);

@@ -1,6 +1,5 @@
 //! `rutter doctor`: lists registrations and clocks that are wrong.
 
-use super::client;
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
 use super::output::{Format, cell};
@@ -31,13 +30,11 @@ pub struct Doctor {
 
 impl Doctor {
     /// Prints the findings by kind, each kind with its advice.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        let found = client::run(async {
-            let found = client.get_json("/v1/rutter/doctor", &self.server.query()).await;
-            Ok(found
-                .map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?)
-        })?;
+        let found = client.get_json("/v1/rutter/doctor", &self.server.query()).await;
+        let found =
+            found.map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?;
         self.format.print(&found, || text(&found))?;
         if found["Problems"] == 0 { Ok(()) } else { Err(Failure::silent(status::HAS_COMPLAINTS)) }
     }

@@ -1,6 +1,6 @@
 //! `rutter drain`: takes the instances of a service on a node out of use in order.
 
-use super::client::{self, Client, Query, path};
+use super::client::{Client, Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, cell};
@@ -46,19 +46,17 @@ pub struct Drain {
 
 impl Drain {
     /// Changes the instances and waits if required.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let path = path("/v1/rutter/drain/", &self.name);
-        client::run(async {
-            let method = if self.undo { Method::DELETE } else { Method::PUT };
-            let query = Query::new().with_some("reason", self.reason.as_deref());
-            let changed = client.request(method, &path, &query, "").await;
-            let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
-            for instance in changed["Instances"].as_array().into_iter().flatten() {
-                output::print(&state(instance));
-            }
-            if self.wait { self.wait(&client, &path).await } else { Ok(()) }
-        })
+        let method = if self.undo { Method::DELETE } else { Method::PUT };
+        let query = Query::new().with_some("reason", self.reason.as_deref());
+        let changed = client.request(method, &path, &query, "").await;
+        let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
+        for instance in changed["Instances"].as_array().into_iter().flatten() {
+            output::print(&state(instance));
+        }
+        if self.wait { self.wait(&client, &path).await } else { Ok(()) }
     }
 
     /// Prints what still uses the instances whenever that changes, until nothing does.

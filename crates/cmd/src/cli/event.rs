@@ -1,6 +1,6 @@
 //! `rutter event`.
 
-use super::client::{self, Query, path};
+use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::{ClientFlags, ServerFlags};
 use super::output;
@@ -36,7 +36,7 @@ pub struct Event {
 
 impl Event {
     /// Fires the event and prints its id.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         self.check()?;
         let payload = match self.payload.as_slice() {
             [] => String::new(),
@@ -49,14 +49,12 @@ impl Event {
             .with_some("service", self.service.as_deref())
             .with_some("tag", self.tag.as_deref())
             .with_some("dc", self.server.datacenter.as_deref());
-        client::run(async {
-            client.node_name().await?;
-            let fired = client.put(&path("/v1/event/fire/", &self.name), &query, payload).await;
-            let fired = fired.and_then(|response| response.json());
-            let event = fired.map_err(|error| format!("Error firing event: {error}"))?;
-            output::print(&format!("Event ID: {}", output::cell(&event["ID"])));
-            Ok(())
-        })
+        client.node_name().await?;
+        let fired = client.put(&path("/v1/event/fire/", &self.name), &query, payload).await;
+        let fired = fired.and_then(|response| response.json());
+        let event = fired.map_err(|error| format!("Error firing event: {error}"))?;
+        output::print(&format!("Event ID: {}", output::cell(&event["ID"])));
+        Ok(())
     }
 
     fn check(&self) -> Result<(), String> {

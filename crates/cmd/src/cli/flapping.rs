@@ -1,6 +1,6 @@
 //! `rutter flapping`: lists the instances that are withheld because they flap, or releases some.
 
-use super::client::{self, Client, Query, path};
+use super::client::{Client, Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, cell};
@@ -28,14 +28,12 @@ pub struct Flapping {
 
 impl Flapping {
     /// Lists or releases.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            match &self.release {
-                Some(name) => release(&client, name).await,
-                None => list(&client).await,
-            }
-        })
+        match &self.release {
+            Some(name) => release(&client, name).await,
+            None => list(&client).await,
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter force-leave`.
 
-use super::client::{self, Query, path};
+use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use clap::Args;
@@ -26,16 +26,14 @@ pub struct ForceLeave {
 
 impl ForceLeave {
     /// Sends the request; prints nothing on success.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let [node] = self.nodes.as_slice() else {
             return Err("A single node name must be specified to force leave.".into());
         };
         let client = self.client.client()?;
         let query = Query::new().with_flag("prune", self.prune).with_flag("wan", self.wan);
-        client::run(async {
-            let left = client.put(&path("/v1/agent/force-leave/", node), &query, "").await;
-            left.map_err(|error| format!("Error force leaving: {error}"))?;
-            Ok(())
-        })
+        let left = client.put(&path("/v1/agent/force-leave/", node), &query, "").await;
+        left.map_err(|error| format!("Error force leaving: {error}"))?;
+        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! `rutter haproxy`: the state and the configuration of a HAProxy that the agent controls.
 
-use super::client::{self, Client, Query, path};
+use super::client::{Client, Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell};
@@ -54,13 +54,13 @@ struct Sink {
 
 impl Haproxy {
     /// Prints a page of the sink.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
             Command::Render(Render { sink }) => {
-                output::print(sink.page("_haproxy_getrender")?.trim_end());
+                output::print(sink.page("_haproxy_getrender").await?.trim_end());
             }
             Command::Status(Status { format, sink }) => {
-                let text = sink.page("status")?;
+                let text = sink.page("status").await?;
                 let found: Value = serde_json::from_str(&text)
                     .map_err(|error| format!("The agent's response is no JSON: {error}"))?;
                 format.print(&found, || describe(&found))?;
@@ -71,17 +71,15 @@ impl Haproxy {
 }
 
 impl Sink {
-    fn page(&self, page: &str) -> Result<String, Failure> {
+    async fn page(&self, page: &str) -> Result<String, Failure> {
         let client = self.client.client()?;
-        client::run(async {
-            let name = match &self.name {
-                Some(name) => name.clone(),
-                None => only_sink(&client).await?,
-            };
-            let path = path("/v1/rutter/sinks/haproxy/", &format!("{name}/{page}"));
-            let page = client.get(&path, &Query::new()).await.map_err(status::reason)?;
-            Ok(String::from_utf8_lossy(&page.body).into_owned())
-        })
+        let name = match &self.name {
+            Some(name) => name.clone(),
+            None => only_sink(&client).await?,
+        };
+        let path = path("/v1/rutter/sinks/haproxy/", &format!("{name}/{page}"));
+        let page = client.get(&path, &Query::new()).await.map_err(status::reason)?;
+        Ok(String::from_utf8_lossy(&page.body).into_owned())
     }
 }
 

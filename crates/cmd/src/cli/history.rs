@@ -4,7 +4,7 @@
 
 mod text;
 
-use super::client::{self, Query, path};
+use super::client::{Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
 use super::output::Format;
@@ -110,25 +110,25 @@ pub fn when(text: &str) -> Result<At, String> {
 
 impl History {
     /// Prints the changes.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let query = self.common.query(self.since, self.until).with("limit", self.limit);
-        self.common.show("history", &query, text::history).map(drop)
+        self.common.show("history", &query, text::history).await.map(drop)
     }
 }
 
 impl Diff {
     /// Prints the rows that differ.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let query = self.common.query(Some(self.since), self.until);
-        let rows = self.common.show("diff", &query, text::diff)?;
+        let rows = self.common.show("diff", &query, text::diff).await?;
         if self.exit_code && rows > 0 { Err(Failure::silent(DIFFERS)) } else { Ok(()) }
     }
 }
 
 impl Blame {
     /// Prints the rows with their authors.
-    pub fn run(self) -> Outcome {
-        match self.common.show("blame", &self.common.query(None, self.at), text::blame)? {
+    pub async fn run(self) -> Outcome {
+        match self.common.show("blame", &self.common.query(None, self.at), text::blame).await? {
             0 => Err(Failure::silent(status::HAS_COMPLAINTS)),
             _ => Ok(()),
         }
@@ -149,7 +149,7 @@ impl Common {
     }
 
     /// Prints the response of an endpoint, and returns the number of its rows.
-    fn show(
+    async fn show(
         &self,
         endpoint: &str,
         query: &Query,
@@ -158,11 +158,9 @@ impl Common {
         let client = self.client.client()?;
         let path =
             path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
-        let found = client::run(async {
-            let found = client.get_json(&path, query).await;
-            Ok(found
-                .map_err(|why| format!("Error reading the history: {}", status::reason(why)))?)
-        })?;
+        let found = client.get_json(&path, query).await;
+        let found =
+            found.map_err(|why| format!("Error reading the history: {}", status::reason(why)))?;
         self.format.print(&found, || text(&found, &TimeZone::system()).trim_end().to_owned())?;
         Ok(text::items(&found["Rows"]).len())
     }

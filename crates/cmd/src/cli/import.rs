@@ -23,9 +23,9 @@ enum Command {
 
 impl Import {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Consul(command) => command.run(),
+            Command::Consul(command) => command.run().await,
             Command::MesosDnsConfig(command) => command.run(),
         }
     }

@@ -1,6 +1,6 @@
 //! `rutter info`.
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format};
@@ -20,13 +20,11 @@ pub struct Info {
 
 impl Info {
     /// Prints the statistics in groups, sorted.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let agent = client.get_json("/v1/agent/self", &Query::new()).await;
-            let agent = agent.map_err(|error| format!("Error querying agent: {error}"))?;
-            self.format.print(&agent["Stats"], || groups(&agent["Stats"]))
-        })
+        let agent = client.get_json("/v1/agent/self", &Query::new()).await;
+        let agent = agent.map_err(|error| format!("Error querying agent: {error}"))?;
+        self.format.print(&agent["Stats"], || groups(&agent["Stats"]))
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter join`.
 
-use super::client::{self, Query, path};
+use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
@@ -24,7 +24,7 @@ pub struct Join {
 
 impl Join {
     /// Tries every address; succeeds if at least one member was joined.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         if self.addresses.is_empty() {
             return Err("At least one address to join must be specified.".into());
         }
@@ -33,21 +33,19 @@ impl Join {
             true => Query::new().with("wan", "1"),
             false => Query::new(),
         };
-        client::run(async {
-            let mut joined = 0;
-            for address in &self.addresses {
-                match client.put(&path("/v1/agent/join/", address), &query, "").await {
-                    Ok(_) => joined += 1,
-                    Err(error) => {
-                        output::eprint(&format!("Error joining address '{address}': {error}"));
-                    }
+        let mut joined = 0;
+        for address in &self.addresses {
+            match client.put(&path("/v1/agent/join/", address), &query, "").await {
+                Ok(_) => joined += 1,
+                Err(error) => {
+                    output::eprint(&format!("Error joining address '{address}': {error}"));
                 }
             }
-            if joined == 0 {
-                return Err("Failed to join any nodes.".into());
-            }
-            output::print(&format!("Successfully joined cluster by contacting {joined} nodes."));
-            Ok(())
-        })
+        }
+        if joined == 0 {
+            return Err("Failed to join any nodes.".into());
+        }
+        output::print(&format!("Successfully joined cluster by contacting {joined} nodes."));
+        Ok(())
     }
 }

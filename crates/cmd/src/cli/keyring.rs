@@ -2,7 +2,7 @@
 //!
 //! Source: Consul, `command/keyring`, whose output this is.
 
-use super::client::{self, Client, ClientError, Query};
+use super::client::{Client, ClientError, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, cell, escaped};
@@ -52,7 +52,7 @@ pub struct Keyring {
 
 impl Keyring {
     /// Makes the one request that the flags select.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let changes = [
             (Method::POST, &self.install, "Installing new gossip encryption key"),
             (Method::PUT, &self.primary, "Changing primary gossip encryption key"),
@@ -78,16 +78,14 @@ impl Keyring {
             );
         }
         let (client, query) = (self.client.client()?, Query::new().with_timeout(TIMEOUT));
-        client::run(async {
-            let done = match changes.pop() {
-                Some((method, key, announcement)) => {
-                    output::print(&format!("==> {announcement}..."));
-                    change(&client, method, key, &query).await
-                }
-                None => self.print_keys(&client, query).await,
-            };
-            Ok(done.map_err(|error| format!("error: {error}"))?)
-        })
+        let done = match changes.pop() {
+            Some((method, key, announcement)) => {
+                output::print(&format!("==> {announcement}..."));
+                change(&client, method, key, &query).await
+            }
+            None => self.print_keys(&client, query).await,
+        };
+        Ok(done.map_err(|error| format!("error: {error}"))?)
     }
 
     async fn print_keys(&self, client: &Client, query: Query) -> Result<(), ClientError> {

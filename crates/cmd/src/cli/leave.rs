@@ -1,6 +1,6 @@
 //! `rutter leave`.
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
@@ -16,13 +16,11 @@ pub struct Leave {
 
 impl Leave {
     /// Sends the request and confirms it.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let left = client.put("/v1/agent/leave", &Query::new(), "").await;
-            left.map_err(|error| format!("Error leaving: {error}"))?;
-            output::print("Graceful leave complete");
-            Ok(())
-        })
+        let left = client.put("/v1/agent/leave", &Query::new(), "").await;
+        left.map_err(|error| format!("Error leaving: {error}"))?;
+        output::print("Graceful leave complete");
+        Ok(())
     }
 }

@@ -1,7 +1,6 @@
 //! `rutter login` and `rutter logout`: get a token in exchange for the proof of another system, and delete it.
 
 use super::acl::required;
-use super::client;
 use super::failure::Outcome;
 use super::flags::{ClientFlags, ServerFlags};
 use super::{kv, output};
@@ -42,7 +41,7 @@ pub struct Login {
 
 impl Login {
     /// Logs in and writes the secret to its file.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let method = required(&self.method, "method")?;
         let sink = required(&self.token_sink_file, "token-sink-file")?;
         let body =
@@ -54,12 +53,10 @@ impl Login {
         };
         // Before the login, so that no token is created that cannot be stored.
         let sink = Sink::create(Path::new(sink)).map_err(unwritten)?;
-        let token = client::run(async {
-            let query = self.server.write();
-            let response = client.request(Method::POST, "/v1/acl/login", &query, body.to_string());
-            let token = response.await.and_then(|response| response.json());
-            Ok(token.map_err(|error| format!("Error logging in: {error}"))?)
-        })?;
+        let query = self.server.write();
+        let response = client.request(Method::POST, "/v1/acl/login", &query, body.to_string());
+        let token = response.await.and_then(|response| response.json());
+        let token = token.map_err(|error| format!("Error logging in: {error}"))?;
         let secret =
             token["SecretID"].as_str().ok_or("Error logging in: the response has no token")?;
         Ok(sink.finish(secret).map_err(unwritten)?)
@@ -123,12 +120,10 @@ pub struct Logout {
 
 impl Logout {
     /// Deletes the token that the command is run with.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let (client, query) = (self.client.client()?, self.server.write());
-        client::run(async {
-            let deleted = client.request(Method::POST, "/v1/acl/logout", &query, "").await;
-            deleted.map_err(|error| format!("Error destroying token: {error}"))?;
-            Ok(())
-        })
+        let deleted = client.request(Method::POST, "/v1/acl/logout", &query, "").await;
+        deleted.map_err(|error| format!("Error destroying token: {error}"))?;
+        Ok(())
     }
 }

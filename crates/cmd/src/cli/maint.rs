@@ -1,6 +1,6 @@
 //! `rutter maint`.
 
-use super::client::{self, Client, Query, path};
+use super::client::{Client, Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, cell};
@@ -41,7 +41,7 @@ pub struct Maint {
 
 impl Maint {
     /// Enables, disables or lists maintenance.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         if self.enable && self.disable {
             return Err("Only one of -enable or -disable may be provided".into());
         }
@@ -52,13 +52,11 @@ impl Maint {
             return Err("Service requires either -enable or -disable".into());
         }
         let client = self.client.client()?;
-        client::run(async {
-            let node = client.node_name().await?;
-            match self.enable || self.disable {
-                true => self.change(&client).await,
-                false => list(&client, &node).await,
-            }
-        })
+        let node = client.node_name().await?;
+        match self.enable || self.disable {
+            true => self.change(&client).await,
+            false => list(&client, &node).await,
+        }
     }
 
     async fn change(&self, client: &Client) -> Outcome {

@@ -1,6 +1,6 @@
 //! `rutter members`.
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell};
@@ -43,7 +43,7 @@ pub struct Members {
 
 impl Members {
     /// Prints a table; exits with 2 if no member matches.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let status = Regex::new(&self.status)
             .map_err(|error| format!("Failed to compile status regexp: {error}"))?;
         let client = self.client.client()?;
@@ -52,10 +52,8 @@ impl Members {
             false => Query::new().with("segment", &self.segment),
         };
         let query = query.with_some("filter", self.filter.as_deref());
-        let found = client::run(async {
-            let members = client.get_json("/v1/agent/members", &query).await;
-            Ok(members.map_err(|error| format!("Error retrieving members: {error}"))?)
-        })?;
+        let members = client.get_json("/v1/agent/members", &query).await;
+        let found = members.map_err(|error| format!("Error retrieving members: {error}"))?;
         let Value::Array(mut members) = found else {
             return Err("Error retrieving members: the response is not a list".into());
         };

@@ -1,7 +1,7 @@
 //! `rutter monitor`.
 
 use super::child::Shutdown;
-use super::client::{self, Client, ClientError, Query};
+use super::client::{Client, ClientError, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
@@ -29,15 +29,13 @@ pub struct Monitor {
 
 impl Monitor {
     /// Prints lines until a signal or the end of the agent.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let mut shutdown = Shutdown::listen()?;
-            tokio::select! {
-                done = self.follow(&client) => done,
-                _ = shutdown.next() => Ok(()),
-            }
-        })
+        let mut shutdown = Shutdown::listen()?;
+        tokio::select! {
+            done = self.follow(&client) => done,
+            _ = shutdown.next() => Ok(()),
+        }
     }
 
     async fn follow(&self, client: &Client) -> Outcome {

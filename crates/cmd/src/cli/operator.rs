@@ -36,14 +36,14 @@ enum Command {
 
 impl Operator {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::AllowJoin(command) => command.run(),
-            Command::Autopilot(command) => command.run(),
-            Command::Health(command) => command.run(),
-            Command::History(command) => command.run(),
-            Command::Raft(command) => command.run(),
-            Command::Secure(command) => command.run(),
+            Command::AllowJoin(command) => command.run().await,
+            Command::Autopilot(command) => command.run().await,
+            Command::Health(command) => command.run().await,
+            Command::History(command) => command.run().await,
+            Command::Raft(command) => command.run().await,
+            Command::Secure(command) => command.run().await,
         }
     }
 }

@@ -7,7 +7,7 @@ mod registry;
 mod task;
 
 use super::failure::{Failure, Outcome};
-use super::{client, output, status};
+use super::{output, status};
 use crate::signals;
 use clap::Args;
 use metadata::Metadata;
@@ -89,31 +89,28 @@ impl Progress {
 
 impl RegisterEcsTask {
     /// Runs until SIGTERM or SIGINT, or until the server rejects the task.
-    pub fn run(self) -> Outcome {
-        client::run(async {
-            let mut signals = signals::Stop::listen().map_err(|error| error.to_string())?;
-            let (metadata, registry) =
-                (Metadata::of_environment()?, Registry::new(self.server.clone()));
-            let mut progress = Progress::default();
-            let ended = tokio::select! {
-                failure = self.report(&metadata, &registry, &mut progress) => Err(failure),
-                _ = signals.next() => Ok(()),
-            };
-            let deregistered = timeout(DEREGISTER_LIMIT, async {
-                while let Err(error) = deregister(&registry, &mut progress).await {
-                    if !error.is_temporary {
-                        return Err(error.text.into());
-                    }
-                    progress.print(error.text);
-                    sleep(RETRY).await;
+    pub async fn run(self) -> Outcome {
+        let mut signals = signals::Stop::listen().map_err(|error| error.to_string())?;
+        let (metadata, registry) =
+            (Metadata::of_environment()?, Registry::new(self.server.clone()));
+        let mut progress = Progress::default();
+        let ended = tokio::select! {
+            failure = self.report(&metadata, &registry, &mut progress) => Err(failure),
+            _ = signals.next() => Ok(()),
+        };
+        let deregistered = timeout(DEREGISTER_LIMIT, async {
+            while let Err(error) = deregister(&registry, &mut progress).await {
+                if !error.is_temporary {
+                    return Err(error.text.into());
                 }
-                Ok(())
-            });
-            let late = |_| {
-                Err("The task is still registered; deregister it when the server is back".into())
-            };
-            ended.and(deregistered.await.unwrap_or_else(late))
-        })
+                progress.print(error.text);
+                sleep(RETRY).await;
+            }
+            Ok(())
+        });
+        let late =
+            |_| Err("The task is still registered; deregister it when the server is back".into());
+        ended.and(deregistered.await.unwrap_or_else(late))
     }
 
     /// Reports the task again and again. Returns only with an error that does not end by itself.

@@ -1,6 +1,6 @@
 //! `rutter reload`.
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
@@ -20,13 +20,11 @@ pub struct Reload {
 
 impl Reload {
     /// Sends the request and confirms it.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let reloaded = client.put("/v1/agent/reload", &Query::new(), "").await;
-            reloaded.map_err(|error| format!("Error reloading: {error}"))?;
-            output::print("Configuration reload triggered");
-            Ok(())
-        })
+        let reloaded = client.put("/v1/agent/reload", &Query::new(), "").await;
+        reloaded.map_err(|error| format!("Error reloading: {error}"))?;
+        output::print("Configuration reload triggered");
+        Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! `rutter rtt`.
 
-use super::client::{self, Client, Query};
+use super::client::{Client, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
@@ -24,38 +24,34 @@ pub struct Rtt {
 
 impl Rtt {
     /// Prints the estimate.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let (first, second) = match self.nodes.as_slice() {
             [first] => (first, None),
             [first, second] => (first, Some(second.clone())),
             _ => return Err("One or two node names must be specified".into()),
         };
         let client = self.client.client()?;
-        client::run(async {
-            let second = &match second {
-                Some(second) => second,
-                None => self.own_name(&client).await?,
-            };
-            if self.wan && !(first.contains('.') && second.contains('.')) {
-                return Err(
-                    "Node names must be specified as <node name>.<datacenter> with -wan".into()
-                );
-            }
-            let all = self.coordinates(&client).await?;
-            let of = |node: &str| -> Vec<_> {
-                all.iter().filter(|row| Folded::same(row.node.as_str(), node)).collect()
-            };
-            let (one, other) = (of(first), of(second));
-            let rtt = NodeCoordinate::distance(&one, &other).ok_or_else(|| {
-                let node = if one.is_empty() { first } else { second };
-                format!("Could not find a coordinate for node {}", lang::quote(node))
-            })?;
-            let (ms, network) = (rtt.as_secs_f64() * 1000.0, if self.wan { "WAN" } else { "LAN" });
-            output::print(&format!(
-                "Estimated {first} <-> {second} rtt: {ms:.3} ms (using {network} coordinates)"
-            ));
-            Ok(())
-        })
+        let second = &match second {
+            Some(second) => second,
+            None => self.own_name(&client).await?,
+        };
+        if self.wan && !(first.contains('.') && second.contains('.')) {
+            return Err("Node names must be specified as <node name>.<datacenter> with -wan".into());
+        }
+        let all = self.coordinates(&client).await?;
+        let of = |node: &str| -> Vec<_> {
+            all.iter().filter(|row| Folded::same(row.node.as_str(), node)).collect()
+        };
+        let (one, other) = (of(first), of(second));
+        let rtt = NodeCoordinate::distance(&one, &other).ok_or_else(|| {
+            let node = if one.is_empty() { first } else { second };
+            format!("Could not find a coordinate for node {}", lang::quote(node))
+        })?;
+        let (ms, network) = (rtt.as_secs_f64() * 1000.0, if self.wan { "WAN" } else { "LAN" });
+        output::print(&format!(
+            "Estimated {first} <-> {second} rtt: {ms:.3} ms (using {network} coordinates)"
+        ));
+        Ok(())
     }
 
     async fn own_name(&self, client: &Client) -> Result<String, String> {

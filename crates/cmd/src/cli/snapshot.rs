@@ -1,6 +1,6 @@
 //! `rutter snapshot`: saves, inspects and restores backups of the catalog.
 
-use super::client::{self, Client, ClientError, Query};
+use super::client::{Client, ClientError, Query};
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
 use super::output::{self, Format};
@@ -89,11 +89,11 @@ struct Inspect {
 
 impl Snapshot {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
             Command::Inspect(command) => command.run(),
-            Command::Restore(command) => command.run(),
-            Command::Save(command) => client::run(command.run()),
+            Command::Restore(command) => command.run().await,
+            Command::Save(command) => command.run().await,
         }
     }
 }
@@ -158,16 +158,14 @@ impl Save {
 }
 
 impl Restore {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let archive = std::fs::read(&self.file).map_err(|error| unopened(&self.file, &error))?;
         let query = self.server.write().with_flag("force", self.force).with_timeout(TIMEOUT);
-        client::run(async {
-            let restored = client.put(PATH, &query, archive).await;
-            restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
-            output::print("Restored snapshot");
-            Ok(())
-        })
+        let restored = client.put(PATH, &query, archive).await;
+        restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
+        output::print("Restored snapshot");
+        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter sources`: lists the sources that import services into the catalog, and their errors.
 
-use super::client::{self, Query};
+use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell};
@@ -25,12 +25,10 @@ pub struct Sources {
 
 impl Sources {
     /// Prints a table, followed by the errors.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        let found = client::run(async {
-            let found = client.get_json("/v1/rutter/sources", &Query::new()).await;
-            Ok(found.map_err(|why| format!("Error listing sources: {why}"))?)
-        })?;
+        let found = client.get_json("/v1/rutter/sources", &Query::new()).await;
+        let found = found.map_err(|why| format!("Error listing sources: {why}"))?;
         let sources = found.as_array().map(Vec::as_slice).unwrap_or_default();
         self.format.print(&found, || table(sources))?;
         status::outcome(sources)

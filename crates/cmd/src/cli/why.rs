@@ -4,7 +4,7 @@
 
 mod explanation;
 
-use super::client::{self, path};
+use super::client::path;
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
 use super::output::{self, Format};
@@ -69,7 +69,7 @@ const NOTHING_SERVED: u8 = 2;
 
 impl Why {
     /// Prints the explanation; exits with 2 if no instance is returned.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let [name] = self.arguments.as_slice() else {
             return Err(
                 "This command takes one name: a service, SERVICE@NODE, a node, or a DNS name"
@@ -93,23 +93,19 @@ impl Why {
             .with_some("from", self.from.as_deref())
             .with_some("type", self.qtype.as_deref())
             .with_some("edns", edns.as_deref());
-        client::run(async {
-            let found = client.get_json(&path("/v1/rutter/why/", name), &query).await;
-            let found =
-                found.map_err(|error| format!("Error querying the explanation: {error}"))?;
-            match self.format {
-                Format::Json => output::print_json(&found, "    ")?,
-                Format::Pretty => {
-                    let now = jiff::Timestamp::now();
-                    let (colours, url) = (Colours::of_stdout(), client.url());
-                    let text =
-                        explanation::Explanation { response: &found, colours, now, url: &url };
-                    // Not escaped again: it contains colour codes, and its texts are escaped already.
-                    output::print_bytes(text.to_string().trim_end().as_bytes());
-                }
+        let found = client.get_json(&path("/v1/rutter/why/", name), &query).await;
+        let found = found.map_err(|error| format!("Error querying the explanation: {error}"))?;
+        match self.format {
+            Format::Json => output::print_json(&found, "    ")?,
+            Format::Pretty => {
+                let now = jiff::Timestamp::now();
+                let (colours, url) = (Colours::of_stdout(), client.url());
+                let text = explanation::Explanation { response: &found, colours, now, url: &url };
+                // Not escaped again: it contains colour codes, and its texts are escaped already.
+                output::print_bytes(text.to_string().trim_end().as_bytes());
             }
-            if is_served(&found) { Ok(()) } else { Err(Failure::silent(NOTHING_SERVED)) }
-        })
+        }
+        if is_served(&found) { Ok(()) } else { Err(Failure::silent(NOTHING_SERVED)) }
     }
 }
 

@@ -1,7 +1,6 @@
 //! `rutter catalog datacenters`.
 
 use super::no_arguments;
-use crate::cli::client;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output::{self, Format};
@@ -26,19 +25,17 @@ pub struct ListDatacenters {
 
 impl ListDatacenters {
     /// Prints one datacenter per line.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         no_arguments(&self.arguments)?;
         let client = self.client.client()?;
-        client::run(async {
-            let found = client.get_json("/v1/catalog/datacenters", &self.server.query()).await;
-            let found = found.map_err(|error| format!("Error listing datacenters: {error}"))?;
-            if self.format == Format::Json {
-                return output::print_json(&found, "    ");
-            }
-            for name in found.as_array().into_iter().flatten() {
-                output::print(&output::cell(name));
-            }
-            Ok(())
-        })
+        let found = client.get_json("/v1/catalog/datacenters", &self.server.query()).await;
+        let found = found.map_err(|error| format!("Error listing datacenters: {error}"))?;
+        if self.format == Format::Json {
+            return output::print_json(&found, "    ");
+        }
+        for name in found.as_array().into_iter().flatten() {
+            output::print(&output::cell(name));
+        }
+        Ok(())
     }
 }

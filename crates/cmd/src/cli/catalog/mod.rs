@@ -26,11 +26,11 @@ enum Command {
 
 impl Catalog {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Datacenters(command) => command.run(),
-            Command::Nodes(command) => command.run(),
-            Command::Services(command) => command.run(),
+            Command::Datacenters(command) => command.run().await,
+            Command::Nodes(command) => command.run().await,
+            Command::Services(command) => command.run().await,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `rutter catalog nodes`.
 
 use super::{meta, no_arguments};
-use crate::cli::client::{self, path};
+use crate::cli::client::path;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output::{self, Format, cell};
@@ -43,7 +43,7 @@ pub struct ListNodes {
 
 impl ListNodes {
     /// Prints a table. If nothing matches, prints a note on stderr and still succeeds.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         no_arguments(&self.arguments)?;
         let client = self.client.client()?;
         let mut query = self
@@ -59,19 +59,17 @@ impl ListNodes {
             Some(service) => (path("/v1/catalog/service/", service), "nodes for service"),
             None => ("/v1/catalog/nodes".to_owned(), "nodes"),
         };
-        client::run(async {
-            let found = client.get_json(&path, &query).await;
-            let found = found.map_err(|error| format!("Error listing {what}: {error}"))?;
-            if self.format == Format::Json {
-                return output::print_json(&found, "    ");
-            }
-            let rows = found.as_array().map(Vec::as_slice).unwrap_or_default();
-            match rows {
-                [] => output::eprint("No nodes match the given query - try expanding your search."),
-                rows => output::print(&table(rows, self.detailed)),
-            }
-            Ok(())
-        })
+        let found = client.get_json(&path, &query).await;
+        let found = found.map_err(|error| format!("Error listing {what}: {error}"))?;
+        if self.format == Format::Json {
+            return output::print_json(&found, "    ");
+        }
+        let rows = found.as_array().map(Vec::as_slice).unwrap_or_default();
+        match rows {
+            [] => output::eprint("No nodes match the given query - try expanding your search."),
+            rows => output::print(&table(rows, self.detailed)),
+        }
+        Ok(())
     }
 }
 

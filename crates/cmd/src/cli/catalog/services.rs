@@ -1,7 +1,7 @@
 //! `rutter catalog services`.
 
 use super::{meta, no_arguments};
-use crate::cli::client::{self, Client, ClientError, Query, path};
+use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output::{self, Format, cell};
@@ -41,32 +41,30 @@ type Services = BTreeMap<String, Vec<String>>;
 
 impl ListServices {
     /// Prints one service per line. If there is none, prints a note on stderr and still succeeds.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         no_arguments(&self.arguments)?;
         let client = self.client.client()?;
         let mut query = self.server.query();
         for pair in meta(&self.node_meta) {
             query.add_some("node-meta", Some(&pair));
         }
-        client::run(async {
-            let found = match self.node.as_deref().filter(|node| !node.is_empty()) {
-                Some(node) => services_of_node(&client, node, &query)
-                    .await
-                    .map_err(|error| format!("Error listing services for node: {error}"))?,
-                None => all_services(&client, &query)
-                    .await
-                    .map_err(|error| format!("Error listing services: {error}"))?,
-            };
-            if self.format == Format::Json {
-                return output::print_json(&json!(found), "    ");
-            }
-            if found.is_empty() {
-                output::eprint("No services match the given query - try expanding your search.");
-                return Ok(());
-            }
-            output::print(&format_services(found, self.tags));
-            Ok(())
-        })
+        let found = match self.node.as_deref().filter(|node| !node.is_empty()) {
+            Some(node) => services_of_node(&client, node, &query)
+                .await
+                .map_err(|error| format!("Error listing services for node: {error}"))?,
+            None => all_services(&client, &query)
+                .await
+                .map_err(|error| format!("Error listing services: {error}"))?,
+        };
+        if self.format == Format::Json {
+            return output::print_json(&json!(found), "    ");
+        }
+        if found.is_empty() {
+            output::eprint("No services match the given query - try expanding your search.");
+            return Ok(());
+        }
+        output::print(&format_services(found, self.tags));
+        Ok(())
     }
 }
 

@@ -27,7 +27,6 @@ mod store;
 mod system;
 mod write;
 
-use crate::cli::client;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::output::{self, Format};
@@ -109,11 +108,11 @@ pub struct Consul {
 
 impl Consul {
     /// Carries out the step that the flags select.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         self.check_flags().map_err(unchanged)?;
         let rutter = System::new("rutter", self.client.client()?, None, Vec::new());
         if self.forget {
-            let existed = client::run(async { store::forget(&rutter).await.map_err(unchanged) })?;
+            let existed = store::forget(&rutter).await.map_err(unchanged)?;
             output::print(if existed {
                 "The import is forgotten; its data stays"
             } else {
@@ -143,14 +142,12 @@ impl Consul {
             force: self.force,
             format: self.format,
         };
-        client::run(async {
-            match self {
-                Consul { follow: true, .. } => steps.follow().await,
-                Consul { compare: true, .. } => steps.compare().await,
-                Consul { switch: true, .. } => steps.switch().await,
-                _ => steps.copy().await,
-            }
-        })
+        match self {
+            Consul { follow: true, .. } => steps.follow().await,
+            Consul { compare: true, .. } => steps.compare().await,
+            Consul { switch: true, .. } => steps.switch().await,
+            _ => steps.copy().await,
+        }
     }
 
     fn check_flags(&self) -> Result<(), String> {

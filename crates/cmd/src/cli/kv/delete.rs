@@ -1,7 +1,7 @@
 //! `rutter kv delete`.
 
 use super::one_argument;
-use crate::cli::client::{self, path};
+use crate::cli::client::path;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output;
@@ -36,36 +36,34 @@ pub struct Delete {
 
 impl Delete {
     /// Deletes the key or keys and confirms it.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let key = one_argument(&self.arguments)?;
         self.check(&key)?;
         let query = self.server.write().with_flag("recurse", self.recurse);
         let query = if self.cas { query.with("cas", self.modify_index) } else { query };
         let client = self.client.client()?;
-        client::run(async {
-            let done =
-                client.request(Method::DELETE, &path("/v1/kv/", &key), &query, Bytes::new()).await;
-            match done {
-                Err(error) if self.recurse => {
-                    Err(format!("Error! Did not delete prefix {key}: {error}").into())
-                }
-                Err(error) if self.cas => {
-                    Err(format!("Error! Did not delete key {key}: {error}").into())
-                }
-                Err(error) => Err(format!("Error deleting key {key}: {error}").into()),
-                Ok(response) if self.cas && !response.is_true() => {
-                    Err(format!("Error! Did not delete key {key}: CAS failed").into())
-                }
-                Ok(_) if self.recurse => {
-                    output::print(&format!("Success! Deleted keys with prefix: {key}"));
-                    Ok(())
-                }
-                Ok(_) => {
-                    output::print(&format!("Success! Deleted key: {key}"));
-                    Ok(())
-                }
+        let done =
+            client.request(Method::DELETE, &path("/v1/kv/", &key), &query, Bytes::new()).await;
+        match done {
+            Err(error) if self.recurse => {
+                Err(format!("Error! Did not delete prefix {key}: {error}").into())
             }
-        })
+            Err(error) if self.cas => {
+                Err(format!("Error! Did not delete key {key}: {error}").into())
+            }
+            Err(error) => Err(format!("Error deleting key {key}: {error}").into()),
+            Ok(response) if self.cas && !response.is_true() => {
+                Err(format!("Error! Did not delete key {key}: CAS failed").into())
+            }
+            Ok(_) if self.recurse => {
+                output::print(&format!("Success! Deleted keys with prefix: {key}"));
+                Ok(())
+            }
+            Ok(_) => {
+                output::print(&format!("Success! Deleted key: {key}"));
+                Ok(())
+            }
+        }
     }
 
     fn check(&self, key: &str) -> Result<(), String> {

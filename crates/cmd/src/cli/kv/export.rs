@@ -2,7 +2,6 @@
 
 use super::one_argument;
 use super::pair::for_each_row;
-use crate::cli::client;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output::escaped_json;
@@ -37,23 +36,21 @@ struct Row {
 
 impl Export {
     /// Prints a JSON array of keys, flags and Base64 values.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let prefix = one_argument(&self.arguments).map_err(|error| format!("Error! {error}"))?;
         let query = self.server.query().with("recurse", "");
         let client = self.client.client()?;
-        client::run(async {
-            let mut out = ArrayWriter::new(BufWriter::new(io::stdout().lock()));
-            let read = for_each_row(&client, &prefix, &query, &mut |row| {
-                let row: Row = serde_json::from_slice(row).map_err(|error| error.to_string())?;
-                out.row(&row).unwrap_or_else(closed);
-                Ok(())
-            })
-            .await;
-            // On an error the array is left unterminated, so that a partial export is not mistaken for a complete one.
-            read.map_err(|error| format!("Error querying Consul agent: {error}"))?;
-            out.end().unwrap_or_else(closed);
+        let mut out = ArrayWriter::new(BufWriter::new(io::stdout().lock()));
+        let read = for_each_row(&client, &prefix, &query, &mut |row| {
+            let row: Row = serde_json::from_slice(row).map_err(|error| error.to_string())?;
+            out.row(&row).unwrap_or_else(closed);
             Ok(())
         })
+        .await;
+        // On an error the array is left unterminated, so that a partial export is not mistaken for a complete one.
+        read.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        out.end().unwrap_or_else(closed);
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::one_argument;
 use super::pair::{Pair, for_each_row};
-use crate::cli::client::{self, Client, ClientError, Query, Response, path};
+use crate::cli::client::{Client, ClientError, Query, Response, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output;
@@ -41,30 +41,28 @@ pub struct Get {
 
 impl Get {
     /// Prints the value or the list; fails if a single key does not exist.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let key = one_argument(&self.arguments)?;
         if key.is_empty() && !self.recurse && !self.keys {
             return Err("Error! Missing KEY argument".into());
         }
         let client = self.client.client()?;
-        client::run(async {
-            if self.keys {
-                return self.print_names(&client, &key).await;
-            }
-            if self.recurse {
-                return self.print_pairs(&client, &key).await;
-            }
-            let found = self.read(&client, &key).await;
-            let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
-            let Some(pair) = found.first() else {
-                return Err(format!("Error! No key exists at: {key}").into());
-            };
-            match self.detailed {
-                true => output::print_bytes(&detailed(pair, self.base64)),
-                false => output::print_bytes(&pair.shown(self.base64)),
-            }
-            Ok(())
-        })
+        if self.keys {
+            return self.print_names(&client, &key).await;
+        }
+        if self.recurse {
+            return self.print_pairs(&client, &key).await;
+        }
+        let found = self.read(&client, &key).await;
+        let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let Some(pair) = found.first() else {
+            return Err(format!("Error! No key exists at: {key}").into());
+        };
+        match self.detailed {
+            true => output::print_bytes(&detailed(pair, self.base64)),
+            false => output::print_bytes(&pair.shown(self.base64)),
+        }
+        Ok(())
     }
 
     async fn read(&self, client: &Client, key: &str) -> Result<Vec<Pair>, ClientError> {

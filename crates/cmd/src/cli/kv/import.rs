@@ -8,7 +8,7 @@ use super::entry::Entry;
 use super::entry_reader::EntryReader;
 use super::progress::Progress;
 use super::strip_leading_slash;
-use crate::cli::client::{self, Client, ClientError, Query, path};
+use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output;
@@ -48,18 +48,16 @@ pub struct Import {
 
 impl Import {
     /// Writes the keys in their order and prints the name of each.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let mut reader = self.open_input().map_err(|error| format!("Error! {error}"))?;
         let client = self.client.client()?;
         reader.check().map_err(|error| format!("Cannot unmarshal data: {error}"))?;
-        client::run(async {
-            let progress = Progress::on_stderr(reader.length());
-            let query = self.server.write();
-            let mut writer = Writer::new(&client, query, progress);
-            let written = self.write(&mut reader, &mut writer).await;
-            writer.progress.clear();
-            written.map_err(|error| format!("{error}\n{}", writer.summary()).into())
-        })
+        let progress = Progress::on_stderr(reader.length());
+        let query = self.server.write();
+        let mut writer = Writer::new(&client, query, progress);
+        let written = self.write(&mut reader, &mut writer).await;
+        writer.progress.clear();
+        written.map_err(|error| format!("{error}\n{}", writer.summary()).into())
     }
 
     fn open_input(&self) -> Result<EntryReader, String> {

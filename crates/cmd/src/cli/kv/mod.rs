@@ -43,13 +43,13 @@ enum Command {
 
 impl Kv {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Delete(command) => command.run(),
-            Command::Export(command) => command.run(),
-            Command::Get(command) => command.run(),
-            Command::Import(command) => command.run(),
-            Command::Put(command) => command.run(),
+            Command::Delete(command) => command.run().await,
+            Command::Export(command) => command.run().await,
+            Command::Get(command) => command.run().await,
+            Command::Import(command) => command.run().await,
+            Command::Put(command) => command.run().await,
         }
     }
 }

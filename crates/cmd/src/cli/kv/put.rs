@@ -1,7 +1,7 @@
 //! `rutter kv put`.
 
 use super::{read_data, strip_leading_slash};
-use crate::cli::client::{self, Query, path};
+use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output;
@@ -47,7 +47,7 @@ pub struct Put {
 
 impl Put {
     /// Writes the key and confirms it.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let (key, value) = self.key_and_value().map_err(|error| format!("Error! {error}"))?;
         if (self.release || self.acquire) && self.session.is_empty() {
             return Err("Error! Missing -session (required with -acquire and -release)".into());
@@ -56,16 +56,12 @@ impl Put {
             return Err("Must specify -modify-index with -cas!".into());
         }
         let client = self.client.client()?;
-        client::run(async {
-            let done = client.put(&path("/v1/kv/", &key), &self.query(), value).await;
-            match done {
-                Err(error) if self.cas => {
-                    Err(format!("Error! Did not write to {key}: {error}").into())
-                }
-                Err(error) => Err(format!("Error! Failed writing data: {error}").into()),
-                Ok(response) => self.report(&key, response.is_true()),
-            }
-        })
+        let done = client.put(&path("/v1/kv/", &key), &self.query(), value).await;
+        match done {
+            Err(error) if self.cas => Err(format!("Error! Did not write to {key}: {error}").into()),
+            Err(error) => Err(format!("Error! Failed writing data: {error}").into()),
+            Ok(response) => self.report(&key, response.is_true()),
+        }
     }
 
     fn key_and_value(&self) -> Result<(String, Vec<u8>), String> {

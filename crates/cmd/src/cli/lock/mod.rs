@@ -11,7 +11,7 @@ mod semaphore;
 mod session;
 
 use super::child::{self, Forwarded, ProcessTree, Shutdown};
-use super::client::{self, Client};
+use super::client::Client;
 use super::failure::{Failure, Outcome};
 use super::flags::{ClientFlags, ServerFlags};
 use super::output;
@@ -102,7 +102,7 @@ enum AnyLock<'c> {
 
 impl Lock {
     /// Acquires the lock, runs the program and releases the lock.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         if self.limit <= 0 {
             return Err("Lock holder limit must be positive".into());
         }
@@ -120,7 +120,7 @@ impl Lock {
         }
         let prefix = normalise(prefix.strip_prefix('/').unwrap_or(prefix));
         let client = self.client.client()?;
-        client::run(self.run_with_session(&client, &prefix, program))
+        self.run_with_session(&client, &prefix, program).await
     }
 
     fn verbose(&self, line: &str) {

@@ -1,6 +1,6 @@
 //! `rutter operator allow-join`.
 
-use crate::cli::client::{self, Query};
+use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::output;
@@ -21,13 +21,11 @@ pub struct AllowJoin {
 
 impl AllowJoin {
     /// Sends the request and confirms it.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let allowed = client.put("/v1/rutter/allow-join", &Query::new(), "").await;
-            allowed.map_err(|error| format!("Error allowing servers to join: {error}"))?;
-            output::print("Other servers may join this one");
-            Ok(())
-        })
+        let allowed = client.put("/v1/rutter/allow-join", &Query::new(), "").await;
+        allowed.map_err(|error| format!("Error allowing servers to join: {error}"))?;
+        output::print("Other servers may join this one");
+        Ok(())
     }
 }

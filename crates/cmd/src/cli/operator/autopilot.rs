@@ -2,7 +2,7 @@
 //!
 //! Source: Consul, `command/operator/autopilot`, whose output this is.
 
-use crate::cli::client::{self, Query};
+use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::go_bool;
@@ -94,44 +94,41 @@ fn duration(text: &str) -> Result<String, String> {
 
 impl Autopilot {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::GetConfig(command) => command.run(),
-            Command::SetConfig(command) => command.run(),
-            Command::State(command) => command.run(),
+            Command::GetConfig(command) => command.run().await,
+            Command::SetConfig(command) => command.run().await,
+            Command::State(command) => command.run().await,
         }
     }
 }
 
 impl GetConfig {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let found = client.get_json(CONFIGURATION, &self.server.query()).await;
-            let found = found
-                .map_err(|error| format!("Error querying Autopilot configuration: {error}"))?;
-            for name in [
-                "CleanupDeadServers",
-                "LastContactThreshold",
-                "MaxTrailingLogs",
-                "MinQuorum",
-                "ServerStabilizationTime",
-                "RedundancyZoneTag",
-                "DisableUpgradeMigration",
-                "UpgradeVersionTag",
-            ] {
-                let value = cell(&found[name]);
-                let value =
-                    if name.ends_with("Tag") { lang::quote(&value).to_string() } else { value };
-                output::print(&format!("{name} = {value}"));
-            }
-            Ok(())
-        })
+        let found = client.get_json(CONFIGURATION, &self.server.query()).await;
+        let found =
+            found.map_err(|error| format!("Error querying Autopilot configuration: {error}"))?;
+        for name in [
+            "CleanupDeadServers",
+            "LastContactThreshold",
+            "MaxTrailingLogs",
+            "MinQuorum",
+            "ServerStabilizationTime",
+            "RedundancyZoneTag",
+            "DisableUpgradeMigration",
+            "UpgradeVersionTag",
+        ] {
+            let value = cell(&found[name]);
+            let value = if name.ends_with("Tag") { lang::quote(&value).to_string() } else { value };
+            output::print(&format!("{name} = {value}"));
+        }
+        Ok(())
     }
 }
 
 impl SetConfig {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let given: [(&str, Value); 8] = [
             ("CleanupDeadServers", self.cleanup_dead_servers.into()),
@@ -143,42 +140,35 @@ impl SetConfig {
             ("DisableUpgradeMigration", self.disable_upgrade_migration.into()),
             ("UpgradeVersionTag", self.upgrade_version_tag.into()),
         ];
-        client::run(async {
-            let found = client
-                .get_json(CONFIGURATION, &self.server.write())
-                .await
-                .map_err(|error| error.to_string());
-            let found = found
-                .and_then(|it| it.as_object().cloned().ok_or_else(|| "it is no object".to_owned()));
-            let mut found = found
-                .map_err(|error| format!("Error querying for Autopilot configuration: {error}"))?;
-            let given = given.into_iter().filter(|(_, value)| !value.is_null());
-            found.extend(given.map(|(name, value)| (name.to_owned(), value)));
-            let body = Value::Object(found);
-            let query: Query = self.server.write().with("cas", &body["ModifyIndex"]);
-            let written = client.put(CONFIGURATION, &query, body.to_string()).await;
-            let written = written
-                .map_err(|error| format!("Error setting Autopilot configuration: {error}"))?;
-            if !written.is_true() {
-                return Err(
-                    "Configuration could not be atomically updated, please try again".into()
-                );
-            }
-            output::print("Configuration updated!");
-            Ok(())
-        })
+        let found = client
+            .get_json(CONFIGURATION, &self.server.write())
+            .await
+            .map_err(|error| error.to_string());
+        let found = found
+            .and_then(|it| it.as_object().cloned().ok_or_else(|| "it is no object".to_owned()));
+        let mut found = found
+            .map_err(|error| format!("Error querying for Autopilot configuration: {error}"))?;
+        let given = given.into_iter().filter(|(_, value)| !value.is_null());
+        found.extend(given.map(|(name, value)| (name.to_owned(), value)));
+        let body = Value::Object(found);
+        let query: Query = self.server.write().with("cas", &body["ModifyIndex"]);
+        let written = client.put(CONFIGURATION, &query, body.to_string()).await;
+        let written =
+            written.map_err(|error| format!("Error setting Autopilot configuration: {error}"))?;
+        if !written.is_true() {
+            return Err("Configuration could not be atomically updated, please try again".into());
+        }
+        output::print("Configuration updated!");
+        Ok(())
     }
 }
 
 impl State {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let found = client.get_json("/v1/operator/autopilot/state", &self.server.query()).await;
-            let found =
-                found.map_err(|error| format!("Error querying Autopilot state: {error}"))?;
-            self.format.print(&found, || pretty(&found))
-        })
+        let found = client.get_json("/v1/operator/autopilot/state", &self.server.query()).await;
+        let found = found.map_err(|error| format!("Error querying Autopilot state: {error}"))?;
+        self.format.print(&found, || pretty(&found))
     }
 }
 

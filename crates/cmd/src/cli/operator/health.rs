@@ -1,6 +1,6 @@
 //! `rutter operator health`.
 
-use crate::cli::client::{self, Query};
+use crate::cli::client::Query;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ClientFlags;
 use crate::cli::output::{self, Format, cell};
@@ -27,18 +27,16 @@ pub struct Health {
 
 impl Health {
     /// Prints the state of the cluster.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        client::run(async {
-            let found = client.get_json("/v1/rutter/health", &Query::new()).await;
-            let found =
-                found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
-            self.format.print(&found, || pretty(&found))?;
-            match list(&found["Findings"]) {
-                [] => Ok(()),
-                _ => Err(Failure::silent(NEEDS_ATTENTION)),
-            }
-        })
+        let found = client.get_json("/v1/rutter/health", &Query::new()).await;
+        let found =
+            found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
+        self.format.print(&found, || pretty(&found))?;
+        match list(&found["Findings"]) {
+            [] => Ok(()),
+            _ => Err(Failure::silent(NEEDS_ATTENTION)),
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter operator history`: shows or changes how much history the cluster keeps.
 
-use crate::cli::client::{self, Query};
+use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::{output, status};
@@ -30,7 +30,7 @@ pub struct History {
 
 impl History {
     /// Prints the limits, after changing those that are given.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let given = [("entries", &self.entries), ("bytes", &self.bytes), ("age", &self.age)];
         let method =
@@ -38,13 +38,11 @@ impl History {
         let query = given
             .iter()
             .fold(Query::new(), |query, (name, it)| query.with_some(name, it.as_deref()));
-        client::run(async {
-            let limits = client.request(method, "/v1/rutter/history-limits", &query, "").await;
-            let limits = limits.and_then(|response| response.json()).map_err(status::reason)?;
-            for name in ["Entries", "Bytes", "Age"] {
-                output::print(&format!("{name} = {}", output::cell(&limits[name])));
-            }
-            Ok(())
-        })
+        let limits = client.request(method, "/v1/rutter/history-limits", &query, "").await;
+        let limits = limits.and_then(|response| response.json()).map_err(status::reason)?;
+        for name in ["Entries", "Bytes", "Age"] {
+            output::print(&format!("{name} = {}", output::cell(&limits[name])));
+        }
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! `rutter operator raft`.
 
 use super::recover::Recover;
-use crate::cli::client::{self, Query};
+use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output::{self, Format, cell};
@@ -80,33 +80,30 @@ pub struct TransferLeader {
 
 impl Raft {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::ListPeers(command) => command.run(),
+            Command::ListPeers(command) => command.run().await,
             Command::Recover(command) => command.run(),
-            Command::RemovePeer(command) => command.run(),
-            Command::TransferLeader(command) => command.run(),
+            Command::RemovePeer(command) => command.run().await,
+            Command::TransferLeader(command) => command.run().await,
         }
     }
 }
 
 impl ListPeers {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let query = self.server.query();
-        client::run(async {
-            let found = client.get_json("/v1/operator/raft/configuration", &query).await.map_err(
-                |error| {
-                    format!("Error getting peers: Failed to retrieve raft configuration: {error}")
-                },
-            )?;
-            self.format.print(&found["Servers"], || table(&found["Servers"]))
-        })
+        let found =
+            client.get_json("/v1/operator/raft/configuration", &query).await.map_err(|error| {
+                format!("Error getting peers: Failed to retrieve raft configuration: {error}")
+            })?;
+        self.format.print(&found["Servers"], || table(&found["Servers"]))
     }
 }
 
 impl RemovePeer {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let (what, given) = match (&*self.address, &*self.id) {
             ("", "") => {
                 let why = "an address or id is required for the peer to remove";
@@ -118,29 +115,25 @@ impl RemovePeer {
         };
         let client = self.client.client()?;
         let query = self.server.write().with(what, given);
-        client::run(async {
-            let path = "/v1/operator/raft/peer";
-            let removed = client.request(Method::DELETE, path, &query, Vec::new()).await;
-            removed.map_err(|error| format!("Error removing peer: {error}"))?;
-            output::print(&format!("Removed peer with {what} {}", lang::quote(given)));
-            Ok(())
-        })
+        let path = "/v1/operator/raft/peer";
+        let removed = client.request(Method::DELETE, path, &query, Vec::new()).await;
+        removed.map_err(|error| format!("Error removing peer: {error}"))?;
+        output::print(&format!("Removed peer with {what} {}", lang::quote(given)));
+        Ok(())
     }
 }
 
 impl TransferLeader {
-    fn run(self) -> Outcome {
+    async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let query: Query = self.server.write().with_some("id", self.id.as_deref());
-        client::run(async {
-            let path = "/v1/operator/raft/transfer-leader";
-            let transferred = client.request(Method::POST, path, &query, Vec::new()).await;
-            // Spelled as in Consul.
-            let failed = "Error transfering leadership: Failed to transfer leadership";
-            transferred.map_err(|error| format!("{failed} {error}"))?;
-            output::print("Success");
-            Ok(())
-        })
+        let path = "/v1/operator/raft/transfer-leader";
+        let transferred = client.request(Method::POST, path, &query, Vec::new()).await;
+        // Spelled as in Consul.
+        let failed = "Error transfering leadership: Failed to transfer leadership";
+        transferred.map_err(|error| format!("{failed} {error}"))?;
+        output::print("Success");
+        Ok(())
     }
 }
 

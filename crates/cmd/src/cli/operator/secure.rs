@@ -2,7 +2,7 @@
 
 mod tokens;
 
-use crate::cli::client::{self, Client, ClientError, Query};
+use crate::cli::client::{Client, ClientError, Query};
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ClientFlags;
 use crate::cli::output;
@@ -94,32 +94,29 @@ fn cause(error: ClientError) -> String {
 
 impl Secure {
     /// Takes the steps that are left.
-    pub fn run(self) -> Outcome {
-        client::run(async {
-            let mut session = tokens::Session::begin(&self.client, &self.token_out).await?;
-            if let Some(directory) = &self.prepare {
-                return prepare(&session.client, directory, self.server).await;
+    pub async fn run(self) -> Outcome {
+        let mut session = tokens::Session::begin(&self.client, &self.token_out).await?;
+        if let Some(directory) = &self.prepare {
+            return prepare(&session.client, directory, self.server).await;
+        }
+        let position = |name: &str| STEPS.iter().position(|(known, _)| *known == name);
+        let last = self.until.as_deref().and_then(position).unwrap_or(STEPS.len());
+        while let Some(name) = next(&session.client).await? {
+            let at = position(&name)
+                .ok_or_else(|| format!("The step {name} is unknown here; use a newer command"))?;
+            if self.dry_run || at > last {
+                let left = STEPS[at..].iter().map(|(name, text)| format!("\n  {name}: {text}"));
+                output::print(&format!("Steps that are left:{}", left.collect::<String>()));
+                return Ok(());
             }
-            let position = |name: &str| STEPS.iter().position(|(known, _)| *known == name);
-            let last = self.until.as_deref().and_then(position).unwrap_or(STEPS.len());
-            while let Some(name) = next(&session.client).await? {
-                let at = position(&name).ok_or_else(|| {
-                    format!("The step {name} is unknown here; use a newer command")
-                })?;
-                if self.dry_run || at > last {
-                    let left = STEPS[at..].iter().map(|(name, text)| format!("\n  {name}: {text}"));
-                    output::print(&format!("Steps that are left:{}", left.collect::<String>()));
-                    return Ok(());
-                }
-                take(&mut session, &name).await.map_err(|why| {
+            take(&mut session, &name).await.map_err(|why| {
                     format!("The step {name} failed:\n{why}\nThe cluster works as before. Run the command again to continue.")
                 })?;
-                output::print(&format!("{name}: {}", STEPS[at].1));
-            }
-            output::print("The cluster has TLS, a gossip key and ACLs.");
-            output::print(&session.advice());
-            Ok(())
-        })
+            output::print(&format!("{name}: {}", STEPS[at].1));
+        }
+        output::print("The cluster has TLS, a gossip key and ACLs.");
+        output::print(&session.advice());
+        Ok(())
     }
 }
 

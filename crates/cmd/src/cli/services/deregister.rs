@@ -1,7 +1,7 @@
 //! `rutter services deregister`.
 
 use super::files;
-use crate::cli::client::{self, Query, path};
+use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output;
@@ -28,7 +28,7 @@ pub struct Deregister {
 
 impl Deregister {
     /// Deregisters the services one by one and prints their ids.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let ids = match (self.files.is_empty(), self.id.is_empty()) {
             (true, true) => {
                 return Err("Service deregistration requires at least one argument or -id.".into());
@@ -43,16 +43,14 @@ impl Deregister {
             }
         };
         let client = self.client.client()?;
-        client::run(async {
-            for id in ids {
-                let path = path("/v1/agent/service/deregister/", &id);
-                let done = client.put(&path, &Query::new(), "").await;
-                done.map_err(|error| {
-                    format!("Error deregistering service {}: {error}", lang::quote(&id))
-                })?;
-                output::print(&format!("Deregistered service: {id}"));
-            }
-            Ok(())
-        })
+        for id in ids {
+            let path = path("/v1/agent/service/deregister/", &id);
+            let done = client.put(&path, &Query::new(), "").await;
+            done.map_err(|error| {
+                format!("Error deregistering service {}: {error}", lang::quote(&id))
+            })?;
+            output::print(&format!("Deregistered service: {id}"));
+        }
+        Ok(())
     }
 }

@@ -24,10 +24,10 @@ enum Command {
 
 impl Services {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Deregister(command) => command.run(),
-            Command::Register(command) => command.run(),
+            Command::Deregister(command) => command.run().await,
+            Command::Register(command) => command.run().await,
         }
     }
 }

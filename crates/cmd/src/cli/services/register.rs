@@ -1,7 +1,7 @@
 //! `rutter services register`.
 
 use super::files;
-use crate::cli::client::{self, Query};
+use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::{ClientFlags, ServerFlags};
 use crate::cli::output;
@@ -53,7 +53,7 @@ pub struct Register {
 
 impl Register {
     /// Registers the services one by one and prints their names.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let from_flags = self.definition()?;
         let services = match (self.files.is_empty(), self.name.is_empty()) {
             (true, true) => {
@@ -70,18 +70,16 @@ impl Register {
             }
         };
         let client = self.client.client()?;
-        client::run(async {
-            for service in services {
-                let name = files::name(&service);
-                let body = Value::Object(service).to_string();
-                let done = client.put("/v1/agent/service/register", &Query::new(), body).await;
-                done.map_err(|error| {
-                    format!("Error registering service {}: {error}", lang::quote(&name))
-                })?;
-                output::print(&format!("Registered service: {name}"));
-            }
-            Ok(())
-        })
+        for service in services {
+            let name = files::name(&service);
+            let body = Value::Object(service).to_string();
+            let done = client.put("/v1/agent/service/register", &Query::new(), body).await;
+            done.map_err(|error| {
+                format!("Error registering service {}: {error}", lang::quote(&name))
+            })?;
+            output::print(&format!("Registered service: {name}"));
+        }
+        Ok(())
     }
 
     /// The service definition that the flags describe.

@@ -8,7 +8,7 @@ mod plan;
 pub use plan::{Follower, Plan, Subject};
 
 use super::child::{self, Forwarded, Shutdown};
-use super::client::{self, Client};
+use super::client::Client;
 use super::failure::Outcome;
 use super::flags::{ClientFlags, ServerFlags};
 use super::output;
@@ -53,17 +53,15 @@ pub struct Watch {
 
 impl Watch {
     /// Prints the result once, or runs the program until it fails.
-    pub fn run(self) -> Outcome {
+    pub async fn run(self) -> Outcome {
         let plan = Plan::of(&self.subject, self.server.datacenter.as_deref(), self.server.stale)?;
         let client = self.client.client()?;
-        client::run(async {
-            let mut shutdown = Shutdown::listen()?;
-            client.node_name().await?;
-            tokio::select! {
-                done = self.follow(&client, plan) => done,
-                _ = shutdown.next() => Ok(()),
-            }
-        })
+        let mut shutdown = Shutdown::listen()?;
+        client.node_name().await?;
+        tokio::select! {
+            done = self.follow(&client, plan) => done,
+            _ = shutdown.next() => Ok(()),
+        }
     }
 
     async fn follow(&self, client: &Client, plan: Plan) -> Outcome {

@@ -2,7 +2,7 @@
 
 use super::client::{self, path};
 use super::failure::Outcome;
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::{kv, output};
 use clap::{Args, Subcommand};
 use hyper::Method;
@@ -51,9 +51,9 @@ struct Condition {
 }
 
 impl Condition {
-    fn query(&self, server: &ServerFlags) -> client::Query {
+    fn query(&self, connection: &ConnectionFlags) -> client::Query {
         let index = self.cas.then(|| self.modify_index.to_string());
-        server.write().with_some("cas", index.as_deref())
+        connection.write().with_some("cas", index.as_deref())
     }
 }
 
@@ -65,9 +65,7 @@ struct Write {
     #[command(flatten)]
     condition: Condition,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// The file, or - for stdin
     #[arg(value_name = "FILE", allow_hyphen_values = true)]
     arguments: Vec<String>,
@@ -82,7 +80,7 @@ impl Write {
             );
         };
         let (entry, name) = load(file)?;
-        let (client, query) = (self.client.client()?, self.condition.query(&self.server));
+        let (client, query) = (self.connection.client()?, self.condition.query(&self.connection));
         let response = client.put("/v1/config", &query, entry.canonical()).await;
         let response =
             response.map_err(|error| format!("Error writing config entry {name}: {error}"))?;
@@ -104,16 +102,14 @@ struct Read {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl Read {
     async fn run(self) -> Outcome {
         let name = format!("{}/{}", required(&self.kind, "kind")?, required(&self.name, "name")?);
-        let client = self.client.client()?;
-        let entry = client.get_json(&path("/v1/config/", &name), &self.server.query()).await;
+        let client = self.connection.client()?;
+        let entry = client.get_json(&path("/v1/config/", &name), &self.connection.query()).await;
         let mut entry =
             entry.map_err(|error| format!("Error reading config entry {name}: {error}"))?;
         // Consul's command does not print it.
@@ -134,15 +130,13 @@ struct List {
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl List {
     async fn run(self) -> Outcome {
-        let (kind, client) = (required(&self.kind, "kind")?, self.client.client()?);
-        let query = self.server.query().with_some("filter", self.filter.as_deref());
+        let (kind, client) = (required(&self.kind, "kind")?, self.connection.client()?);
+        let query = self.connection.query().with_some("filter", self.filter.as_deref());
         let entries =
             client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
                 format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
@@ -172,9 +166,7 @@ struct Delete {
     #[command(flatten)]
     condition: Condition,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl Delete {
@@ -192,7 +184,7 @@ impl Delete {
             (false, 1..) => return Err("Cannot specify -modify-index without -cas".into()),
             _ => {}
         }
-        let (client, query) = (self.client.client()?, self.condition.query(&self.server));
+        let (client, query) = (self.connection.client()?, self.condition.query(&self.connection));
         let path = path("/v1/config/", &name);
         let response = client.request(Method::DELETE, &path, &query, "").await;
         let response =

@@ -2,7 +2,7 @@
 
 use super::client::{Client, Query};
 use super::failure::Outcome;
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ enum Command {
 enum CaCommand {
     /// Print the configuration as JSON
     #[command(after_help = "Examples:\n  $ rutter connect ca get-config")]
-    GetConfig(Agent),
+    GetConfig(ConnectionFlags),
     /// Replace the root by a new one, and keep the configuration
     #[command(after_help = "Examples:\n  $ rutter connect ca rotate")]
     Rotate(Change),
@@ -45,20 +45,12 @@ enum CaCommand {
 }
 
 #[derive(Args)]
-struct Agent {
-    #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
-}
-
-#[derive(Args)]
 struct Change {
     /// Do not let the old root sign the new one; clients then reject new certificates until they have the new root
     #[arg(long)]
     force_without_cross_signing: bool,
     #[command(flatten)]
-    agent: Agent,
+    connection: ConnectionFlags,
 }
 
 impl Connect {
@@ -66,9 +58,9 @@ impl Connect {
     pub async fn run(self) -> Outcome {
         let Command::Ca(command) = self.command;
         match command {
-            CaCommand::GetConfig(agent) => {
-                let client = agent.client.client()?;
-                output::print_json(&read(&client, &agent.server).await?, "\t")
+            CaCommand::GetConfig(connection) => {
+                let client = connection.client()?;
+                output::print_json(&read(&client, &connection).await?, "\t")
             }
             CaCommand::Rotate(change) => rotate(change).await,
             CaCommand::SetConfig { config_file, change } => set(config_file, change).await,
@@ -76,8 +68,8 @@ impl Connect {
     }
 }
 
-async fn read(client: &Client, server: &ServerFlags) -> Result<Value, String> {
-    let response = client.get_json(PATH, &server.query()).await;
+async fn read(client: &Client, connection: &ConnectionFlags) -> Result<Value, String> {
+    let response = client.get_json(PATH, &connection.query()).await;
     response.map_err(|error| format!("Error querying CA configuration: {error}"))
 }
 
@@ -90,7 +82,7 @@ async fn write(client: &Client, query: &Query, configuration: &Value, done: &str
 
 async fn set(
     file: Option<PathBuf>,
-    Change { force_without_cross_signing, agent }: Change,
+    Change { force_without_cross_signing, connection }: Change,
 ) -> Outcome {
     let file = file.ok_or("The -config-file flag is required")?;
     let text = std::fs::read(&file)
@@ -104,16 +96,16 @@ async fn set(
         configuration.shift_remove(FORCE);
         configuration.insert(FORCE.to_owned(), true.into());
     }
-    let client = agent.client.client()?;
-    write(&client, &agent.server.write(), &configuration.into(), "Configuration updated!").await
+    let client = connection.client()?;
+    write(&client, &connection.write(), &configuration.into(), "Configuration updated!").await
 }
 
-async fn rotate(Change { force_without_cross_signing, agent }: Change) -> Outcome {
-    let client = agent.client.client()?;
-    let old = read(&client, &agent.server).await?;
+async fn rotate(Change { force_without_cross_signing, connection }: Change) -> Outcome {
+    let client = connection.client()?;
+    let old = read(&client, &connection).await?;
     let mut config = old["Config"].as_object().cloned().unwrap_or_default();
     config.insert("Rotate".to_owned(), true.into());
     let new = json!({ "Provider": old["Provider"], "Config": config, FORCE: force_without_cross_signing });
-    let query = agent.server.write().with_some("cas", Some(&old["ModifyIndex"].to_string()));
+    let query = connection.write().with_some("cas", Some(&old["ModifyIndex"].to_string()));
     write(&client, &query, &new, "Root rotated!").await
 }

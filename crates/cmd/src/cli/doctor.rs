@@ -1,7 +1,7 @@
 //! `rutter doctor`: lists registrations and clocks that are wrong.
 
 use super::failure::{Failure, Outcome};
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output::{Format, cell};
 use super::status;
 use clap::Args;
@@ -23,16 +23,14 @@ pub struct Doctor {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl Doctor {
     /// Prints the findings by kind, each kind with its advice.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
-        let found = client.get_json("/v1/rutter/doctor", &self.server.query()).await;
+        let client = self.connection.client()?;
+        let found = client.get_json("/v1/rutter/doctor", &self.connection.query()).await;
         let found =
             found.map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?;
         self.format.print(&found, || text(&found))?;

@@ -2,7 +2,7 @@
 
 use super::client::{Query, path};
 use super::failure::Outcome;
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output;
 use clap::Args;
 use regex::Regex;
@@ -26,9 +26,7 @@ pub struct Event {
     #[arg(long, value_name = "REGEX")]
     tag: Option<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// Payload of the event
     #[arg(value_name = "PAYLOAD", allow_hyphen_values = true)]
     payload: Vec<String>,
@@ -43,12 +41,12 @@ impl Event {
             [payload] => payload.clone(),
             _ => return Err("Too many command line arguments.".into()),
         };
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let query = Query::new()
             .with_some("node", self.node.as_deref())
             .with_some("service", self.service.as_deref())
             .with_some("tag", self.tag.as_deref())
-            .with_some("dc", self.server.datacenter.as_deref());
+            .with_some("dc", self.connection.datacenter.as_deref());
         client.node_name().await?;
         let fired = client.put(&path("/v1/event/fire/", &self.name), &query, payload).await;
         let fired = fired.and_then(|response| response.json());

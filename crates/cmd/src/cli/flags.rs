@@ -48,10 +48,12 @@ pub struct ClientFlags {
     partition: Option<String>,
 }
 
-/// The datacenter to query, and whether stale reads are allowed.
+/// The agent, the datacenter to query, and whether stale reads are allowed.
 #[derive(Args, Debug, Clone, Default)]
 #[command(next_help_heading = HEADING)]
-pub struct ServerFlags {
+pub struct ConnectionFlags {
+    #[command(flatten)]
+    pub client: ClientFlags,
     /// Datacenter to query; default: the agent's own
     #[arg(long, value_name = "NAME")]
     pub datacenter: Option<String>,
@@ -60,7 +62,12 @@ pub struct ServerFlags {
     pub stale: bool,
 }
 
-impl ServerFlags {
+impl ConnectionFlags {
+    /// A client configured by the flags and the environment.
+    pub fn client(&self) -> Result<Client, Failure> {
+        self.client.client()
+    }
+
     /// The query parameters of a read.
     pub fn query(&self) -> Query {
         self.write().with_flag("stale", self.stale)

@@ -6,7 +6,7 @@ mod text;
 
 use super::client::{Query, path};
 use super::failure::{Failure, Outcome};
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output::Format;
 use super::status;
 use clap::Args;
@@ -40,9 +40,7 @@ struct Common {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Lists the changes of the catalog, the newest first.
@@ -138,7 +136,7 @@ impl Blame {
 impl Common {
     fn query(&self, since: Option<At>, at: Option<At>) -> Query {
         let [since, at] = [since, at].map(|point| point.map(|point| point.to_string()));
-        let query = self.server.query();
+        let query = self.connection.query();
         let query = self.prefix.iter().fold(query, |query, prefix| query.with("prefix", prefix));
         query
             .with_some("service", self.service.as_deref())
@@ -155,7 +153,7 @@ impl Common {
         query: &Query,
         text: fn(&Value, &TimeZone) -> String,
     ) -> Result<usize, Failure> {
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let path =
             path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
         let found = client.get_json(&path, query).await;

@@ -2,7 +2,7 @@
 
 use super::acl::required;
 use super::failure::Outcome;
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::{kv, output};
 use clap::Args;
 use http::Method;
@@ -34,9 +34,7 @@ pub struct Login {
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl Login {
@@ -47,13 +45,13 @@ impl Login {
         let body =
             json!({ "AuthMethod": method, "BearerToken": self.proof()?, "Meta": self.meta()? });
         // The file of a token that is named in the environment may be the one that this creates.
-        let client = self.client.client_without_token()?;
+        let client = self.connection.client.client_without_token()?;
         let unwritten = |error: io::Error| {
             format!("Error writing token to file sink: {sink}: {}", output::file_error(&error))
         };
         // Before the login, so that no token is created that cannot be stored.
         let sink = Sink::create(Path::new(sink)).map_err(unwritten)?;
-        let query = self.server.write();
+        let query = self.connection.write();
         let response = client.request(Method::POST, "/v1/acl/login", &query, body.to_string());
         let token = response.await.and_then(|response| response.json());
         let token = token.map_err(|error| format!("Error logging in: {error}"))?;
@@ -113,15 +111,13 @@ impl Drop for Sink {
 #[command(after_help = "Examples:\n  $ rutter logout -token-file=job.token")]
 pub struct Logout {
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl Logout {
     /// Deletes the token that the command is run with.
     pub async fn run(self) -> Outcome {
-        let (client, query) = (self.client.client()?, self.server.write());
+        let (client, query) = (self.connection.client()?, self.connection.write());
         let deleted = client.request(Method::POST, "/v1/acl/logout", &query, "").await;
         deleted.map_err(|error| format!("Error destroying token: {error}"))?;
         Ok(())

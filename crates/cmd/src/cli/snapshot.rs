@@ -2,7 +2,7 @@
 
 use super::client::{Client, ClientError, Query};
 use super::failure::{Failure, Outcome};
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output::{self, Format};
 use crate::snapshots::{Unverified, inspect};
 use bytes::Bytes;
@@ -50,9 +50,7 @@ struct Save {
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = ["version", "dc", "node", "status"])]
     append_filename: Vec<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Replaces the whole catalog by a snapshot file.
@@ -69,9 +67,7 @@ struct Restore {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Verifies a snapshot file and shows what it contains.
@@ -100,7 +96,7 @@ impl Snapshot {
 
 impl Save {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let path = self.path(&client).await?;
         let failed = |error: ClientError| format!("Error saving snapshot: {error}");
         let unwritten = |error: std::io::Error| {
@@ -111,7 +107,7 @@ impl Save {
             )
         };
         let mut file = Unverified::beside(&path).map_err(unwritten)?;
-        let query = self.server.query().with_timeout(TIMEOUT);
+        let query = self.connection.query().with_timeout(TIMEOUT);
         let mut response =
             client.begin(Method::GET, PATH, &query, Bytes::new()).await.map_err(failed)?;
         if !response.status.is_success() {
@@ -159,9 +155,9 @@ impl Save {
 
 impl Restore {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let archive = std::fs::read(&self.file).map_err(|error| unopened(&self.file, &error))?;
-        let query = self.server.write().with_flag("force", self.force).with_timeout(TIMEOUT);
+        let query = self.connection.write().with_flag("force", self.force).with_timeout(TIMEOUT);
         let restored = client.put(PATH, &query, archive).await;
         restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
         output::print("Restored snapshot");

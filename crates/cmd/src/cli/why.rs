@@ -6,7 +6,7 @@ mod explanation;
 
 use super::client::path;
 use super::failure::{Failure, Outcome};
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output::{self, Format};
 use anstream::{AutoStream, ColorChoice};
 use clap::{Args, ValueEnum};
@@ -49,9 +49,7 @@ pub struct Why {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// A service, SERVICE@NODE, a node, or a DNS name
     #[arg(value_name = "NAME")]
     arguments: Vec<String>,
@@ -76,14 +74,14 @@ impl Why {
                     .into(),
             );
         };
-        let client = self.client.explaining_client()?;
+        let client = self.connection.client.explaining_client()?;
         let protocol = self.protocol.map(|protocol| match protocol {
             Protocol::Dns => "dns",
             Protocol::Http => "http",
         });
         let edns = self.edns.map(|size| size.to_string());
         let query = self
-            .server
+            .connection
             .query()
             .with_flag("passing", self.passing)
             .with_flag("tcp", self.tcp)

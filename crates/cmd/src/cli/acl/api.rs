@@ -4,7 +4,7 @@ use super::given;
 use super::print::{Style, items, text};
 use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
 use http::Method;
@@ -15,28 +15,19 @@ use uuid::fmt::Hyphenated;
 
 const PREFIX: &str = "/v1/acl/";
 
-/// The flags that select the agent.
-#[derive(Args)]
-pub struct Connection {
-    #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
-}
-
 /// The flags of a command that prints objects.
 #[derive(Args)]
 pub struct Printing {
     #[command(flatten)]
     pub style: Style,
     #[command(flatten)]
-    connection: Connection,
+    connection: ConnectionFlags,
 }
 
 /// The endpoints below `/v1/acl/` of one agent.
 pub struct Api {
     client: Client,
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// How objects are printed.
     pub style: Style,
 }
@@ -87,25 +78,23 @@ impl Noun {
     }
 }
 
-impl Connection {
-    /// Prepares requests to the agent.
-    pub fn open(&self) -> Result<Api, Failure> {
-        Ok(Api {
-            client: self.client.client()?,
-            server: self.server.clone(),
-            style: Style::default(),
-        })
-    }
-}
-
 impl Printing {
     /// Prepares requests to the agent, whose objects are printed in the style of the flags.
     pub fn open(&self) -> Result<Api, Failure> {
-        Ok(Api { style: self.style, ..self.connection.open()? })
+        Ok(Api { style: self.style, ..Api::open(&self.connection)? })
     }
 }
 
 impl Api {
+    /// Prepares requests to the agent.
+    pub fn open(connection: &ConnectionFlags) -> Result<Api, Failure> {
+        Ok(Api {
+            client: connection.client()?,
+            connection: connection.clone(),
+            style: Style::default(),
+        })
+    }
+
     /// Reads a path below `/v1/acl/`.
     pub async fn get(&self, rest: &str) -> Result<Value, ClientError> {
         self.get_with(rest, |query| query).await
@@ -117,12 +106,12 @@ impl Api {
         rest: &str,
         more: impl FnOnce(Query) -> Query,
     ) -> Result<Value, ClientError> {
-        self.client.get_json(&path(PREFIX, rest), &more(self.server.query())).await
+        self.client.get_json(&path(PREFIX, rest), &more(self.connection.query())).await
     }
 
     /// Reads a path; `None` for 404.
     pub async fn find(&self, rest: &str) -> Result<Option<Value>, ClientError> {
-        let found = self.client.find(&path(PREFIX, rest), &self.server.query()).await?;
+        let found = self.client.find(&path(PREFIX, rest), &self.connection.query()).await?;
         found.map(|response| response.json()).transpose()
     }
 
@@ -138,7 +127,10 @@ impl Api {
         rest: &str,
         body: String,
     ) -> Result<Value, ClientError> {
-        self.client.request(method, &path(PREFIX, rest), &self.server.write(), body).await?.json()
+        self.client
+            .request(method, &path(PREFIX, rest), &self.connection.write(), body)
+            .await?
+            .json()
     }
 
     /// The id that begins with `prefix`, or that of the built-in object with this name.

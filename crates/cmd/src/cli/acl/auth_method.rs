@@ -1,8 +1,9 @@
 //! `rutter acl auth-method`.
 
-use super::api::{Connection, Noun, Printing};
+use super::api::{Api, Noun, Printing};
 use super::{duration, given, read_text, required};
 use crate::cli::failure::Outcome;
+use crate::cli::flags::ConnectionFlags;
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
 
@@ -28,7 +29,7 @@ pub enum Command {
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionFlags,
     },
     /// List the auth methods
     #[command(after_help = "Examples:\n  $ rutter acl auth-method list")]
@@ -68,7 +69,7 @@ impl Command {
                 printing.open()?.create(NOUN, &fields.over(new)?).await
             }
             Command::Delete { name, connection } => {
-                connection.open()?.delete(NOUN, given(&name).ok_or(MISSING)?).await
+                Api::open(&connection)?.delete(NOUN, given(&name).ok_or(MISSING)?).await
             }
             Command::List(printing) => printing.open()?.list(NOUN, None).await,
             Command::Read { name, printing } => printing

@@ -1,8 +1,9 @@
 //! `rutter acl binding-rule`.
 
-use super::api::{Connection, Noun, Printing};
+use super::api::{Api, Noun, Printing};
 use super::{given, required};
 use crate::cli::failure::Outcome;
+use crate::cli::flags::ConnectionFlags;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -30,7 +31,7 @@ pub enum Command {
         #[arg(long, value_name = "ID")]
         id: Option<String>,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionFlags,
     },
     /// List the binding rules
     #[command(after_help = "Examples:\n  $ rutter acl binding-rule list -method=ci")]
@@ -78,7 +79,7 @@ impl Command {
                 printing.open()?.create(NOUN, &fields.over(new)?).await
             }
             Command::Delete { id, connection } => {
-                let api = connection.open()?;
+                let api = Api::open(&connection)?;
                 api.delete(NOUN, &api.id(NOUN, given(&id).ok_or(MISSING)?).await?).await
             }
             Command::List { method, printing } => printing.open()?.list(NOUN, given(&method)).await,

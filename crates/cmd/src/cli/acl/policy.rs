@@ -1,8 +1,9 @@
 //! `rutter acl policy`.
 
-use super::api::{Connection, Noun, Printing};
+use super::api::{Api, Noun, Printing};
 use super::{given, read_text, required};
 use crate::cli::failure::Outcome;
+use crate::cli::flags::ConnectionFlags;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
@@ -25,7 +26,7 @@ pub enum Command {
         #[command(flatten)]
         which: Selection,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionFlags,
     },
     /// List the policies
     #[command(after_help = "Examples:\n  $ rutter acl policy list")]
@@ -80,8 +81,8 @@ impl Selection {
     }
 
     /// Deletes the object.
-    pub async fn delete(&self, noun: Noun, connection: &Connection) -> Outcome {
-        let api = connection.open()?;
+    pub async fn delete(&self, noun: Noun, connection: &ConnectionFlags) -> Outcome {
+        let api = Api::open(connection)?;
         api.delete(noun, &api.id_or_name(noun, &self.id, &self.name).await?).await
     }
 }

@@ -1,10 +1,11 @@
 //! `rutter acl role`.
 
-use super::api::{Connection, Noun, Printing};
+use super::api::{Noun, Printing};
 use super::links::{ChangedTemplated, LinkFlags, NewTemplated};
 use super::policy::Selection;
 use super::{given, required};
 use crate::cli::failure::Outcome;
+use crate::cli::flags::ConnectionFlags;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
@@ -18,7 +19,7 @@ pub enum Command {
         #[command(flatten)]
         which: Selection,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionFlags,
     },
     /// List the roles
     #[command(after_help = "Examples:\n  $ rutter acl role list")]

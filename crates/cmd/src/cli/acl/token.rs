@@ -1,9 +1,10 @@
 //! `rutter acl token`.
 
-use super::api::{Api, Connection, Noun, Printing};
+use super::api::{Api, Noun, Printing};
 use super::links::{self, ChangedTemplated, LinkFlags, NewTemplated};
 use super::{duration, expanded, given};
 use crate::cli::failure::Outcome;
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -20,7 +21,7 @@ pub enum Command {
         #[command(flatten)]
         accessor: Accessor,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionFlags,
     },
     /// List the tokens
     #[command(after_help = "Examples:\n  $ rutter acl token list -format=json")]
@@ -37,7 +38,7 @@ impl Command {
             Command::Clone(command) => command.run().await,
             Command::Create(command) => command.run().await,
             Command::Delete { accessor, connection } => {
-                let api = connection.open()?;
+                let api = Api::open(&connection)?;
                 api.delete(Noun::Token, &accessor.id(&api, MISSING).await?).await
             }
             Command::List(printing) => printing.open()?.list(Noun::Token, None).await,

@@ -2,7 +2,7 @@
 
 use super::no_arguments;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format};
 use clap::Args;
 
@@ -16,9 +16,7 @@ pub struct ListDatacenters {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     #[arg(hide = true)]
     arguments: Vec<String>,
 }
@@ -27,8 +25,8 @@ impl ListDatacenters {
     /// Prints one datacenter per line.
     pub async fn run(self) -> Outcome {
         no_arguments(&self.arguments)?;
-        let client = self.client.client()?;
-        let found = client.get_json("/v1/catalog/datacenters", &self.server.query()).await;
+        let client = self.connection.client()?;
+        let found = client.get_json("/v1/catalog/datacenters", &self.connection.query()).await;
         let found = found.map_err(|error| format!("Error listing datacenters: {error}"))?;
         if self.format == Format::Json {
             return output::print_json(&found, "    ");

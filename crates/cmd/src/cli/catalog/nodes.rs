@@ -3,7 +3,7 @@
 use super::{meta, no_arguments};
 use crate::cli::client::path;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format, cell};
 use clap::Args;
 use serde_json::Value;
@@ -34,9 +34,7 @@ pub struct ListNodes {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     #[arg(hide = true)]
     arguments: Vec<String>,
 }
@@ -45,9 +43,9 @@ impl ListNodes {
     /// Prints a table. If nothing matches, prints a note on stderr and still succeeds.
     pub async fn run(self) -> Outcome {
         no_arguments(&self.arguments)?;
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let mut query = self
-            .server
+            .connection
             .query()
             .with_some("near", self.near.as_deref())
             .with_some("filter", self.filter.as_deref());

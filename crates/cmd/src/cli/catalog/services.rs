@@ -3,7 +3,7 @@
 use super::{meta, no_arguments};
 use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format, cell};
 use clap::Args;
 use serde_json::{Value, json};
@@ -29,9 +29,7 @@ pub struct ListServices {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     #[arg(hide = true)]
     arguments: Vec<String>,
 }
@@ -43,8 +41,8 @@ impl ListServices {
     /// Prints one service per line. If there is none, prints a note on stderr and still succeeds.
     pub async fn run(self) -> Outcome {
         no_arguments(&self.arguments)?;
-        let client = self.client.client()?;
-        let mut query = self.server.query();
+        let client = self.connection.client()?;
+        let mut query = self.connection.query();
         for pair in meta(&self.node_meta) {
             query.add_some("node-meta", Some(&pair));
         }

@@ -3,7 +3,7 @@
 use super::one_argument;
 use crate::cli::client::path;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use bytes::Bytes;
 use clap::Args;
@@ -26,9 +26,7 @@ pub struct Delete {
     #[arg(long)]
     recurse: bool,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// The key, or with -recurse a prefix
     #[arg(value_name = "KEY")]
     arguments: Vec<String>,
@@ -39,9 +37,9 @@ impl Delete {
     pub async fn run(self) -> Outcome {
         let key = one_argument(&self.arguments)?;
         self.check(&key)?;
-        let query = self.server.write().with_flag("recurse", self.recurse);
+        let query = self.connection.write().with_flag("recurse", self.recurse);
         let query = if self.cas { query.with("cas", self.modify_index) } else { query };
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let done =
             client.request(Method::DELETE, &path("/v1/kv/", &key), &query, Bytes::new()).await;
         match done {

@@ -3,7 +3,7 @@
 use super::one_argument;
 use super::pair::for_each_row;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::escaped_json;
 use clap::Args;
 use serde::Deserialize;
@@ -16,9 +16,7 @@ use std::io::{self, BufWriter, Write};
 )]
 pub struct Export {
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// Prefix of the keys to export; default: all keys
     #[arg(value_name = "PREFIX")]
     arguments: Vec<String>,
@@ -38,8 +36,8 @@ impl Export {
     /// Prints a JSON array of keys, flags and Base64 values.
     pub async fn run(self) -> Outcome {
         let prefix = one_argument(&self.arguments).map_err(|error| format!("Error! {error}"))?;
-        let query = self.server.query().with("recurse", "");
-        let client = self.client.client()?;
+        let query = self.connection.query().with("recurse", "");
+        let client = self.connection.client()?;
         let mut out = ArrayWriter::new(BufWriter::new(io::stdout().lock()));
         let read = for_each_row(&client, &prefix, &query, &mut |row| {
             let row: Row = serde_json::from_slice(row).map_err(|error| error.to_string())?;

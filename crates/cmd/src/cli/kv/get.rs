@@ -4,7 +4,7 @@ use super::one_argument;
 use super::pair::{Pair, for_each_row};
 use crate::cli::client::{Client, ClientError, Query, Response, path};
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
 
@@ -31,9 +31,7 @@ pub struct Get {
     #[arg(long, value_name = "TEXT", default_value = "/")]
     separator: String,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// The key, or with -recurse or -keys a prefix
     #[arg(value_name = "KEY")]
     arguments: Vec<String>,
@@ -46,7 +44,7 @@ impl Get {
         if key.is_empty() && !self.recurse && !self.keys {
             return Err("Error! Missing KEY argument".into());
         }
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         if self.keys {
             return self.print_names(&client, &key).await;
         }
@@ -67,12 +65,12 @@ impl Get {
 
     async fn read(&self, client: &Client, key: &str) -> Result<Vec<Pair>, ClientError> {
         let found: Option<Response> =
-            client.find(&path("/v1/kv/", key), &self.server.query()).await?;
+            client.find(&path("/v1/kv/", key), &self.connection.query()).await?;
         found.map_or(Ok(Vec::new()), |response| Pair::all(&response))
     }
 
     async fn print_names(&self, client: &Client, prefix: &str) -> Outcome {
-        let query: Query = self.server.query().with("keys", "");
+        let query: Query = self.connection.query().with("keys", "");
         let query = query.with_some("separator", Some(&self.separator));
         let found = client.find(&path("/v1/kv/", prefix), &query).await;
         let found = found.and_then(|response| response.map(|response| response.json()).transpose());
@@ -85,7 +83,7 @@ impl Get {
     }
 
     async fn print_pairs(&self, client: &Client, prefix: &str) -> Outcome {
-        let query = self.server.query().with("recurse", "");
+        let query = self.connection.query().with("recurse", "");
         let mut is_first = true;
         let listed = for_each_row(client, prefix, &query, &mut |row| {
             let pair = Pair::read(row)?;

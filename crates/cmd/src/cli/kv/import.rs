@@ -10,7 +10,7 @@ use super::progress::Progress;
 use super::strip_leading_slash;
 use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -38,9 +38,7 @@ pub struct Import {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// The JSON text, @FILE or - for stdin
     #[arg(value_name = "DATA", allow_hyphen_values = true)]
     arguments: Vec<String>,
@@ -50,10 +48,10 @@ impl Import {
     /// Writes the keys in their order and prints the name of each.
     pub async fn run(self) -> Outcome {
         let mut reader = self.open_input().map_err(|error| format!("Error! {error}"))?;
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         reader.check().map_err(|error| format!("Cannot unmarshal data: {error}"))?;
         let progress = Progress::on_stderr(reader.length());
-        let query = self.server.write();
+        let query = self.connection.write();
         let mut writer = Writer::new(&client, query, progress);
         let written = self.write(&mut reader, &mut writer).await;
         writer.progress.clear();

@@ -3,7 +3,7 @@
 use super::{read_data, strip_leading_slash};
 use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
 
@@ -37,9 +37,7 @@ pub struct Put {
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     session: String,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// The key, and the value as text, @FILE or - for stdin
     #[arg(value_names = ["KEY", "VALUE"], num_args = 0.., allow_hyphen_values = true)]
     arguments: Vec<String>,
@@ -55,7 +53,7 @@ impl Put {
         if self.cas && self.modify_index == 0 {
             return Err("Must specify -modify-index with -cas!".into());
         }
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let done = client.put(&path("/v1/kv/", &key), &self.query(), value).await;
         match done {
             Err(error) if self.cas => Err(format!("Error! Did not write to {key}: {error}").into()),
@@ -84,7 +82,7 @@ impl Put {
     }
 
     fn query(&self) -> Query {
-        let query = self.server.write();
+        let query = self.connection.write();
         let query = if self.flags == 0 { query } else { query.with("flags", self.flags) };
         if self.cas {
             query.with("cas", self.modify_index)

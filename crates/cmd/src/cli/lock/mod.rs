@@ -13,7 +13,7 @@ mod session;
 use super::child::{self, Forwarded, ProcessTree, Shutdown};
 use super::client::Client;
 use super::failure::{Failure, Outcome};
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output;
 use clap::{ArgAction, Args};
 use guard::Guard;
@@ -82,9 +82,7 @@ pub struct Lock {
     #[arg(long)]
     verbose: bool,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// Key prefix of the lock, and the program with its arguments
     #[arg(value_names = ["PREFIX", "PROGRAM"], num_args = 0.., allow_hyphen_values = true)]
     arguments: Vec<String>,
@@ -119,7 +117,7 @@ impl Lock {
             return Err("Number for 'monitor-retry' must be >= 0".into());
         }
         let prefix = normalise(prefix.strip_prefix('/').unwrap_or(prefix));
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         self.run_with_session(&client, &prefix, program).await
     }
 
@@ -136,7 +134,7 @@ impl Lock {
             "" => format!("Consul lock for '{}' at '{prefix}'", program.join(" ")),
             name => name.to_owned(),
         };
-        let query = self.server.write().with_timeout(REQUEST_TIMEOUT);
+        let query = self.connection.write().with_timeout(REQUEST_TIMEOUT);
         let session = Session::create(client, &name, &query).await;
         let session = session.map_err(|error| format!("Lock acquisition failed: {error}"))?;
         let renewing = session.renew();

@@ -4,7 +4,7 @@
 
 use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::go_bool;
 use crate::cli::output::{self, Format, cell};
 use clap::{Args, Subcommand};
@@ -34,9 +34,7 @@ enum Command {
 #[command(after_help = "Examples:\n  $ rutter operator autopilot get-config")]
 struct GetConfig {
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Changes the configuration of autopilot for the whole cluster; what has no flag stays.
@@ -69,9 +67,7 @@ struct SetConfig {
     #[arg(long, value_name = "TAG")]
     upgrade_version_tag: Option<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Prints the health of each server.
@@ -83,9 +79,7 @@ struct State {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 fn duration(text: &str) -> Result<String, String> {
@@ -105,8 +99,8 @@ impl Autopilot {
 
 impl GetConfig {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
-        let found = client.get_json(CONFIGURATION, &self.server.query()).await;
+        let client = self.connection.client()?;
+        let found = client.get_json(CONFIGURATION, &self.connection.query()).await;
         let found =
             found.map_err(|error| format!("Error querying Autopilot configuration: {error}"))?;
         for name in [
@@ -129,7 +123,7 @@ impl GetConfig {
 
 impl SetConfig {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         let given: [(&str, Value); 8] = [
             ("CleanupDeadServers", self.cleanup_dead_servers.into()),
             ("LastContactThreshold", self.last_contact_threshold.into()),
@@ -141,7 +135,7 @@ impl SetConfig {
             ("UpgradeVersionTag", self.upgrade_version_tag.into()),
         ];
         let found = client
-            .get_json(CONFIGURATION, &self.server.write())
+            .get_json(CONFIGURATION, &self.connection.write())
             .await
             .map_err(|error| error.to_string());
         let found = found
@@ -151,7 +145,7 @@ impl SetConfig {
         let given = given.into_iter().filter(|(_, value)| !value.is_null());
         found.extend(given.map(|(name, value)| (name.to_owned(), value)));
         let body = Value::Object(found);
-        let query: Query = self.server.write().with("cas", &body["ModifyIndex"]);
+        let query: Query = self.connection.write().with("cas", &body["ModifyIndex"]);
         let written = client.put(CONFIGURATION, &query, body.to_string()).await;
         let written =
             written.map_err(|error| format!("Error setting Autopilot configuration: {error}"))?;
@@ -165,8 +159,8 @@ impl SetConfig {
 
 impl State {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
-        let found = client.get_json("/v1/operator/autopilot/state", &self.server.query()).await;
+        let client = self.connection.client()?;
+        let found = client.get_json("/v1/operator/autopilot/state", &self.connection.query()).await;
         let found = found.map_err(|error| format!("Error querying Autopilot state: {error}"))?;
         self.format.print(&found, || pretty(&found))
     }

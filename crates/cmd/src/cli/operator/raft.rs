@@ -3,7 +3,7 @@
 use super::recover::Recover;
 use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format, cell};
 use clap::{Args, Subcommand};
 use http::Method;
@@ -38,9 +38,7 @@ pub struct ListPeers {
     #[arg(long, value_enum, default_value_t)]
     format: Format,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Removes a server from the replicated log.
@@ -58,9 +56,7 @@ pub struct RemovePeer {
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 /// Makes another server the leader.
@@ -73,9 +69,7 @@ pub struct TransferLeader {
     #[arg(long, value_name = "ID")]
     id: Option<String>,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
 }
 
 impl Raft {
@@ -92,8 +86,8 @@ impl Raft {
 
 impl ListPeers {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
-        let query = self.server.query();
+        let client = self.connection.client()?;
+        let query = self.connection.query();
         let found =
             client.get_json("/v1/operator/raft/configuration", &query).await.map_err(|error| {
                 format!("Error getting peers: Failed to retrieve raft configuration: {error}")
@@ -113,8 +107,8 @@ impl RemovePeer {
             ("", id) => ("id", id),
             _ => return Err("Error removing peer: cannot give both an address and id".into()),
         };
-        let client = self.client.client()?;
-        let query = self.server.write().with(what, given);
+        let client = self.connection.client()?;
+        let query = self.connection.write().with(what, given);
         let path = "/v1/operator/raft/peer";
         let removed = client.request(Method::DELETE, path, &query, Vec::new()).await;
         removed.map_err(|error| format!("Error removing peer: {error}"))?;
@@ -125,8 +119,8 @@ impl RemovePeer {
 
 impl TransferLeader {
     async fn run(self) -> Outcome {
-        let client = self.client.client()?;
-        let query: Query = self.server.write().with_some("id", self.id.as_deref());
+        let client = self.connection.client()?;
+        let query: Query = self.connection.write().with_some("id", self.id.as_deref());
         let path = "/v1/operator/raft/transfer-leader";
         let transferred = client.request(Method::POST, path, &query, Vec::new()).await;
         // Spelled as in Consul.

@@ -3,7 +3,7 @@
 use super::files;
 use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
 use std::path::PathBuf;
@@ -18,9 +18,7 @@ pub struct Deregister {
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     id: String,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// Files of service definitions, in HCL or JSON
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -42,7 +40,7 @@ impl Deregister {
                 read.iter().map(files::id).filter(|id| !id.is_empty()).collect()
             }
         };
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         for id in ids {
             let path = path("/v1/agent/service/deregister/", &id);
             let done = client.put(&path, &Query::new(), "").await;

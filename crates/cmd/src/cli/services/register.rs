@@ -3,7 +3,7 @@
 use super::files;
 use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
-use crate::cli::flags::{ClientFlags, ServerFlags};
+use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
 use serde_json::{Map, Value, json};
@@ -43,9 +43,7 @@ pub struct Register {
     #[arg(long, value_name = "KIND", default_value = "", hide_default_value = true)]
     kind: String,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// Files of service definitions, in HCL or JSON
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
@@ -69,7 +67,7 @@ impl Register {
                 read.into_iter().map(|service| files::complete(service, &from_flags)).collect()
             }
         };
-        let client = self.client.client()?;
+        let client = self.connection.client()?;
         for service in services {
             let name = files::name(&service);
             let body = Value::Object(service).to_string();

@@ -10,7 +10,7 @@ pub use plan::{Follower, Plan, Subject};
 use super::child::{self, Forwarded, Shutdown};
 use super::client::Client;
 use super::failure::Outcome;
-use super::flags::{ClientFlags, ServerFlags};
+use super::flags::ConnectionFlags;
 use super::output;
 use bytes::Bytes;
 use clap::{ArgAction, Args};
@@ -43,9 +43,7 @@ pub struct Watch {
           default_missing_value = "true", value_parser = super::go_bool)]
     shell: bool,
     #[command(flatten)]
-    client: ClientFlags,
-    #[command(flatten)]
-    server: ServerFlags,
+    connection: ConnectionFlags,
     /// The program with its arguments
     #[arg(value_name = "PROGRAM", allow_hyphen_values = true)]
     program: Vec<String>,
@@ -54,8 +52,9 @@ pub struct Watch {
 impl Watch {
     /// Prints the result once, or runs the program until it fails.
     pub async fn run(self) -> Outcome {
-        let plan = Plan::of(&self.subject, self.server.datacenter.as_deref(), self.server.stale)?;
-        let client = self.client.client()?;
+        let plan =
+            Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)?;
+        let client = self.connection.client()?;
         let mut shutdown = Shutdown::listen()?;
         client.node_name().await?;
         tokio::select! {

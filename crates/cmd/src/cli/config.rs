@@ -3,6 +3,7 @@
 use super::client::{self, path};
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
+use super::output::items;
 use super::{kv, output};
 use clap::{Args, Subcommand};
 use hyper::Method;
@@ -141,7 +142,7 @@ impl List {
             client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
                 format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
             })?;
-        for entry in entries.as_array().into_iter().flatten() {
+        for entry in items(&entries) {
             // The entry of the kind `mesh` has no field for its name.
             output::print(&output::cell(entry.get("Name").unwrap_or(&entry["Kind"])));
         }

@@ -3,7 +3,7 @@
 use super::client::Query;
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, cell};
+use super::output::{self, cell, items};
 use super::status;
 use clap::Args;
 use serde_json::Value;
@@ -38,7 +38,7 @@ impl Converge {
         let found = client.get("/v1/rutter/converge", &query).await;
         let found = found.and_then(|response| response.json()).map_err(status::reason)?;
         let text = describe(&found);
-        if found["Missing"].as_array().is_none_or(Vec::is_empty) {
+        if items(&found["Missing"]).is_empty() {
             output::print(&text);
             return Ok(());
         }
@@ -48,10 +48,9 @@ impl Converge {
 
 fn describe(found: &Value) -> String {
     let index = cell(&found["Index"]);
-    let missing = found["Missing"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let missing = items(&found["Missing"]);
     if missing.is_empty() {
-        let consumers: Vec<String> =
-            found["Consumers"].as_array().into_iter().flatten().map(cell).collect();
+        let consumers: Vec<String> = items(&found["Consumers"]).iter().map(cell).collect();
         return format!("Index {index} is applied by {}", consumers.join(", "));
     }
     let mut text = format!("Index {index} is not applied by");

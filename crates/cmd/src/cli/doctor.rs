@@ -2,7 +2,7 @@
 
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
-use super::output::{Format, cell};
+use super::output::{Format, cell, items};
 use super::status;
 use clap::Args;
 use serde_json::Value;
@@ -39,7 +39,7 @@ impl Doctor {
 }
 
 fn text(found: &Value) -> String {
-    let mut findings: Vec<&Value> = found["Findings"].as_array().into_iter().flatten().collect();
+    let mut findings: Vec<&Value> = items(&found["Findings"]).iter().collect();
     let group = |it: &Value| (it["Severity"] == "note", cell(&it["Kind"]), cell(&it["Advice"]));
     findings.sort_by_cached_key(|it| group(it));
     let mut text = String::new();
@@ -54,7 +54,7 @@ fn text(found: &Value) -> String {
         }
         text += &format!("  remedy: {}\n\n", cell(&first["Advice"]));
     }
-    for skipped in found["Skipped"].as_array().into_iter().flatten() {
+    for skipped in items(&found["Skipped"]) {
         text += match skipped.as_str() {
             Some("clocks") => {
                 "Clocks were not compared; that needs operator:read and an agent of the datacenter\n"

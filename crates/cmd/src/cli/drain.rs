@@ -3,7 +3,7 @@
 use super::client::{Client, Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, cell};
+use super::output::{self, cell, items};
 use super::status;
 use clap::Args;
 use http::Method;
@@ -53,7 +53,7 @@ impl Drain {
         let query = Query::new().with_some("reason", self.reason.as_deref());
         let changed = client.request(method, &path, &query, "").await;
         let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
-        for instance in changed["Instances"].as_array().into_iter().flatten() {
+        for instance in items(&changed["Instances"]) {
             output::print(&state(instance));
         }
         if self.wait { self.wait(&client, &path).await } else { Ok(()) }
@@ -72,7 +72,7 @@ impl Drain {
                 return Ok(());
             };
             let found = response.json().map_err(status::reason)?;
-            let uses = found["Uses"].as_array().map(Vec::as_slice).unwrap_or_default();
+            let uses = items(&found["Uses"]);
             if uses.is_empty() {
                 output::print("Nothing uses them any more");
                 return Ok(());

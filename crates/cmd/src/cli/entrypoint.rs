@@ -3,6 +3,7 @@
 //! Flags without a command are those of `agent`. An agent gets the image's defaults, and reads the variables of
 //! Consul's image. Other commands run unchanged.
 
+use super::flags::variable;
 use crate::config::{Config, Inputs, Raw, RawPorts};
 use anyhow::Context;
 use std::ffi::OsString;
@@ -87,10 +88,6 @@ fn recursors(resolv_conf: &str, own: &[IpAddr]) -> Vec<String> {
         words.next()?.parse::<IpAddr>().ok()
     });
     servers.filter(|server| !own.contains(server)).map(|server| server.to_string()).collect()
-}
-
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]

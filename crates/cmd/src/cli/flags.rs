@@ -153,7 +153,8 @@ impl ClientFlags {
     }
 }
 
-fn variable(name: &str) -> Option<String> {
+/// The value of an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 

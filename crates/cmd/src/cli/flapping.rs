@@ -3,7 +3,7 @@
 use super::client::{Client, Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, cell};
+use super::output::{self, cell, items};
 use super::status;
 use catalog::damping::CHECK_NAME;
 use clap::Args;
@@ -42,7 +42,7 @@ async fn list(client: &Client) -> Outcome {
     let query = Query::new().with_some("filter", Some(filter.as_str()));
     let found =
         client.get_json("/v1/health/state/critical", &query).await.map_err(status::reason)?;
-    let checks = found.as_array().map(Vec::as_slice).unwrap_or_default();
+    let checks = items(&found);
     if checks.is_empty() {
         output::print("No instance is withheld because it flaps");
         return Ok(());
@@ -60,7 +60,7 @@ async fn release(client: &Client, name: &str) -> Outcome {
     let path = path("/v1/rutter/flapping/", name);
     let changed = client.request(Method::DELETE, &path, &Query::new(), "").await;
     let changed = changed.and_then(|response| response.json()).map_err(status::reason)?;
-    for instance in changed["Instances"].as_array().into_iter().flatten() {
+    for instance in items(&changed["Instances"]) {
         let state = match instance["WasWithheld"] == true {
             true => "is released",
             false => "was not withheld by flap damping",

@@ -3,7 +3,7 @@
 use super::client::{Client, Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, Format, cell};
+use super::output::{self, Format, cell, items};
 use super::status;
 use clap::{Args, Subcommand};
 use serde_json::Value;
@@ -86,7 +86,7 @@ impl Sink {
 /// The name of the agent's only HAProxy.
 async fn only_sink(client: &Client) -> Result<String, Failure> {
     let sinks = client.get_json("/v1/rutter/sinks", &Query::new()).await.map_err(status::reason)?;
-    let sinks = sinks.as_array().into_iter().flatten().filter(|sink| sink["Kind"] == "haproxy");
+    let sinks = items(&sinks).iter().filter(|sink| sink["Kind"] == "haproxy");
     let names: Vec<String> = sinks.map(|sink| cell(&sink["Name"])).collect();
     match &names[..] {
         [name] => Ok(name.clone()),
@@ -104,7 +104,7 @@ fn describe(object: &Value) -> String {
     let line = |(key, value): (&String, &Value)| vec![words(key), one_line(value)];
     let mut text = output::columns(&values.into_iter().map(line).collect::<Vec<_>>());
     for (key, rows) in tables {
-        let rows: Vec<&Value> = rows.as_array().into_iter().flatten().collect();
+        let rows: Vec<&Value> = items(rows).iter().collect();
         let first = rows.first().and_then(|row| row.as_object()).into_iter().flatten();
         let keys: Vec<&String> = first.map(|(key, _)| key).collect();
         let mut table = vec![keys.iter().map(|key| words(key)).collect()];

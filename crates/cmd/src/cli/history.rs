@@ -7,7 +7,7 @@ mod text;
 use super::client::{Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
-use super::output::Format;
+use super::output::{Format, items};
 use super::status;
 use clap::Args;
 use httpapi::At;
@@ -160,6 +160,6 @@ impl Common {
         let found =
             found.map_err(|why| format!("Error reading the history: {}", status::reason(why)))?;
         self.format.print(&found, || text(&found, &TimeZone::system()).trim_end().to_owned())?;
-        Ok(text::items(&found["Rows"]).len())
+        Ok(items(&found["Rows"]).len())
     }
 }

@@ -5,7 +5,7 @@
 use super::client::{Client, ClientError, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, cell, escaped};
+use super::output::{self, cell, escaped, items};
 use clap::Args;
 use http::Method;
 use serde_json::{Value, json};
@@ -93,11 +93,7 @@ impl Keyring {
         output::print(&format!("==> Gathering installed {which}encryption keys..."));
         let query = query.with_some("local-only", self.local_only.then_some("true"));
         let pools = client.get_json(PATH, &query).await?;
-        pools
-            .as_array()
-            .into_iter()
-            .flatten()
-            .for_each(|pool| output::print(&section(pool, field)));
+        items(&pools).iter().for_each(|pool| output::print(&section(pool, field)));
         Ok(())
     }
 }
@@ -114,7 +110,7 @@ async fn change(
     let members = client.get_json("/v1/agent/members", &Query::new()).await;
     let members = members.unwrap_or_default();
     // Consul's number for a failed member.
-    let failed = members.as_array().into_iter().flatten().filter(|member| member["Status"] == 4);
+    let failed = items(&members).iter().filter(|member| member["Status"] == 4);
     let failed: Vec<String> = failed.map(|member| cell(&member["Name"])).collect();
     if !failed.is_empty() {
         output::eprint(&format!(

@@ -61,7 +61,7 @@ impl Members {
         if members.is_empty() {
             return Err(Failure::silent(2));
         }
-        members.sort_by_key(|member| (tag(member, "role") != "consul", text(&member["Name"])));
+        members.sort_by_key(|member| (tag(member, "role") != "consul", cell(&member["Name"])));
         match self.format {
             Format::Json => return output::print_json(&Value::Array(members), "    "),
             Format::Pretty if self.detailed => output::print(&detailed(&members)),
@@ -69,10 +69,6 @@ impl Members {
         }
         Ok(())
     }
-}
-
-fn text(value: &Value) -> String {
-    cell(value)
 }
 
 fn tag<'m>(member: &'m Value, name: &str) -> &'m str {
@@ -91,7 +87,7 @@ fn status_of(member: &Value) -> &'static str {
 }
 
 fn address(member: &Value) -> String {
-    let (ip, port) = (text(&member["Addr"]), member["Port"].as_u64().unwrap_or(0));
+    let (ip, port) = (cell(&member["Addr"]), member["Port"].as_u64().unwrap_or(0));
     match (ip.parse::<IpAddr>(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => SocketAddr::new(ip, port).to_string(),
         _ => format!("{ip}:{port}"),
@@ -118,7 +114,7 @@ fn standard(members: &[Value], all: bool) -> String {
         ["Node", "Address", "Status", "Type", "Build", "Protocol", "DC", "Partition", "Segment"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     for member in members {
-        let mut row = vec![text(&member["Name"]), address(member), status_of(member).to_owned()];
+        let mut row = vec![cell(&member["Name"]), address(member), status_of(member).to_owned()];
         let kind = match tag(member, "role") {
             "consul" => "server",
             "node" => "client",
@@ -146,7 +142,7 @@ fn detailed(members: &[Value]) -> String {
             tags.insert("segment".to_owned(), segment(member, true).into());
         }
         let tags = output::map(&shown).replace(", ", ",");
-        let name = text(&member["Name"]);
+        let name = cell(&member["Name"]);
         rows.push(vec![name, address(member), status_of(member).to_owned(), tags]);
     }
     output::columns(&rows)

@@ -110,6 +110,16 @@ fn length(text: &str) -> usize {
     text.chars().count()
 }
 
+/// The items of a list; none for other values.
+pub fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// A string, not escaped; empty for other values.
+pub fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
 /// A JSON value as a table cell.
 pub fn cell(value: &Value) -> String {
     match value {

@@ -3,7 +3,7 @@
 use super::client::{Client, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output;
+use super::output::{self, text};
 use clap::Args;
 use model::{Coordinate, Folded, NodeCoordinate};
 use serde_json::Value;
@@ -73,10 +73,6 @@ impl Rtt {
             |of: &Value| rows(&of["Coordinates"], &format!(".{}", text(&of["Datacenter"])));
         Ok(list.as_array().into_iter().flatten().flat_map(of_datacenter).collect())
     }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 /// The coordinates in a list, with a suffix after each node's name.

@@ -3,7 +3,7 @@
 use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, Format, cell};
+use super::output::{self, Format, cell, items};
 use super::status;
 use clap::Args;
 use serde_json::Value;
@@ -29,7 +29,7 @@ impl Sinks {
         let client = self.client.client()?;
         let found = client.get_json("/v1/rutter/sinks", &Query::new()).await;
         let found = found.map_err(|why| format!("Error listing sinks: {why}"))?;
-        let sinks = found.as_array().map(Vec::as_slice).unwrap_or_default();
+        let sinks = items(&found);
         self.format.print(&found, || table(sinks))?;
         status::outcome(sinks)
     }

@@ -3,7 +3,7 @@
 use super::client::{Client, ClientError, Query};
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
-use super::output::{self, Format};
+use super::output::{self, Format, items};
 use crate::snapshots::{Unverified, inspect};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
@@ -205,7 +205,7 @@ fn pretty(report: &Value) -> String {
     let meta: Vec<_> = meta.map(|(key, value)| vec![key.clone(), output::cell(value)]).collect();
     let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
     let mut tables = vec![row(["Type", "Count", "Size"]), row(["----"; 3])];
-    for table in report["Stats"].as_array().into_iter().flatten() {
+    for table in items(&report["Stats"]) {
         let [name, count] = ["Name", "Count"].map(|key| output::cell(&table[key]));
         tables.push(vec![name, count, size(&table["Sum"])]);
     }

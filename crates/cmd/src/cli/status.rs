@@ -2,7 +2,7 @@
 
 use super::client::ClientError;
 use super::failure::{Failure, Outcome};
-use super::output::cell;
+use super::output::{cell, items};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ pub const HAS_COMPLAINTS: u8 = 2;
 
 /// Fails if one of these has complaints.
 pub fn outcome(all: &[Value]) -> Outcome {
-    let is_well = |one: &Value| one["Complaints"].as_array().is_none_or(Vec::is_empty);
+    let is_well = |one: &Value| items(&one["Complaints"]).is_empty();
     if all.iter().all(is_well) { Ok(()) } else { Err(Failure::silent(HAS_COMPLAINTS)) }
 }
 
@@ -22,10 +22,10 @@ pub fn name(one: &Value) -> String {
 
 /// Appends the complaints about something, by cause.
 pub fn add_complaints(text: &mut String, name: &str, complaints: &Value) {
-    for complaint in complaints.as_array().into_iter().flatten() {
+    for complaint in items(complaints) {
         let (cause, count) = (cell(&complaint["Cause"]), cell(&complaint["Count"]));
         text.push_str(&format!("\n\n{name}: {cause} ({count})"));
-        for detail in complaint["Details"].as_array().into_iter().flatten() {
+        for detail in items(&complaint["Details"]) {
             text.push_str(&format!("\n  {}", cell(detail)));
         }
     }

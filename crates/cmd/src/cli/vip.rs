@@ -3,7 +3,7 @@
 use super::client::{self, Query};
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
-use super::output::{self, Format, cell};
+use super::output::{self, Format, cell, items};
 use super::status;
 use clap::{Args, Subcommand};
 use serde_json::Value;
@@ -96,10 +96,6 @@ fn get(client: &ClientFlags, vip: &str) -> Result<Value, Failure> {
         let found = client.get_json(&path, &Query::new()).await;
         Ok(found.map_err(|why| format!("Error reading virtual IPs: {why}"))?)
     })
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
 fn eligible(vip: &Value) -> impl Iterator<Item = &Value> {

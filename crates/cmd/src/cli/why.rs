@@ -7,7 +7,7 @@ mod explanation;
 use super::client::path;
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
-use super::output::{self, Format};
+use super::output::{self, Format, items};
 use anstream::{AutoStream, ColorChoice};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
@@ -109,7 +109,7 @@ impl Why {
 
 /// Whether any protocol returns an instance of the service; for a node, whether it exists.
 fn is_served(found: &Value) -> bool {
-    let protocols = found["Doors"].as_array().into_iter().flatten();
+    let protocols = items(&found["Doors"]).iter();
     match found["Kind"].as_str() {
         Some(kind) if kind == "service" || kind == "name" && !found["Instances"][0].is_null() => {
             protocols.into_iter().any(|protocol| protocol["Served"].as_u64() > Some(0))

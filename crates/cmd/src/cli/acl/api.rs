@@ -1,11 +1,11 @@
 //! The requests of the `acl` commands, which are the same for all kinds of objects.
 
 use super::given;
-use super::print::{Style, items, text};
+use super::print::Style;
 use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ConnectionFlags;
-use crate::cli::output;
+use crate::cli::output::{self, items, text};
 use clap::Args;
 use http::Method;
 use lang::quote;

@@ -1,10 +1,10 @@
 //! `acl token read -expanded`: a token with all rules that apply to it.
 
 use super::api::Api;
-use super::print::{self, items, text};
+use super::print;
 use super::templated;
 use crate::cli::failure::Outcome;
-use crate::cli::output::escaped;
+use crate::cli::output::{escaped, items, text};
 use lang::quote;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The flags that give rights to a token or a role: policies, roles, identities and templated policies.
 
 use super::api::{Api, Noun};
-use super::print::items;
 use super::{given, read_text};
+use crate::cli::output::items;
 use clap::Args;
 use lang::json::Json;
 use lang::quote;

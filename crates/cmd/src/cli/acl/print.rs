@@ -2,7 +2,7 @@
 
 use super::api::Noun;
 use crate::cli::failure::Outcome;
-use crate::cli::output::{self, Format, escaped};
+use crate::cli::output::{self, Format, escaped, items, text};
 use clap::Args;
 use serde_json::Value;
 
@@ -230,16 +230,6 @@ fn datacenters(object: &Value) -> String {
 
 fn joined(list: &Value) -> String {
     items(list).iter().map(text).collect::<Vec<_>>().join(", ")
-}
-
-/// A string; empty for other values.
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-/// The items of a list; none for other values.
-pub fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// A time in RFC 3339 and UTC as Go prints it by default. Other times are not changed.

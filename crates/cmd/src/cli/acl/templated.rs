@@ -1,9 +1,10 @@
 //! `rutter acl templated-policy`.
 
 use super::api::{Api, Noun, Printing};
-use super::print::{self, text};
+use super::print;
 use super::{given, links};
 use crate::cli::failure::Outcome;
+use crate::cli::output::text;
 use clap::Subcommand;
 use http::Method;
 use lang::quote;

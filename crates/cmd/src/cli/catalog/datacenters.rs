@@ -3,7 +3,7 @@
 use super::no_arguments;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
-use crate::cli::output::{self, Format};
+use crate::cli::output::{self, Format, items};
 use clap::Args;
 
 /// Lists the datacenters.
@@ -31,7 +31,7 @@ impl ListDatacenters {
         if self.format == Format::Json {
             return output::print_json(&found, "    ");
         }
-        for name in found.as_array().into_iter().flatten() {
+        for name in items(&found) {
             output::print(&output::cell(name));
         }
         Ok(())

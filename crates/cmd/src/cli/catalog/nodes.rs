@@ -4,7 +4,7 @@ use super::{meta, no_arguments};
 use crate::cli::client::path;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
-use crate::cli::output::{self, Format, cell};
+use crate::cli::output::{self, Format, cell, items};
 use clap::Args;
 use serde_json::Value;
 
@@ -62,7 +62,7 @@ impl ListNodes {
         if self.format == Format::Json {
             return output::print_json(&found, "    ");
         }
-        let rows = found.as_array().map(Vec::as_slice).unwrap_or_default();
+        let rows = items(&found);
         match rows {
             [] => output::eprint("No nodes match the given query - try expanding your search."),
             rows => output::print(&table(rows, self.detailed)),

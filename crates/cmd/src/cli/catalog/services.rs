@@ -4,7 +4,7 @@ use super::{meta, no_arguments};
 use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
-use crate::cli::output::{self, Format, cell};
+use crate::cli::output::{self, Format, cell, items};
 use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ async fn services_of_node(
 }
 
 fn texts(list: &Value) -> Vec<String> {
-    list.as_array().into_iter().flatten().map(cell).collect()
+    items(list).iter().map(cell).collect()
 }
 
 fn format_services(services: Services, tags: bool) -> String {

@@ -1,7 +1,8 @@
 //! What the entry point of Marathon-LB's image does with its variables before it starts HAProxy.
 
 use super::marathon_lb::CERTIFICATE;
-use super::values::{OwnFlags, variable};
+use super::values::OwnFlags;
+use crate::cli::flags::variable;
 use http::HeaderValue;
 use net::client::{Client, Request};
 use net::tls::Trust;

@@ -2,9 +2,10 @@
 
 use super::log::{self, Log};
 use super::updates::{self, RESYNC, Updates};
-use super::values::{self, OwnFlags, variable};
+use super::values::{self, OwnFlags};
 use super::{Invocation, container, ports};
 use crate::cli::failure::Outcome;
+use crate::cli::flags::variable;
 use crate::cli::output;
 use clap::{ArgAction, Parser, ValueEnum};
 use sinks::standalone::{self, Destination, Program, Reload, Retries, Router, Setup, Validation};

@@ -38,11 +38,6 @@ impl OwnFlags {
     }
 }
 
-/// The value of a variable of the environment, unless it is empty.
-pub fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
-}
-
 /// The variables of the environment that are text.
 pub fn environment() -> BTreeMap<String, String> {
     let variables = std::env::vars_os();

@@ -1,17 +1,12 @@
 //! Changes and rows as text for people.
 
-use crate::cli::output::{cell, columns};
+use crate::cli::output::{cell, columns, items};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
 /// Longer values are cut off; `-format=json` has them.
 const LONGEST_VALUE: usize = 100;
-
-/// The items of a list; none if it is no list.
-pub fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
-}
 
 /// The changes, below a line for each entry of the log.
 pub fn history(found: &Value, zone: &TimeZone) -> String {

@@ -5,7 +5,7 @@ use super::pair::{Pair, for_each_row};
 use crate::cli::client::{Client, ClientError, Query, Response, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
-use crate::cli::output;
+use crate::cli::output::{self, items};
 use clap::Args;
 
 /// Prints the value of a key, or lists keys.
@@ -76,7 +76,7 @@ impl Get {
         let found = found.and_then(|response| response.map(|response| response.json()).transpose());
         let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
         let names = found.unwrap_or_default();
-        for name in names.as_array().into_iter().flatten() {
+        for name in items(&names) {
             output::print(&output::cell(name));
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use super::list_splitter::ListSplitter;
 use crate::cli::client::{Client, ClientError, Query, Response, path};
+use crate::cli::output::items;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -65,7 +66,7 @@ impl Pair {
     /// Parses all rows of a response.
     pub fn all(response: &Response) -> Result<Vec<Pair>, ClientError> {
         let json = response.json()?;
-        let rows = json.as_array().map(Vec::as_slice).unwrap_or_default();
+        let rows = items(&json);
         rows.iter().map(Pair::of).collect()
     }
 

@@ -6,7 +6,7 @@ use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::go_bool;
-use crate::cli::output::{self, Format, cell};
+use crate::cli::output::{self, Format, cell, items};
 use clap::{Args, Subcommand};
 use serde_json::Value;
 
@@ -175,9 +175,7 @@ fn pretty(state: &Value) -> String {
     let head = ["Healthy", "Failure Tolerance", "Optimistic Failure Tolerance", "Leader"];
     let mut lines = Vec::from(head.map(|label| line(state, label, 0, 30)));
     lines.push("Voters:".to_owned());
-    lines.extend(
-        state["Voters"].as_array().into_iter().flatten().map(|id| format!("   {}", cell(id))),
-    );
+    lines.extend(items(&state["Voters"]).iter().map(|id| format!("   {}", cell(id))));
     lines.push("Servers:".to_owned());
     let mut servers: Vec<_> = state["Servers"].as_object().into_iter().flatten().collect();
     servers.sort_by_key(|(id, _)| *id);

@@ -3,7 +3,7 @@
 use crate::cli::client::Query;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ClientFlags;
-use crate::cli::output::{self, Format, cell};
+use crate::cli::output::{self, Format, cell, items};
 use clap::Args;
 use serde_json::Value;
 
@@ -33,15 +33,11 @@ impl Health {
         let found =
             found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
         self.format.print(&found, || pretty(&found))?;
-        match list(&found["Findings"]) {
+        match items(&found["Findings"]) {
             [] => Ok(()),
             _ => Err(Failure::silent(NEEDS_ATTENTION)),
         }
     }
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
 fn pretty(health: &Value) -> String {
@@ -56,9 +52,9 @@ fn pretty(health: &Value) -> String {
     let header =
         ["Server", "Address", "Role", "Member", "Healthy", "Last contact", "Behind", "Disk free"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(list(&health["Servers"]).iter().map(row));
+    rows.extend(items(&health["Servers"]).iter().map(row));
     let findings =
-        list(&health["Findings"]).iter().map(|one| format!("\n- {}", cell(&one["Text"])));
+        items(&health["Findings"]).iter().map(|one| format!("\n- {}", cell(&one["Text"])));
     let findings = match findings.collect::<String>() {
         none if none.is_empty() => "Nothing needs attention.".to_owned(),
         some => format!("Needs attention:{some}"),

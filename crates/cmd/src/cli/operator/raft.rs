@@ -4,7 +4,7 @@ use super::recover::Recover;
 use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
-use crate::cli::output::{self, Format, cell};
+use crate::cli::output::{self, Format, cell, items};
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::Value;
@@ -132,7 +132,7 @@ impl TransferLeader {
 }
 
 fn table(servers: &Value) -> String {
-    let servers = servers.as_array().map(Vec::as_slice).unwrap_or_default();
+    let servers = items(servers);
     let index = |server: &Value| server["LastIndex"].as_u64().unwrap_or(0);
     let leads = |server: &Value| server["Leader"] == true;
     let newest = servers.iter().find(|server| leads(server)).map_or(0, index);

@@ -4,11 +4,11 @@
 //! Guide, "Use the Instance Metadata Service".
 
 use super::task::Documents;
+use crate::cli::flags::variable;
 use http::{HeaderValue, Method};
 use net::client::{Client, Limits, Request};
 use net::tls::Trust;
 use serde_json::Value;
-use std::env;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::sync::OnceCell;
@@ -67,10 +67,6 @@ impl Metadata {
         let body = fetch(Method::GET, &format!("{}{path}", self.endpoint), None).await?;
         serde_json::from_slice(&body).map_err(|why| format!("{}{path}: {why}", self.endpoint))
     }
-}
-
-fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// The metadata file; null if there is none, or while it is incomplete.

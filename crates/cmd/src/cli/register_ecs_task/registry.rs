@@ -1,5 +1,7 @@
 //! Calls the API of Cloud Map at a server, with a signature if the environment has an access key.
 
+use crate::cli::flags::variable;
+use crate::cli::output::items;
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
@@ -7,7 +9,6 @@ use http::{HeaderName, HeaderValue};
 use net::client::{Client, Limits, Request};
 use net::tls::Trust;
 use serde_json::{Value, json};
-use std::env;
 use std::time::{Duration, SystemTime};
 use url::Url;
 
@@ -51,7 +52,6 @@ impl RegistryError {
 
 impl Registry {
     pub fn new(url: Url) -> Registry {
-        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let credentials = variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")).map(
             |(key, secret)| {
                 Credentials::new(key, secret, variable("AWS_SESSION_TOKEN"), None, "environment")
@@ -117,7 +117,7 @@ impl Registry {
         let mut all = Vec::new();
         loop {
             let mut page = self.call(&format!("List{what}"), region, &request).await?;
-            all.extend(page[what].as_array().into_iter().flatten().cloned());
+            all.extend(items(&page[what]).iter().cloned());
             request["NextToken"] = page["NextToken"].take();
             if request["NextToken"].is_null() {
                 return Ok(all);

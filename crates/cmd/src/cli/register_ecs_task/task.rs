@@ -1,5 +1,6 @@
 //! Derives the instance of a task from its metadata, with the attributes that ECS itself would register.
 
+use crate::cli::output::items;
 use model::cloud_map::attribute::{IPV4, IPV6, PORT};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +43,7 @@ impl Documents {
     }
 
     fn network(&self) -> &Value {
-        let all = std::iter::once(&self.own).chain(list(&self.task["Containers"]));
+        let all = std::iter::once(&self.own).chain(items(&self.task["Containers"]));
         all.map(|container| &container["Networks"][0])
             .find(|network| network.is_object())
             .unwrap_or(&Value::Null)
@@ -50,7 +51,7 @@ impl Documents {
 
     /// The containers of the application: not this one, and not those that ECS adds.
     fn others(&self) -> impl Iterator<Item = &Value> {
-        list(&self.task["Containers"]).filter(|container| {
+        items(&self.task["Containers"]).iter().filter(|container| {
             container["Name"] != self.own["Name"]
                 && container["Type"].as_str().is_none_or(|kind| kind == "NORMAL")
         })
@@ -120,9 +121,9 @@ fn port(
     if wanted.is_some() && !is_bridged {
         return Ok(wanted.map(u64::from));
     }
-    let of_containers = serving.iter().flat_map(|container| list(&container["Ports"]));
+    let of_containers = serving.iter().flat_map(|container| items(&container["Ports"]));
     let mappings: Vec<&Value> =
-        of_containers.chain(list(&documents.file["PortMappings"])).collect();
+        of_containers.chain(items(&documents.file["PortMappings"])).collect();
     let inner: BTreeSet<u64> =
         mappings.iter().filter_map(|mapping| mapping["ContainerPort"].as_u64()).collect();
     let inner = match (wanted, inner.first()) {
@@ -142,10 +143,6 @@ fn port(
     let outer =
         mapped.iter().find_map(|mapping| mapping["HostPort"].as_u64().filter(|port| *port > 0));
     outer.map(Some).ok_or_else(|| format!("Port {inner} of the task has no port on the host yet"))
-}
-
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
 }
 
 fn last_segment(arn: &str) -> &str {

@@ -6,10 +6,8 @@ use net::dial;
 use socket2::{SockRef, TcpKeepalive};
 use std::error::Error;
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 /// The idle time before the first TCP keepalive probe, and the interval between probes.
@@ -24,14 +22,14 @@ pub trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Duplex for T {}
 
 /// A TCP, TLS or Unix connection.
-pub struct Stream(Box<dyn Duplex>);
+pub type Stream = Box<dyn Duplex>;
 
 /// Opens a connection; the error is worded as in Go.
 pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<Stream, String> {
     if let Transport::Unix(path) = transport {
         let stream = UnixStream::connect(path).await;
         let stream = stream.map_err(|error| failed(transport, &error))?;
-        return Ok(Stream(Box::new(stream)));
+        return Ok(Box::new(stream));
     }
     let (host, port) = transport.host_and_port();
     let found = dial::lookup("tcp", host, port).await?;
@@ -40,8 +38,8 @@ pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<St
     let _ = stream.set_nodelay(true);
     keep_alive(&stream);
     Ok(match tls {
-        Some(tls) => Stream(Box::new(tls.open(stream, host).await?)),
-        None => Stream(Box::new(stream)),
+        Some(tls) => Box::new(tls.open(stream, host).await?),
+        None => Box::new(stream),
     })
 }
 
@@ -72,32 +70,4 @@ pub fn go_message(error: &hyper::Error) -> String {
         cause = next;
     }
     cause.to_string()
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
-    }
 }

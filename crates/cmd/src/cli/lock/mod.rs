@@ -104,12 +104,9 @@ impl Lock {
         if self.limit <= 0 {
             return Err("Lock holder limit must be positive".into());
         }
-        let [prefix, program @ ..] = self.arguments.as_slice() else {
+        let Some((prefix, program @ [_, ..])) = self.arguments.split_first() else {
             return Err("Key prefix and child command must be specified".into());
         };
-        if program.is_empty() {
-            return Err("Key prefix and child command must be specified".into());
-        }
         if self.timeout < 0 {
             return Err("Timeout must be positive".into());
         }
@@ -398,16 +395,8 @@ fn wait_time(deadline: Option<Instant>) -> Option<Duration> {
 
 /// Sleeps for `length`, but not beyond the deadline.
 async fn pause(length: Duration, deadline: Option<Instant>) {
-    let expired = async {
-        match deadline {
-            Some(deadline) => tokio::time::sleep_until(deadline).await,
-            None => pending().await,
-        }
-    };
-    tokio::select! {
-        () = tokio::time::sleep(length) => {}
-        () = expired => {}
-    }
+    let end = Instant::now() + length;
+    tokio::time::sleep_until(deadline.map_or(end, |deadline| deadline.min(end))).await;
 }
 
 #[cfg(test)]

@@ -35,18 +35,9 @@ impl<'s> Mutex<'s> {
     }
 
     async fn read(&self, index: u64, wait: Duration) -> Result<(Option<Pair>, u64), ClientError> {
-        let query = self.session.query.clone().with("consistent", "");
-        let query = match index {
-            0 => query,
-            index => query.blocking("index", index, wait),
-        };
-        match self.session.client.send(Method::GET, &self.path(), &query, Bytes::new()).await? {
-            response if response.status == 404 => Ok((None, response.index())),
-            response if response.status.is_success() => {
-                Ok((Pair::all(&response)?.into_iter().next(), response.index()))
-            }
-            response => Err(response.status_error()),
-        }
+        let query = self.session.query.clone();
+        let (pairs, index) = self.session.read(&self.path(), query, index, wait).await?;
+        Ok((pairs.into_iter().next(), index))
     }
 
     /// Waits until the lock is acquired; false if the deadline passes first.

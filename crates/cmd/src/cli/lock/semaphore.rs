@@ -98,19 +98,8 @@ impl<'s> Semaphore<'s> {
     }
 
     async fn list(&self, index: u64, wait: Duration) -> Result<(Vec<Pair>, u64), ClientError> {
-        let query = self.session.query.clone().with("consistent", "").with("recurse", "");
-        let query = match index {
-            0 => query,
-            index => query.blocking("index", index, wait),
-        };
-        let path = path("/v1/kv/", &join_key(&self.prefix, ""));
-        match self.session.client.send(Method::GET, &path, &query, Bytes::new()).await? {
-            response if response.status == 404 => Ok((Vec::new(), response.index())),
-            response if response.status.is_success() => {
-                Ok((Pair::all(&response)?, response.index()))
-            }
-            response => Err(response.status_error()),
-        }
+        let query = self.session.query.clone().with("recurse", "");
+        self.session.read(&path("/v1/kv/", &join_key(&self.prefix, "")), query, index, wait).await
     }
 
     /// Parses the semaphore's keys; holders whose session has ended are dropped.

@@ -2,6 +2,9 @@
 
 use super::lease::{self, Lease};
 use crate::cli::client::{Client, ClientError, Query, path};
+use crate::cli::kv::Pair;
+use bytes::Bytes;
+use http::Method;
 use serde_json::json;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -55,6 +58,25 @@ impl<'c> Session<'c> {
             if renewed.is_ok() {
                 self.lease.renew(requested);
             }
+        }
+    }
+
+    /// Reads the keys at `path` consistently, after waiting for a change unless `index` is 0; returns their index too.
+    pub async fn read(
+        &self,
+        path: &str,
+        query: Query,
+        index: u64,
+        wait: Duration,
+    ) -> Result<(Vec<Pair>, u64), ClientError> {
+        let query = query.with("consistent", "");
+        let query = if index == 0 { query } else { query.blocking("index", index, wait) };
+        match self.client.send(Method::GET, path, &query, Bytes::new()).await? {
+            response if response.status == 404 => Ok((Vec::new(), response.index())),
+            response if response.status.is_success() => {
+                Ok((Pair::all(&response)?, response.index()))
+            }
+            response => Err(response.status_error()),
         }
     }
 

@@ -5,6 +5,7 @@ mod process_tree;
 pub use process_tree::ProcessTree;
 
 use super::failure::Failure;
+use crate::signals::Stop;
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 use std::process::ExitStatus;
@@ -59,28 +60,8 @@ fn go_name(signal: Signal) -> String {
 }
 
 /// Receives SIGINT and SIGTERM, which end a command.
-pub struct Shutdown {
-    interrupt: Signals,
-    terminate: Signals,
-}
-
-impl Shutdown {
-    /// Installs the handlers; the signals no longer end this process by themselves.
-    pub fn listen() -> Result<Shutdown, Failure> {
-        let of = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
-        Ok(Shutdown {
-            interrupt: of(SignalKind::interrupt())?,
-            terminate: of(SignalKind::terminate())?,
-        })
-    }
-
-    /// Waits for the next signal.
-    pub async fn next(&mut self) -> Signal {
-        tokio::select! {
-            _ = self.interrupt.recv() => Signal::SIGINT,
-            _ = self.terminate.recv() => Signal::SIGTERM,
-        }
-    }
+pub fn listen_for_stop() -> Result<Stop, Failure> {
+    Stop::listen().map_err(|error| format!("cannot listen for signals: {error}").into())
 }
 
 /// Receives the signals that are forwarded to a child.

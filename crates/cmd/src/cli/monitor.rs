@@ -1,6 +1,6 @@
 //! `rutter monitor`.
 
-use super::child::Shutdown;
+use super::child;
 use super::client::{Client, ClientError, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
@@ -31,7 +31,7 @@ impl Monitor {
     /// Prints lines until a signal or the end of the agent.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        let mut shutdown = Shutdown::listen()?;
+        let mut shutdown = child::listen_for_stop()?;
         tokio::select! {
             done = self.follow(&client) => done,
             _ = shutdown.next() => Ok(()),

@@ -10,11 +10,12 @@ mod mutex;
 mod semaphore;
 mod session;
 
-use super::child::{self, Forwarded, ProcessTree, Shutdown};
+use super::child::{self, Forwarded, ProcessTree};
 use super::client::Client;
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output;
+use crate::signals::Stop;
 use clap::{ArgAction, Args};
 use guard::Guard;
 use lease::GRACE;
@@ -125,7 +126,7 @@ impl Lock {
     }
 
     async fn run_with_session(&self, client: &Client, prefix: &str, program: &[String]) -> Outcome {
-        let mut shutdown = Shutdown::listen()?;
+        let mut shutdown = child::listen_for_stop()?;
         client.node_name().await?;
         let name = match self.name.as_str() {
             "" => format!("Consul lock for '{}' at '{prefix}'", program.join(" ")),
@@ -152,7 +153,7 @@ impl Lock {
         session: &Session<'_>,
         prefix: &str,
         program: &[String],
-        shutdown: &mut Shutdown,
+        shutdown: &mut Stop,
     ) -> Outcome {
         let key = join_key(prefix, ".lock");
         let lock = if self.limit == 1 {
@@ -206,7 +207,7 @@ impl Lock {
         session: &Session<'_>,
         lock: &AnyLock<'_>,
         program: &[String],
-        shutdown: &mut Shutdown,
+        shutdown: &mut Stop,
     ) -> bool {
         self.verbose("Starting handler");
         let mut forwarded = match Forwarded::listen() {

@@ -7,7 +7,7 @@ mod plan;
 
 pub use plan::{Follower, Plan, Subject};
 
-use super::child::{self, Forwarded, Shutdown};
+use super::child::{self, Forwarded};
 use super::client::Client;
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
@@ -55,7 +55,7 @@ impl Watch {
         let plan =
             Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)?;
         let client = self.connection.client()?;
-        let mut shutdown = Shutdown::listen()?;
+        let mut shutdown = child::listen_for_stop()?;
         client.node_name().await?;
         tokio::select! {
             done = self.follow(&client, plan) => done,

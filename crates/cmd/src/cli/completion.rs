@@ -52,9 +52,7 @@ pub enum Change {
 
 /// The change requested by `-autocomplete-install` or `-autocomplete-uninstall`.
 pub fn requested_change(arguments: &[OsString]) -> Option<Change> {
-    let argument = arguments.get(1)?.to_str()?.trim_start_matches('-');
-    match argument {
-        _ if !arguments.get(1)?.to_str()?.starts_with('-') => None,
+    match arguments.get(1)?.to_str()?.strip_prefix('-')?.trim_start_matches('-') {
         "autocomplete-install" => Some(Change::Install),
         "autocomplete-uninstall" => Some(Change::Uninstall),
         _ => None,

@@ -1,10 +1,10 @@
 //! `rutter config`: writes, reads, lists and deletes config entries. The agent validates and normalises them.
 
-use super::client::{self, path};
+use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
-use super::output::items;
-use super::{kv, output};
+use super::kv;
+use super::output::{self, items};
 use clap::{Args, Subcommand};
 use hyper::Method;
 use lang::json::Json;
@@ -52,7 +52,7 @@ struct Condition {
 }
 
 impl Condition {
-    fn query(&self, connection: &ConnectionFlags) -> client::Query {
+    fn query(&self, connection: &ConnectionFlags) -> Query {
         let index = self.cas.then(|| self.modify_index.to_string());
         connection.write().with_some("cas", index.as_deref())
     }

@@ -35,8 +35,7 @@ impl Converge {
         // A limit of zero would be the agent's default.
         let wait = self.timeout.max(Duration::from_millis(1));
         let query = Query::new().blocking("index", self.index, wait);
-        let found = client.get("/v1/rutter/converge", &query).await;
-        let found = found.and_then(|response| response.json()).map_err(status::reason)?;
+        let found = client.get_json("/v1/rutter/converge", &query).await.map_err(status::reason)?;
         let text = describe(&found);
         if items(&found["Missing"]).is_empty() {
             output::print(&text);

@@ -25,7 +25,7 @@ enum Command {
     Status(Status),
     /// Print the configuration that the catalog results in now
     #[command(after_help = "Examples:\n  $ rutter haproxy render\n  $ rutter haproxy render edge")]
-    Render(Render),
+    Render(Sink),
 }
 
 #[derive(Args)]
@@ -33,12 +33,6 @@ struct Status {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
-    #[command(flatten)]
-    sink: Sink,
-}
-
-#[derive(Args)]
-struct Render {
     #[command(flatten)]
     sink: Sink,
 }
@@ -56,7 +50,7 @@ impl Haproxy {
     /// Prints a page of the sink.
     pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Render(Render { sink }) => {
+            Command::Render(sink) => {
                 output::print(sink.page("_haproxy_getrender").await?.trim_end());
             }
             Command::Status(Status { format, sink }) => {
@@ -104,7 +98,7 @@ fn describe(object: &Value) -> String {
     let line = |(key, value): (&String, &Value)| vec![words(key), one_line(value)];
     let mut text = output::columns(&values.into_iter().map(line).collect::<Vec<_>>());
     for (key, rows) in tables {
-        let rows: Vec<&Value> = items(rows).iter().collect();
+        let rows = items(rows);
         let first = rows.first().and_then(|row| row.as_object()).into_iter().flatten();
         let keys: Vec<&String> = first.map(|(key, _)| key).collect();
         let mut table = vec![keys.iter().map(|key| words(key)).collect()];

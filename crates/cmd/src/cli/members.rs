@@ -52,8 +52,8 @@ impl Members {
             false => Query::new().with("segment", &self.segment),
         };
         let query = query.with_some("filter", self.filter.as_deref());
-        let members = client.get_json("/v1/agent/members", &query).await;
-        let found = members.map_err(|error| format!("Error retrieving members: {error}"))?;
+        let found = client.get_json("/v1/agent/members", &query).await;
+        let found = found.map_err(|error| format!("Error retrieving members: {error}"))?;
         let Value::Array(mut members) = found else {
             return Err("Error retrieving members: the response is not a list".into());
         };

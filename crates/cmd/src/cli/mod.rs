@@ -65,7 +65,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use go_flags::go_bool;
-pub use version::CONSUL_VERSION;
+pub use version::{BUILD_DATE, CONSUL_VERSION};
 
 /// The exit code for an unknown command, as Consul's.
 const UNKNOWN_COMMAND: u8 = 127;

@@ -3,7 +3,7 @@
 use super::client::{Client, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, text};
+use super::output::{self, items, text};
 use clap::Args;
 use model::{Coordinate, Folded, NodeCoordinate};
 use serde_json::Value;
@@ -71,7 +71,7 @@ impl Rtt {
         }
         let of_datacenter =
             |of: &Value| rows(&of["Coordinates"], &format!(".{}", text(&of["Datacenter"])));
-        Ok(list.as_array().into_iter().flatten().flat_map(of_datacenter).collect())
+        Ok(items(&list).iter().flat_map(of_datacenter).collect())
     }
 }
 
@@ -88,5 +88,5 @@ fn rows(list: &Value, suffix: &str) -> Vec<NodeCoordinate> {
         let node = format!("{}{suffix}", text(&row["Node"])).as_str().into();
         Some(NodeCoordinate { node, segment: text(&row["Segment"]).into(), coordinate })
     };
-    list.as_array().into_iter().flatten().filter_map(row).collect()
+    items(list).iter().filter_map(row).collect()
 }

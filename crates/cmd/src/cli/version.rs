@@ -8,7 +8,7 @@ use serde_json::json;
 /// The release of Consul whose API is implemented; clients enable features by it.
 pub const CONSUL_VERSION: &str = "1.22.0";
 
-/// A constant instead of the real date, so that builds are reproducible.
+/// Clients parse it. A constant instead of the real date, so that builds are reproducible.
 pub const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 
 /// The version of rutter.

@@ -109,10 +109,9 @@ impl Why {
 
 /// Whether any protocol returns an instance of the service; for a node, whether it exists.
 fn is_served(found: &Value) -> bool {
-    let protocols = items(&found["Doors"]).iter();
     match found["Kind"].as_str() {
         Some(kind) if kind == "service" || kind == "name" && !found["Instances"][0].is_null() => {
-            protocols.into_iter().any(|protocol| protocol["Served"].as_u64() > Some(0))
+            items(&found["Doors"]).iter().any(|protocol| protocol["Served"].as_u64() > Some(0))
         }
         _ => found["Absence"].is_null(),
     }

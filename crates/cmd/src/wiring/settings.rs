@@ -1,16 +1,13 @@
 //! The settings of HTTP and DNS, from the configuration and the ports that were bound.
 
 use super::role::largest_entry;
-use crate::cli::CONSUL_VERSION;
+use crate::cli::{BUILD_DATE, CONSUL_VERSION};
 use crate::config::Config;
 use crate::nofile;
 use crate::sockets::{Sockets, local_addresses};
 use cluster::Expect;
 use httpapi::{Identity, Settings};
 use std::net::{SocketAddr, TcpListener};
-
-/// Clients parse a date here. It is constant, so that builds are reproducible.
-const BUILD_DATE: &str = "1970-01-01T00:00:00Z";
 
 /// What this node reports about itself. The DNS port is added when it is served.
 pub(super) fn identity_of(

@@ -62,8 +62,7 @@ impl ListNodes {
         if self.format == Format::Json {
             return output::print_json(&found, "    ");
         }
-        let rows = items(&found);
-        match rows {
+        match items(&found) {
             [] => output::eprint("No nodes match the given query - try expanding your search."),
             rows => output::print(&table(rows, self.detailed)),
         }

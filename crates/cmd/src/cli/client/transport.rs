@@ -2,9 +2,6 @@
 
 use super::redirect::Target;
 
-/// The default port of each scheme.
-const PORTS: [(&str, u16); 2] = [("http", 80), ("https", 443)];
-
 /// The address of an agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Transport {
@@ -85,8 +82,7 @@ impl Transport {
     /// The host and port to connect to; the default port depends on the scheme.
     pub fn host_and_port(&self) -> (&str, u16) {
         let Transport::Tcp { address, .. } = self else { return ("", 0) };
-        let default = PORTS.iter().find(|(scheme, _)| *scheme == self.scheme());
-        let default = default.map_or(0, |(_, port)| *port);
+        let default = if self.is_encrypted() { 443 } else { 80 };
         let parts = address.rsplit_once(':');
         let parts = parts.and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = match parts {

@@ -5,7 +5,6 @@ use crate::cli::client::path;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
-use bytes::Bytes;
 use clap::Args;
 use http::Method;
 
@@ -40,28 +39,19 @@ impl Delete {
         let query = self.connection.write().with_flag("recurse", self.recurse);
         let query = if self.cas { query.with("cas", self.modify_index) } else { query };
         let client = self.connection.client()?;
-        let done =
-            client.request(Method::DELETE, &path("/v1/kv/", &key), &query, Bytes::new()).await;
-        match done {
-            Err(error) if self.recurse => {
-                Err(format!("Error! Did not delete prefix {key}: {error}").into())
-            }
-            Err(error) if self.cas => {
-                Err(format!("Error! Did not delete key {key}: {error}").into())
-            }
-            Err(error) => Err(format!("Error deleting key {key}: {error}").into()),
-            Ok(response) if self.cas && !response.is_true() => {
-                Err(format!("Error! Did not delete key {key}: CAS failed").into())
-            }
-            Ok(_) if self.recurse => {
-                output::print(&format!("Success! Deleted keys with prefix: {key}"));
-                Ok(())
-            }
-            Ok(_) => {
-                output::print(&format!("Success! Deleted key: {key}"));
-                Ok(())
-            }
+        let path = path("/v1/kv/", &key);
+        let done = client.request(Method::DELETE, &path, &query, "").await;
+        let response = done.map_err(|error| match (self.recurse, self.cas) {
+            (true, _) => format!("Error! Did not delete prefix {key}: {error}"),
+            (_, true) => format!("Error! Did not delete key {key}: {error}"),
+            _ => format!("Error deleting key {key}: {error}"),
+        })?;
+        if self.cas && !response.is_true() {
+            return Err(format!("Error! Did not delete key {key}: CAS failed").into());
         }
+        let what = if self.recurse { "keys with prefix" } else { "key" };
+        output::print(&format!("Success! Deleted {what}: {key}"));
+        Ok(())
     }
 
     fn check(&self, key: &str) -> Result<(), String> {

@@ -65,9 +65,7 @@ impl Pair {
 
     /// Parses all rows of a response.
     pub fn all(response: &Response) -> Result<Vec<Pair>, ClientError> {
-        let json = response.json()?;
-        let rows = items(&json);
-        rows.iter().map(Pair::of).collect()
+        items(&response.json()?).iter().map(Pair::of).collect()
     }
 
     fn of(row: &Value) -> Result<Pair, ClientError> {

@@ -3,7 +3,7 @@
 //! The output contains colour codes, so it cannot be escaped as a whole: each text from the agent is escaped by itself.
 
 use super::Colours;
-use crate::cli::output::{escaped, escaped_json};
+use crate::cli::output::{escaped, escaped_json, items};
 use serde_json::Value;
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter};
@@ -38,7 +38,7 @@ fn texts<'v>(value: &'v Value, key: &str) -> Vec<Cow<'v, str>> {
 }
 
 fn list<'v>(value: &'v Value, key: &str) -> &'v [Value] {
-    value[key].as_array().map_or(&[], Vec::as_slice)
+    items(&value[key])
 }
 
 fn count(value: &Value, key: &str) -> usize {

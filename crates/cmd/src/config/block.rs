@@ -29,6 +29,19 @@ impl Errors {
     }
 }
 
+/// The position and the members of a block, for [`read`].
+pub fn members(block: &str, tree: Tree) -> Result<(Place, Vec<Member>), Vec<Complaint>> {
+    let place = tree.place;
+    let not_a_block = || vec![Complaint { place, what: format!("{block} must be a block") }];
+    Ok((place, lang::settings::members(tree).ok_or_else(not_a_block)?))
+}
+
+/// Whether `path` is a key of the block other than those that need a restart. A reload cannot add or remove the block.
+pub fn is_reloadable(block: &str, fixed: &[Key], path: &str) -> bool {
+    let key = path.strip_prefix(block).and_then(|rest| rest.strip_prefix('.'));
+    key.is_some_and(|key| !fixed.iter().any(|fixed| fixed.name.eq_ignore_ascii_case(key)))
+}
+
 /// Reads the members of a block at `place`. `resolve` validates the values beyond the limits of their keys.
 pub fn read<T>(
     block: &str,

@@ -41,10 +41,7 @@ impl Default for CloudMap {
 impl CloudMap {
     /// Reads the block. The error is everything that is wrong with it.
     pub fn read(block: Tree) -> Result<CloudMap, Vec<Complaint>> {
-        let place = block.place;
-        let Some(given) = members(block) else {
-            return Err(vec![Complaint { place, what: format!("{BLOCK} must be a block") }]);
-        };
+        let (place, given) = block::members(BLOCK, block)?;
         let mut given: Vec<Member> = given.into_iter().map(with_lists).collect();
         let (settings, resolved) = block::read(BLOCK, (place, given.clone()), KEYS, resolve)?;
         if !settings.truth(&keys::AWS_COMPAT) {
@@ -81,10 +78,9 @@ impl CloudMap {
     }
 }
 
-/// Whether a reload applies a key, such as `cloud_map.access_keys`. It cannot add or remove the whole block.
+/// Whether a reload applies a key, such as `cloud_map.access_keys`.
 pub fn is_reloadable(path: &str) -> bool {
-    let key = path.strip_prefix(BLOCK).and_then(|rest| rest.strip_prefix('.'));
-    key.is_some_and(|key| !FIXED.iter().any(|fixed| fixed.name.eq_ignore_ascii_case(key)))
+    block::is_reloadable(BLOCK, &FIXED, path)
 }
 
 /// The keys that need a restart.

@@ -2,7 +2,7 @@
 
 use super::{block, own};
 use catalog::damping::Settings;
-use lang::settings::{Complaint, Key, members};
+use lang::settings::{Complaint, Key};
 use lang::tree::Tree;
 use std::time::Duration;
 
@@ -59,10 +59,8 @@ const KEYS: &[Key] = &[ENABLED, FAILURES, WINDOW, STABLE_TIME, MAX_TIME, MAX_PER
 
 /// Reads the block. The error is everything that is wrong with it.
 pub fn read(block: Tree) -> Result<Settings, Vec<Complaint>> {
-    let (name, place) = (own::FLAP_DAMPING, block.place);
-    let not_block = || vec![Complaint { place, what: format!("{name} must be a block") }];
-    let given = members(block).ok_or_else(not_block)?;
-    let read = block::read(name, (place, given), KEYS, |settings, _| Settings {
+    let given = block::members(own::FLAP_DAMPING, block)?;
+    let read = block::read(own::FLAP_DAMPING, given, KEYS, |settings, _| Settings {
         is_enabled: settings.truth(&ENABLED),
         failures: settings.whole(&FAILURES) as u32,
         window: settings.duration(&WINDOW),

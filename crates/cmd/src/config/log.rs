@@ -1,9 +1,8 @@
 //! The keys of the log: `log_json`, `log_file`, `log_rotate_…`.
 
 use super::raw::Raw;
-use super::resolve::duration;
+use super::resolve::duration_of;
 use crate::logs::Rotation;
-use anyhow::Context;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,8 +23,7 @@ const ROTATE_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// Source: Consul, "Agents command-line reference", `-log-rotate-…`: for the number of old files, 0 keeps all and a
 /// negative number none; for bytes, 0 is no limit.
 pub(super) fn log_to(raw: &Raw) -> anyhow::Result<LogTo> {
-    let after = raw.log_rotate_duration.as_deref().map(duration).transpose();
-    let after = after.context("log_rotate_duration")?.and_then(|given| given.positive());
+    let after = duration_of("log_rotate_duration", &raw.log_rotate_duration)?;
     let most = raw.log_rotate_bytes.unwrap_or(0);
     let keep = raw.log_rotate_max_files.unwrap_or(0);
     Ok(LogTo {
@@ -33,7 +31,7 @@ pub(super) fn log_to(raw: &Raw) -> anyhow::Result<LogTo> {
         file: raw.log_file.clone().filter(|path| !path.as_os_str().is_empty()),
         rotation: Rotation {
             bytes: u64::try_from(most).ok().filter(|bytes| *bytes > 0),
-            after: after.unwrap_or(ROTATE_AFTER),
+            after: after.and_then(|given| given.positive()).unwrap_or(ROTATE_AFTER),
             keep: (keep != 0).then(|| usize::try_from(keep).unwrap_or(0)),
         },
     })

@@ -2,7 +2,7 @@
 
 use super::addresses;
 use super::raw::{Raw, RawGossip};
-use super::resolve::duration;
+use super::resolve::duration_of;
 use anyhow::{Context, anyhow, ensure};
 use base64::engine::general_purpose::STANDARD;
 use base64::{DecodeError, Engine};
@@ -145,10 +145,6 @@ pub fn key(text: &str) -> anyhow::Result<gossip::Key> {
     gossip::Key::new(&bytes).context("encrypt has invalid key: key size must be 16, 24 or 32 bytes")
 }
 
-fn time(key: &str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
-    text.as_deref().map(duration).transpose().with_context(|| key.to_owned())
-}
-
 /// The nodes to join, with the keys for the interval and the most attempts.
 pub(super) fn join(
     addresses: &Option<Vec<String>>,
@@ -163,7 +159,10 @@ pub(super) fn join(
     Ok(Join {
         addresses: addresses.cloned().collect(),
         port,
-        interval: time(key, interval)?.unwrap_or(RETRY_INTERVAL).positive().unwrap_or_default(),
+        interval: duration_of(key, interval)?
+            .unwrap_or(RETRY_INTERVAL)
+            .positive()
+            .unwrap_or_default(),
         max_attempts: u32::try_from(most.unwrap_or(0).max(0)).unwrap_or(u32::MAX),
     })
 }
@@ -181,7 +180,7 @@ pub(super) fn timing(
         (remember.0.to_owned(), remember.1, &mut timing.remember),
     ];
     for (key, text, period) in periods {
-        let Some(given) = time(&key, text)? else { continue };
+        let Some(given) = duration_of(&key, text)? else { continue };
         let given: Option<Duration> = given.positive();
         *period = given.with_context(|| format!("{key} must be more than 0"))?;
     }

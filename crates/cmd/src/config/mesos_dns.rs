@@ -13,7 +13,7 @@ use super::block::{self, Errors};
 use super::own;
 use super::recursors;
 use dns::{Compat, IpSource};
-use lang::settings::{Complaint, Key, Settings, members};
+use lang::settings::{Complaint, Key, Settings};
 use lang::tree::{Member, Tree, Value};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -87,10 +87,9 @@ impl MesosDns {
     }
 }
 
-/// Whether a reload applies a key, such as `mesos_dns.ttl`. It cannot add or remove the whole block.
+/// Whether a reload applies a key, such as `mesos_dns.ttl`.
 pub fn is_reloadable(path: &str) -> bool {
-    let key = path.strip_prefix(BLOCK).and_then(|rest| rest.strip_prefix('.'));
-    key.is_some_and(|key| !FIXED.iter().any(|fixed| fixed.name.eq_ignore_ascii_case(key)))
+    block::is_reloadable(BLOCK, &FIXED, path)
 }
 
 /// The keys that need a restart.
@@ -102,10 +101,7 @@ pub fn changed(block: Tree) -> Result<Vec<String>, Vec<Complaint>> {
 }
 
 fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Complaint>> {
-    let place = block.place;
-    let Some(members) = members(block) else {
-        return Err(vec![Complaint { place, what: format!("{BLOCK} must be a block") }]);
-    };
+    let (place, members) = block::members(BLOCK, block)?;
     let (moved, members): (Vec<_>, Vec<_>) =
         members.into_iter().map(as_list).partition(|member| keys::elsewhere(&member.key).is_some());
     let moved = moved.iter().filter_map(|Member { key, place, .. }| {

@@ -252,8 +252,7 @@ fn node_name(raw: &Raw) -> anyhow::Result<String> {
 }
 
 fn session_ttl_min(raw: &Raw) -> anyhow::Result<Nanos> {
-    let given = raw.session_ttl_min.as_deref().map(duration).transpose();
-    Ok(given.context("session_ttl_min")?.unwrap_or(SESSION_TTL_MIN))
+    Ok(duration_of("session_ttl_min", &raw.session_ttl_min)?.unwrap_or(SESSION_TTL_MIN))
 }
 
 /// The block `limits`.
@@ -319,8 +318,8 @@ fn checks(raw: &Raw) -> anyhow::Result<Checks> {
         "check_output_max_size must be positive, to discard check output use the \
          discard_check_output flag",
     )?;
-    let interval = raw.check_update_interval.as_deref().map(duration).transpose();
-    let interval = interval.context("check_update_interval")?.unwrap_or(CHECK_UPDATE_INTERVAL);
+    let interval = duration_of("check_update_interval", &raw.check_update_interval)?
+        .unwrap_or(CHECK_UPDATE_INTERVAL);
     Ok(Checks {
         output_max_size: output,
         update_interval: interval.positive().unwrap_or_default(),
@@ -395,11 +394,15 @@ pub(super) fn duration(text: &str) -> anyhow::Result<Nanos> {
     Ok(Nanos(lang::duration::parse(text)?))
 }
 
-/// The value, or the default if it is not positive.
+/// The duration of a key, if it is set. The error begins with the key.
+pub(super) fn duration_of(key: &str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
+    text.as_deref().map(duration).transpose().with_context(|| key.to_owned())
+}
+
+/// A time that is not positive means the default.
 fn queries(raw: &Raw) -> anyhow::Result<Queries> {
     let read = |name: &'static str, text: &Option<String>, usual: Duration| {
-        let given = text.as_deref().map(duration).transpose().context(name)?;
-        anyhow::Ok(given.and_then(Nanos::positive).unwrap_or(usual))
+        anyhow::Ok(duration_of(name, text)?.and_then(Nanos::positive).unwrap_or(usual))
     };
     Ok(Queries {
         default_time: read("default_query_time", &raw.default_query_time, DEFAULT_QUERY_TIME)?,
@@ -411,13 +414,11 @@ fn queries(raw: &Raw) -> anyhow::Result<Queries> {
 fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
     let typed: &RawDns = &raw.dns_config;
     let usual = dns::Config::default();
-    let ttl = |text: &String| -> anyhow::Result<Duration> {
-        Ok(duration(text)?.positive().unwrap_or_default())
-    };
+    let ttl = |given: Nanos| given.positive().unwrap_or_default();
     let mut service_ttl = usual.service_ttl;
     for (service, text) in typed.service_ttl.iter().flatten() {
-        let value = ttl(text).with_context(|| format!("dns_config.service_ttl.{service}"))?;
-        service_ttl.insert(service.clone(), value);
+        let given = duration(text).with_context(|| format!("dns_config.service_ttl.{service}"))?;
+        service_ttl.insert(service.clone(), ttl(given));
     }
     let soa = typed.soa.as_ref().map_or(usual.soa, |soa| dns::Soa {
         refresh: soa.refresh.unwrap_or(usual.soa.refresh),
@@ -425,7 +426,7 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
         expire: soa.expire.unwrap_or(usual.soa.expire),
         min_ttl: soa.min_ttl.unwrap_or(usual.soa.min_ttl),
     });
-    typed.cache_max_age.as_deref().map(duration).transpose().context("dns_config.cache_max_age")?;
+    duration_of("dns_config.cache_max_age", &typed.cache_max_age)?;
     let alt_domain = raw.alt_domain.clone().filter(|domain| !domain.is_empty());
     check_alt_domain(alt_domain.as_deref().unwrap_or_default(), datacenter)?;
     Ok(dns::Config {
@@ -436,13 +437,7 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
         availability_zone: prefer::own_zone(raw),
         prefer: prefer::kind(typed)?,
         prefer_min_instances: prefer::min_instances(typed, usual.prefer_min_instances)?,
-        node_ttl: typed
-            .node_ttl
-            .as_ref()
-            .map(ttl)
-            .transpose()
-            .context("dns_config.node_ttl")?
-            .unwrap_or(usual.node_ttl),
+        node_ttl: duration_of("dns_config.node_ttl", &typed.node_ttl)?.map_or(usual.node_ttl, ttl),
         service_ttl,
         only_passing: typed.only_passing.unwrap_or(usual.only_passing),
         a_record_limit: dns_limit("a_record_limit", typed.a_record_limit, usual.a_record_limit)?,
@@ -466,8 +461,7 @@ fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
 /// Source: Consul, `dns_config.allow_stale` and `max_stale`.
 fn dns_max_stale(raw: &Raw) -> anyhow::Result<Option<Duration>> {
     let typed = &raw.dns_config;
-    let limit = typed.max_stale.as_deref().map(duration).transpose();
-    let limit = limit.context("dns_config.max_stale")?;
+    let limit = duration_of("dns_config.max_stale", &typed.max_stale)?;
     Ok(match typed.allow_stale {
         Some(false) => Some(Duration::ZERO),
         _ => limit.map(|limit| limit.positive().unwrap_or_default()),
@@ -478,12 +472,11 @@ fn dns_max_stale(raw: &Raw) -> anyhow::Result<Option<Duration>> {
 fn dns_recursors(raw: &Raw) -> anyhow::Result<dns::Recursors> {
     let typed = &raw.dns_config;
     let usual = dns::Recursors::default();
-    let timeout = typed.recursor_timeout.as_deref().map(duration).transpose();
-    let timeout = timeout.context("dns_config.recursor_timeout")?.and_then(Nanos::positive);
+    let timeout = duration_of("dns_config.recursor_timeout", &typed.recursor_timeout)?;
     let strategy = typed.recursor_strategy.as_deref().unwrap_or_default();
     Ok(dns::Recursors {
         servers: recursors::addresses("recursors", raw.recursors.as_deref().unwrap_or_default())?,
-        timeout: timeout.unwrap_or(usual.timeout),
+        timeout: timeout.and_then(Nanos::positive).unwrap_or(usual.timeout),
         strategy: match strategy.to_ascii_lowercase().as_str() {
             "" | "sequential" => dns::Strategy::Sequential,
             "random" => dns::Strategy::Random,

@@ -2,7 +2,7 @@
 
 use super::{block, own};
 use crate::snapshots::Schedule;
-use lang::settings::{Complaint, Key, members};
+use lang::settings::{Complaint, Key};
 use lang::tree::Tree;
 use std::time::Duration;
 
@@ -31,11 +31,8 @@ const KEYS: &[Key] = &[PATH, INTERVAL, KEEP];
 
 /// Reads the block. The error is everything that is wrong with it.
 pub fn read(block: Tree) -> Result<Schedule, Vec<Complaint>> {
-    let place = block.place;
-    let not_block =
-        || vec![Complaint { place, what: format!("{} must be a block", own::SNAPSHOT) }];
-    let given = members(block).ok_or_else(not_block)?;
-    let read = block::read(own::SNAPSHOT, (place, given), KEYS, |settings, errors| {
+    let given = block::members(own::SNAPSHOT, block)?;
+    let read = block::read(own::SNAPSHOT, given, KEYS, |settings, errors| {
         let path = Some(settings.text(&PATH)).filter(|path| !path.is_empty());
         Schedule {
             interval: settings.duration(&INTERVAL),

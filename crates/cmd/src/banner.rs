@@ -5,8 +5,7 @@
 use crate::config::Config;
 use crate::config::tls::Dialect;
 use crate::secure::Step;
-use std::fmt::Write as _;
-use std::io::Write as _;
+use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
 
 /// The addresses that were bound.
@@ -49,10 +48,9 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     if config.bootstrap {
         text += "==> WARNING: Bootstrap mode enabled! Do not enable unless necessary\n";
     }
-    writeln!(text, "==> {} agent running!", if as_consul { "Consul" } else { "rutter" })
-        .expect("a string");
+    text += &format!("==> {} agent running!\n", if as_consul { "Consul" } else { "rutter" });
     for (name, value) in rows(config, bound, as_consul) {
-        writeln!(text, "{name:>18}: {value}").expect("a string");
+        text += &format!("{name:>18}: {value}\n");
     }
     if as_consul {
         text += "\n==> Log data will now stream in as it occurs:\n\n";
@@ -63,31 +61,18 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
             true => format!("https://{address}").replace("[::1]", "localhost"),
             false => format!("http://{address}"),
         };
-        writeln!(text, "\nFor the AWS CLI and SDKs:\n\n{}", aws_variables(&url)).expect("a string");
+        text += &format!("\nFor the AWS CLI and SDKs:\n\n{}\n", aws_variables(&url));
     }
     let (http, dns) = (first(&bound.http), first(&bound.dns));
-    write!(text, "ports: http={http} dns={dns} server={}", first(bound.server.as_slice()))
-        .expect("a string");
-    write!(text, " gossip={}", SocketAddr::new(config.members.gossip_bind, bound.gossip_port))
-        .expect("a string");
-    if let Some(mesos_dns) = bound.mesos_dns.first() {
-        write!(text, " mesos_dns={mesos_dns}").expect("a string");
-    }
-    if let Some(cloud_map) = bound.cloud_map.first() {
-        write!(text, " cloud_map={cloud_map}").expect("a string");
-    }
+    text += &format!("ports: http={http} dns={dns} server={}", first(bound.server.as_slice()));
+    text += &format!(" gossip={}", SocketAddr::new(config.members.gossip_bind, bound.gossip_port));
+    text += &optional("mesos_dns", &bound.mesos_dns);
+    text += &optional("cloud_map", &bound.cloud_map);
     if config.server && bound.wan_port != 0 {
-        write!(
-            text,
-            " wan={}",
-            SocketAddr::new(config.wan.bind.unwrap_or(config.bind), bound.wan_port)
-        )
-        .expect("a string");
+        let bind = config.wan.bind.unwrap_or(config.bind);
+        text += &format!(" wan={}", SocketAddr::new(bind, bound.wan_port));
     }
-    for (name, addresses) in [("https", &bound.https), ("dns_tls", &bound.dns_tls)] {
-        text.extend(addresses.first().map(|address| format!(" {name}={address}")));
-    }
-    text + "\n"
+    text + &optional("https", &bound.https) + &optional("dns_tls", &bound.dns_tls) + "\n"
 }
 
 /// The commands that direct the clients of AWS to this URL. Without the last, they put `data-` before the host to
@@ -158,6 +143,11 @@ fn cluster(config: &Config, bound: &Bound, as_consul: bool) -> String {
 /// The port as Consul prints it; -1 if there is none.
 fn port(addresses: &[SocketAddr]) -> i32 {
     addresses.first().map_or(-1, |address| address.port().into())
+}
+
+/// A word of the line of ports that is left out if the port is off.
+fn optional(name: &str, addresses: &[SocketAddr]) -> String {
+    addresses.first().map(|address| format!(" {name}={address}")).unwrap_or_default()
 }
 
 fn first(addresses: &[SocketAddr]) -> String {

@@ -5,12 +5,12 @@
 pub mod cluster;
 
 use crate::message::{packet, query, read};
-use crate::world::World;
+use crate::world::{World, name_question};
 use catalog::why::{Cause, Causes};
 use catalog::{Command, NodeKey};
 use dns::{Channel, Compat, Config, IpSource, Live, MesosDns, Outcome, Responder, Scheme};
 use model::{AddressSource, Check, Tenant};
-use seams::{NameQuestion, Names, Presence, RecordData, ZoneRecord};
+use seams::{Names, Presence, RecordData, ZoneRecord};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
@@ -225,15 +225,7 @@ fn names_that_dns_cannot_carry_are_shortened_or_have_no_records() {
 /// The instances of a name, each with its first cause if it is withheld.
 fn explained(world: &World, name: &str, qtype: u16) -> Vec<(String, String)> {
     let live = Live::over(&world.config, &world.table).expect("a domain");
-    let asked = NameQuestion {
-        name,
-        qtype,
-        edns: None,
-        tcp: false,
-        passing: false,
-        on: None,
-        client: None,
-    };
+    let asked = name_question(name, qtype);
     let view = world.catalog.access().reader.view();
     let explained = live.explain(&view, &asked).expect("a zone");
     let cause = |causes: &Causes| causes.first.first().map_or(String::new(), Cause::to_string);

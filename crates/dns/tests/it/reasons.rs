@@ -7,8 +7,8 @@ mod additional;
 
 use self::additional::{lacks_addresses, lacks_texts, share_addresses};
 use crate::message::{packet, qtype, read};
-use crate::why::{Random, STATUSES, check, details, undo};
-use crate::world::World;
+use crate::why::{Random, STATUSES, details, undo};
+use crate::world::{World, check};
 use catalog::Command;
 use catalog::why::{Absence, Causes, sentence};
 use dns::{Channel, Config, Cut, Live, Outcome, Reply, Responder, Why};

@@ -2,7 +2,7 @@
 
 use crate::message::{query, read};
 use crate::sockets::{framed, own, serve, take};
-use crate::world::World;
+use crate::world::{World, name_question};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, ServiceKey, Touched, View, Watch};
 use dns::{
     Apex, Channel, Config, Entry, Live, Lookup, Outcome, Renewal, Responder, Rows, Scheme, Served,
@@ -10,7 +10,7 @@ use dns::{
 };
 use dnswire::Name;
 use model::{Folded, KvKey, Tenant};
-use seams::{NameQuestion, Names};
+use seams::Names;
 use serde_json::json;
 use std::io::Write;
 use std::sync::Arc;
@@ -189,15 +189,7 @@ fn a_response_in_another_zone_is_explained_by_its_instances() {
     let live = Live::over(&world.config, &world.table).expect("a domain");
     let check = |name: &str, qtype: &str, code: &str, expected: &[(&str, &str)]| {
         let qtype = crate::message::qtype(qtype);
-        let question = NameQuestion {
-            name,
-            qtype,
-            edns: None,
-            tcp: false,
-            passing: false,
-            on: None,
-            client: None,
-        };
+        let question = name_question(name, qtype);
         let view = world.catalog.access().reader.view();
         let explained = live.explain(&view, &question).expect("a name");
         let instances = explained.instances.iter().map(|(_, id, causes)| {

@@ -1,7 +1,7 @@
 //! Explanations match responses: explains queries to random catalogs, then removes the causes that were found.
 
 use crate::message::{packet, read};
-use crate::world::World;
+use crate::world::{World, check};
 use catalog::Command;
 use catalog::why::{Absence, Cause, Family};
 use dns::{Channel, Config, Live, Outcome, Responder};
@@ -24,16 +24,6 @@ impl Random {
     pub fn of<'t>(&mut self, texts: &[&'t str]) -> &'t str {
         texts[self.below(texts.len() as u64) as usize]
     }
-}
-
-pub fn check(node: &str, instance: &str, id: &str, status: &str) -> Command {
-    Command::PutCheck(Box::new(Check {
-        node: node.into(),
-        id: id.into(),
-        status: Status::parse(status),
-        instance: instance.into(),
-        ..Check::default()
-    }))
 }
 
 pub const STATUSES: [&str; 6] = ["passing", "passing", "passing", "warning", "critical", "odd"];

@@ -7,8 +7,8 @@ use model::{
     Check, Instance, InstanceDetails, Locality, Mesos, NamedPort, Node, NodeName, ServiceAddress,
     Status, Text, TextMap, Weights,
 };
-use seams::Projection;
 use seams::fakes::FakeCatalog;
+use seams::{NameQuestion, Projection};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -154,7 +154,12 @@ fn instance_line(words: &[&str]) -> Vec<Command> {
     vec![Command::PutInstance(Box::new(instance)), check(node, id, &format!("of-{id}"), status)]
 }
 
-fn check(node: &str, instance: &str, id: &str, status: &str) -> Command {
+/// What `why` asks about a name by default.
+pub fn name_question(name: &str, qtype: u16) -> NameQuestion<'_> {
+    NameQuestion { name, qtype, edns: None, tcp: false, passing: false, on: None, client: None }
+}
+
+pub fn check(node: &str, instance: &str, id: &str, status: &str) -> Command {
     Command::PutCheck(Box::new(Check {
         node: node.into(),
         id: id.into(),

@@ -179,7 +179,12 @@ impl Inspect {
 }
 
 fn unopened(path: &Path, error: &std::io::Error) -> String {
-    format!("Error opening snapshot file: open {}: {}", path.display(), output::file_error(error))
+    let why = output::file_error(error);
+    format!(
+        "Error opening snapshot file: open {}: {}",
+        path.display(),
+        why.trim_start_matches("open: ")
+    )
 }
 
 /// What an archive contains, with the largest table first.
@@ -219,4 +224,15 @@ fn size(bytes: &Value) -> String {
     let power = (bytes.max(1).ilog2() / 10).min(3);
     let number = format!("{:.1}", bytes as f64 / f64::from(1 << (10 * power)));
     format!("{}{}", number.trim_end_matches(".0"), ["B", "KB", "MB", "GB"][power as usize])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_file_is_reported_as_by_go() {
+        let text = unopened(Path::new("a.snap"), &std::io::ErrorKind::NotFound.into());
+        assert_eq!(text, "Error opening snapshot file: open a.snap: no such file or directory");
+    }
 }

@@ -202,27 +202,42 @@ impl Protection {
     ///
     /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
     pub async fn follow_files(self: Arc<Self>) {
-        let (mut reported, mut failed) = (Instant::now(), (String::new(), 0));
+        let (mut reported, mut failed) = (Instant::now(), Failures::default());
         loop {
             tokio::time::sleep(WATCH).await;
             if self.applied().ends.is_empty() {
                 continue;
             }
             let this = Arc::clone(&self);
-            match tokio::task::spawn_blocking(move || this.change(|_| {})).await {
-                Ok(Ok(true)) => info!("certificates reloaded"),
-                Ok(Err(error)) if error == failed.0 => failed.1 += 1,
-                Ok(Err(error)) => failed = (error, 1),
-                Ok(Ok(false)) | Err(_) => failed = Default::default(),
+            let changed = tokio::task::spawn_blocking(move || this.change(|_| {})).await;
+            let changed = changed.unwrap_or(Ok(false));
+            if changed == Ok(true) {
+                info!("certificates reloaded");
             }
-            if failed.1 == 2 {
-                warn!(error = failed.0, "certificates not reloaded; the old ones stay in use");
+            if let Some(error) = failed.note(changed.err()) {
+                warn!(error, "certificates not reloaded; the old ones stay in use");
             }
             if reported.elapsed() >= REPORT_PERIOD {
                 reported = Instant::now();
                 ends::report(&self.applied().ends, now());
             }
         }
+    }
+}
+
+/// The error of the last attempt to read the files, and how many attempts in a row had it.
+#[derive(Default)]
+struct Failures {
+    last: Option<String>,
+    count: u64,
+}
+
+impl Failures {
+    /// Notes the result of an attempt, and returns its error if this is the second time in a row.
+    fn note(&mut self, error: Option<String>) -> Option<&str> {
+        self.count = if error == self.last { self.count + 1 } else { 1 };
+        self.last = error;
+        self.last.as_deref().filter(|_| self.count == 2)
     }
 }
 

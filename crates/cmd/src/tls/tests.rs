@@ -115,3 +115,11 @@ fn the_end_of_a_file_is_that_of_its_certificate() {
         "{ends:?}"
     );
 }
+
+#[test]
+fn an_error_of_the_files_is_logged_once_and_not_after_its_repair() {
+    let mut failures = super::Failures::default();
+    let attempts = [Some("a"), Some("a"), None, None, Some("a"), Some("b"), Some("b"), Some("b")];
+    let logged = attempts.map(|error| failures.note(error.map(str::to_owned)).is_some());
+    assert_eq!(logged, [false, true, false, false, false, false, true, false]);
+}

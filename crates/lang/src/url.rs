@@ -27,9 +27,14 @@ pub fn path_escape(text: &str) -> String {
     utf8_percent_encode(text, IN_PATH).to_string()
 }
 
+/// Replaces each `%XX` by its byte, as in the user and password of a URL. An invalid escape stays as it is.
+pub fn unescape(text: &str) -> Vec<u8> {
+    percent_encoding::percent_decode_str(text).collect()
+}
+
 /// Reverses [`query_escape`]. An invalid escape stays as it is.
 pub fn query_unescape(text: &str) -> String {
-    percent_encoding::percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
+    String::from_utf8_lossy(&unescape(&text.replace('+', " "))).into_owned()
 }
 
 #[cfg(test)]

@@ -99,6 +99,21 @@ async fn the_request_is_as_defined() {
 }
 
 #[tokio::test]
+async fn the_name_and_password_in_a_url_are_sent_without_escapes() {
+    let (address, mut requests) = server(answer("200 OK", "", "")).await;
+    for (in_url, encoded) in [
+        ("joe:secret", "am9lOnNlY3JldA=="), // joe:secret
+        ("joe:a%40b+c", "am9lOmFAYitj"),    // joe:a@b+c
+        ("joe:a=b", "am9lOmE9Yg=="),        // joe:a=b
+        (":token", "OnRva2Vu"),             // :token
+    ] {
+        observe(http(&format!("http://{in_url}@{address}/"))).await;
+        let request = requests.recv().await.unwrap();
+        assert!(request.contains(&format!("Authorization: Basic {encoded}\r\n")), "{request}");
+    }
+}
+
+#[tokio::test]
 async fn redirects_are_followed_unless_disabled() {
     let (target, _requests) = server(answer("200 OK", "", "there")).await;
     let location = format!("Location: http://{target}/\r\n");

@@ -89,8 +89,10 @@ impl Request {
             self.headers.insert(ACCEPT, HeaderValue::from_static("text/plain, text/*, */*"));
         }
         self.headers.insert(CONNECTION, HeaderValue::from_static("close"));
-        if !self.url.username().is_empty() && lacks(&self.headers, AUTHORIZATION) {
-            let pair = format!("{}:{}", self.url.username(), self.url.password().unwrap_or(""));
+        let (user, password) = (self.url.username(), self.url.password());
+        if (!user.is_empty() || password.is_some()) && lacks(&self.headers, AUTHORIZATION) {
+            // The URL's parser escapes characters such as `=` itself.
+            let pair = lang::url::unescape(&format!("{user}:{}", password.unwrap_or_default()));
             let basic = format!("Basic {}", STANDARD.encode(pair));
             self.headers.extend(HeaderValue::from_str(&basic).map(|it| (AUTHORIZATION, it)));
         }

@@ -206,17 +206,6 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
-/// Base64 with padding (RFC 4648, section 4).
-pub(super) fn base64(bytes: &[u8]) -> String {
-    const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let group = |group: &[u8]| {
-        let bits = (0..3).fold(0, |bits, at| bits << 8 | usize::from(*group.get(at).unwrap_or(&0)));
-        let digit = |at: usize| char::from(DIGITS[bits >> (18 - 6 * at) & 63]);
-        [0, 1, 2, 3].map(|at| if at <= group.len() { digit(at) } else { '=' })
-    };
-    bytes.chunks(3).flat_map(group).collect()
-}
-
 /// The MD5 digest (RFC 1321), which templates use to derive names.
 pub(super) fn md5(bytes: &[u8]) -> Vec<u8> {
     const SHIFTS: [[u32; 4]; 4] =

@@ -8,6 +8,8 @@ use super::Value;
 use super::encode::{members, quoted};
 use super::print::{self, Buffer, too_deep};
 use super::value::MAX_DEPTH;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 
 type Done = Result<(), String>;
 
@@ -19,7 +21,7 @@ pub(super) fn write(out: &mut Buffer, value: &Value, indent: usize, depth: usize
         _ if depth > MAX_DEPTH => Err(too_deep()),
         Value::Nil => out.push("null"),
         Value::Text(text) => string(out, text, indent.max(2)),
-        Value::Bytes(bytes) => out.push(&format!("!!binary {}", super::encode::base64(bytes))),
+        Value::Bytes(bytes) => out.push(&format!("!!binary {}", STANDARD.encode(bytes))),
         Value::List(_) if !value.is_true() => out.push("[]"),
         Value::Map(_) if !value.is_true() => out.push("{}"),
         Value::List(list) => list.items.iter().enumerate().try_for_each(|(at, item)| {

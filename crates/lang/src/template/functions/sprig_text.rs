@@ -6,6 +6,8 @@ use super::sprig::texts;
 use super::text::{self, document, join, json, matches, replace, replace_matches, split};
 use super::{ANY, Arguments, Function, Made};
 use crate::template::{Execution, Value, encode, print};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 
 pub static FUNCTIONS: &[Function] = &[
     Function::new("upper", 1, 1, text::upper),
@@ -74,7 +76,7 @@ pub static FUNCTIONS: &[Function] = &[
         let last = &path[path.rfind(['.', '/']).unwrap_or(path.len())..];
         Ok(if last.starts_with('.') { last } else { "" }.into())
     }),
-    Function::new("b64enc", 1, 1, |_, given| Ok(encode::base64(given.bytes(0)?).into())),
+    Function::new("b64enc", 1, 1, |_, given| Ok(STANDARD.encode(given.bytes(0)?).into())),
     Function::new("b64dec", 1, 1, |_, given| text::from_base64(given.text(0)?)),
     Function::of_host("sha1sum", 1, 1),
     Function::of_host("sha256sum", 1, 1),

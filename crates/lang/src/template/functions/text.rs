@@ -5,16 +5,16 @@
 use super::{Arguments, Function, Made};
 use crate::template::encode::{self, JsonStyle};
 use crate::template::{Execution, Key, Value, print, time, yaml};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 
 pub static FUNCTIONS: &[Function] = &[
     Function::new("base64Decode", 1, 1, |_, given| from_base64(given.text(0)?)),
-    Function::new("base64Encode", 1, 1, |_, given| Ok(encode::base64(given.bytes(0)?).into())),
+    Function::new("base64Encode", 1, 1, |_, given| Ok(STANDARD.encode(given.bytes(0)?).into())),
     Function::new("base64URLDecode", 1, 1, |_, given| {
         from_base64(&given.text(0)?.replace('-', "+").replace('_', "/"))
     }),
-    Function::new("base64URLEncode", 1, 1, |_, given| {
-        Ok(encode::base64(given.bytes(0)?).replace('+', "-").replace('/', "_").into())
-    }),
+    Function::new("base64URLEncode", 1, 1, |_, given| Ok(URL_SAFE.encode(given.bytes(0)?).into())),
     Function::of_host("hmacSHA256Hex", 2, 2),
     Function::new("indent", 2, 2, |run, given| {
         let (spaces, text) = (given.count(0)?, given.text(1)?);

@@ -9,7 +9,7 @@
 //! (recorded Consul behaviour). If an alias is among the checks that it evaluates, it is included,
 //! too, and so stays critical once it is. Its output is then constant.
 //!
-//! Source: Consul, "Alias checks", and story 16.
+//! Source: Consul, "Alias checks"; the responses recorded in `testing/fixtures/consul/http/16-agent-checks.json`.
 
 mod follow;
 

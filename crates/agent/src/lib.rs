@@ -2,7 +2,7 @@
 //!
 //! An agent keeps the registrations of its node in its own store, runs the checks, and updates the
 //! catalog to match. The catalog itself runs no checks, and the agent never changes rows that it
-//! does not own (law 1).
+//! does not own.
 //!
 //! `local` is the state, which results from applying operations; `checks` schedules checks and derives their statuses;
 //! `alias` evaluates checks that depend on others; `sync` computes the changes to the catalog. All of these are pure.

@@ -2,7 +2,7 @@
 //!
 //! A local change is sent immediately and alone. All registrations are compared periodically; only
 //! that reverts changes that others made in the catalog (recorded Consul behaviour). The agent
-//! changes only rows that it owns or that have no reconciler (law 1). Consul differs here: it
+//! changes only rows that it owns or that have no reconciler (decision 0000). Consul differs here: it
 //! removes all rows of the node that its agent does not know.
 
 mod pass;

@@ -7,7 +7,7 @@ pub fn quote(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for c in text.chars() {
-        escape(&mut out, c, '"');
+        escape(&mut out, c);
     }
     out.push('"');
     out
@@ -20,20 +20,17 @@ pub fn quote_char(c: char) -> String {
         '"' => "'\"'".to_owned(),
         _ => {
             let mut out = String::from("'");
-            escape(&mut out, c, '"');
+            escape(&mut out, c);
             out.push('\'');
             out
         }
     }
 }
 
-fn escape(out: &mut String, c: char, quote: char) {
+fn escape(out: &mut String, c: char) {
     match c {
         '\\' => out.push_str(r"\\"),
-        c if c == quote => {
-            out.push('\\');
-            out.push(c);
-        }
+        '"' => out.push_str("\\\""),
         '\x07' => out.push_str(r"\a"),
         '\x08' => out.push_str(r"\b"),
         '\x0c' => out.push_str(r"\f"),

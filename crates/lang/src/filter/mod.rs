@@ -14,7 +14,7 @@
 //! selector = name { "." name | "[" text "]" }  value = selector | number | text
 //! ```
 //!
-//! Source: Consul, "API: filtering"; the recorded story 26.
+//! Source: Consul, "API: filtering"; the responses recorded in `testing/fixtures/consul/http/26-filters.json`.
 
 mod ast;
 mod automaton;

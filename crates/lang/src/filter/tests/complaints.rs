@@ -1,4 +1,4 @@
-//! Tests of error texts, which are Consul's, as recorded in story 26 and other stories.
+//! Tests of error texts, which are Consul's, as recorded in `testing/fixtures/consul/http`.
 
 use super::*;
 

@@ -15,39 +15,25 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Counts since the agent started.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Counters {
-    /// Accepted registrations and deregistrations.
-    pub changes: u64,
-    /// Accepted reports on TTL checks.
-    pub reports: u64,
-    /// How many times the agent's store was synced to disk.
-    pub store_syncs: u64,
-    /// Runs of probes.
-    pub check_runs: u64,
-    /// Successful passes of anti-entropy.
-    pub sync_passes: u64,
-    /// Failed passes of anti-entropy.
-    pub sync_failures: u64,
-    /// Log entries that anti-entropy wrote.
-    pub sync_entries: u64,
-    /// Rows that are registered here, but owned by another reconciler; as of the last pass.
-    pub conflicts: u64,
-    /// Instances that were deregistered because they were critical for too long.
-    pub reaped: u64,
-}
-
-/// The same counts while they are updated.
 #[derive(Debug, Default)]
 pub struct Meters {
+    /// Accepted registrations and deregistrations.
     pub changes: AtomicU64,
+    /// Accepted reports on TTL checks.
     pub reports: AtomicU64,
+    /// How many times the agent's store was synced to disk.
     pub store_syncs: AtomicU64,
+    /// Runs of probes.
     pub check_runs: AtomicU64,
+    /// Successful passes of anti-entropy.
     pub sync_passes: AtomicU64,
+    /// Failed passes of anti-entropy.
     pub sync_failures: AtomicU64,
+    /// Log entries that anti-entropy wrote.
     pub sync_entries: AtomicU64,
+    /// Rows that are registered here, but owned by another reconciler; as of the last pass.
     pub conflicts: AtomicU64,
+    /// Instances that were deregistered because they were critical for too long.
     pub reaped: AtomicU64,
     synced: Mutex<Option<Instant>>,
 }
@@ -70,20 +56,22 @@ impl Meters {
         synced.map(|synced| synced.elapsed())
     }
 
-    /// The current counts.
-    pub fn read(&self) -> Counters {
-        let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        Counters {
-            changes: read(&self.changes),
-            reports: read(&self.reports),
-            store_syncs: read(&self.store_syncs),
-            check_runs: read(&self.check_runs),
-            sync_passes: read(&self.sync_passes),
-            sync_failures: read(&self.sync_failures),
-            sync_entries: read(&self.sync_entries),
-            conflicts: read(&self.conflicts),
-            reaped: read(&self.reaped),
-        }
+    /// Name, help text and value of each counter.
+    fn totals(&self) -> [(&'static str, &'static str, &AtomicU64); 8] {
+        [
+            ("agent_changes", "Accepted registrations and deregistrations", &self.changes),
+            ("agent_reports", "Accepted reports on TTL checks", &self.reports),
+            ("agent_store_syncs", "Syncs of the agent's own store", &self.store_syncs),
+            ("agent_check_runs", "Runs of checks", &self.check_runs),
+            ("agent_sync_passes", "Successful passes of anti-entropy", &self.sync_passes),
+            ("agent_sync_failures", "Failed passes of anti-entropy", &self.sync_failures),
+            (
+                "agent_sync_entries",
+                "Entries that anti-entropy wrote to the log",
+                &self.sync_entries,
+            ),
+            ("agent_reaped", "Instances deregistered for being critical too long", &self.reaped),
+        ]
     }
 }
 
@@ -96,10 +84,9 @@ pub(crate) struct AgentCollector {
 
 impl Collector for AgentCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let counters = self.meters.read();
-        for (name, help, value) in counters.totals() {
+        for (name, help, total) in self.meters.totals() {
             let counter = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-            ConstCounter::new(value).encode(counter)?;
+            ConstCounter::new(total.load(Ordering::Relaxed)).encode(counter)?;
         }
         let conflicts = encoder.encode_descriptor(
             "agent_conflicts",
@@ -107,7 +94,7 @@ impl Collector for AgentCollector {
             None,
             MetricType::Gauge,
         )?;
-        ConstGauge::new(counters.conflicts).encode(conflicts)?;
+        ConstGauge::new(self.meters.conflicts.load(Ordering::Relaxed)).encode(conflicts)?;
         if let Some(ago) = self.meters.synced_ago() {
             let help = "Time since the last successful pass of anti-entropy";
             let unit = Some(&Unit::Seconds);
@@ -148,20 +135,4 @@ fn by_kind_and_status(local: &Local) -> BTreeMap<(String, String), u64> {
         *counts.entry(key).or_default() += 1;
     }
     counts
-}
-
-impl Counters {
-    /// Name, help text and value of each counter.
-    fn totals(&self) -> [(&'static str, &'static str, u64); 8] {
-        [
-            ("agent_changes", "Accepted registrations and deregistrations", self.changes),
-            ("agent_reports", "Accepted reports on TTL checks", self.reports),
-            ("agent_store_syncs", "Syncs of the agent's own store", self.store_syncs),
-            ("agent_check_runs", "Runs of checks", self.check_runs),
-            ("agent_sync_passes", "Successful passes of anti-entropy", self.sync_passes),
-            ("agent_sync_failures", "Failed passes of anti-entropy", self.sync_failures),
-            ("agent_sync_entries", "Entries that anti-entropy wrote to the log", self.sync_entries),
-            ("agent_reaped", "Instances deregistered for being critical too long", self.reaped),
-        ]
-    }
 }

@@ -1,7 +1,7 @@
 //! The public interface of the agent: start, register, read, shut down.
 
 use crate::checks::MAX_PROBES;
-use crate::counters::{AgentCollector, Counters, Meters};
+use crate::counters::{AgentCollector, Meters};
 use crate::event_loop::{EventLoop, Request};
 use crate::local::{Local, Operation};
 use crate::store::{Done, StartError, Store};
@@ -179,11 +179,6 @@ impl Agent {
     /// Updates the registrations from the agent's files.
     pub fn files(&self) -> Files {
         Files(Arc::clone(&self.registrar))
-    }
-
-    /// The counts since the start.
-    pub fn counters(&self) -> Counters {
-        self.meters.read()
     }
 
     /// Registers the agent's metrics; `docs/manual/metrics.md` lists them.

@@ -26,7 +26,6 @@ mod time;
 
 pub use checks::{MAX_PROBES, MIN_CRITICAL_LIMIT, MIN_INTERVAL, REAP_PERIOD};
 pub use cloud_map::CloudMapHealth;
-pub use counters::Counters;
 pub use discoverable::{undiscoverable, undiscoverable_names};
 pub use handle::{Agent, Config, Definitions, Files, Scripts, start};
 pub use probe::{is_script, unsupported};

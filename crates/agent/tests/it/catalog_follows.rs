@@ -21,7 +21,7 @@ async fn a_registration_is_visible_in_the_catalog_when_it_is_confirmed() {
     world.registrar.register_check(node_check, Author::default()).await.unwrap();
     world.deregister("web").await.unwrap();
     assert_eq!(world.rows(), ["agent/n1 node critical "]);
-    assert_eq!(world.agent.counters().changes, 4);
+    assert_eq!(world.metric("agent_changes_total"), 4);
 }
 
 #[tokio::test]
@@ -78,7 +78,7 @@ async fn a_caller_waits_five_seconds_for_a_failing_catalog_which_is_updated_late
     let waited = began.elapsed();
     assert!(waited >= Duration::from_secs(5) && waited < Duration::from_millis(5100), "{waited:?}");
     assert_eq!(world.instances(), ["web"]);
-    assert!(world.agent.counters().sync_failures > 1);
+    assert!(world.metric("agent_sync_failures_total") > 1);
     world.catalog.fail_writes(None);
     world.becomes(&["agent/n1 web"]).await;
 }
@@ -104,9 +104,9 @@ async fn rows_of_another_reconciler_are_kept_and_counted() {
     world.register("task", vec![]).await.unwrap();
     world.register("own", vec![]).await.unwrap();
     assert_eq!(world.rows(), ["agent/n1 own", "source/marathon/main task"]);
-    assert_eq!(world.agent.counters().conflicts, 1);
+    assert_eq!(world.metric("agent_conflicts"), 1);
     world.deregister("task").await.unwrap();
-    assert_eq!(world.agent.counters().conflicts, 0);
+    assert_eq!(world.metric("agent_conflicts"), 0);
     assert_eq!(world.rows(), ["agent/n1 own", "source/marathon/main task"]);
 }
 
@@ -124,7 +124,7 @@ async fn rows_that_this_node_does_not_hold_are_fetched_first() {
 async fn concurrent_registrations_are_all_stored() {
     let directory = tempfile::tempdir().unwrap();
     let world = std::sync::Arc::new(World::on(directory.path(), catalog()).await);
-    let before = world.agent.counters().store_syncs;
+    let before = world.metric("agent_store_syncs_total");
     let writers = (0..64).map(|writer| {
         let world = std::sync::Arc::clone(&world);
         tokio::spawn(async move {
@@ -144,7 +144,7 @@ async fn concurrent_registrations_are_all_stored() {
     // ten to thirty on a disk, and still more than two if a sync takes no time (at most 271 syncs,
     // in memory). Without sharing there is one each, and the limit must be low enough to detect
     // that. The black-box tests require eight per sync on a disk of known speed.
-    let syncs = world.agent.counters().store_syncs - before;
+    let syncs = world.metric("agent_store_syncs_total") - before;
     assert!(syncs <= 480, "{syncs} syncs for 640 registrations");
 }
 

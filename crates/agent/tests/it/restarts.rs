@@ -176,7 +176,7 @@ async fn an_agent_stops_immediately_and_rejects_later_requests() {
     let hanging = crate::world::defined("h", "http", definition);
     world.register("web", vec![hanging]).await.unwrap();
     let limit = Instant::now() + Duration::from_secs(20);
-    while world.agent.counters().check_runs == 0 {
+    while world.metric("agent_check_runs_total") == 0 {
         assert!(Instant::now() < limit, "the check never ran");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }

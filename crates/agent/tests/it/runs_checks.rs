@@ -37,7 +37,7 @@ async fn a_constantly_changing_output_is_rarely_written_to_the_log() {
     }
     let entries = world.catalog.view().index().0 - before.0;
     assert!((12..=24).contains(&entries), "{entries} entries in an hour");
-    assert_eq!(world.agent.counters().reports, 3602);
+    assert_eq!(world.metric("agent_reports_total"), 3602);
 }
 
 #[tokio::test(start_paused = true)]
@@ -51,7 +51,7 @@ async fn a_thousand_reports_with_the_same_status_write_nothing() {
         world.observe("c", Status::Passing, &run.to_string()).await.unwrap();
         tokio::time::sleep(Duration::from_millis(140)).await;
     }
-    assert!(world.agent.counters().sync_passes > 1, "everything was compared meanwhile");
+    assert!(world.metric("agent_sync_passes_total") > 1, "everything was compared meanwhile");
     assert_eq!(world.catalog.view().index(), before);
     assert_eq!(world.checks(), ["c passing 999"]);
     world.observe("c", Status::Warning, "hm").await.unwrap();
@@ -95,7 +95,7 @@ async fn a_service_that_is_critical_for_too_long_is_deregistered() {
     let waited = began.elapsed();
     assert!(waited >= Duration::from_secs(90) && waited <= Duration::from_secs(125), "{waited:?}");
     assert_eq!(world.instances(), ["stays"]);
-    assert_eq!(world.agent.counters().reaped, 1);
+    assert_eq!(world.metric("agent_reaped_total"), 1);
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use model::{
     Author, Check, CheckDefinition, CheckDetails, Index, Instance, InstanceId, Nanos, Node, Owner,
     Registration, Status, Tenant,
 };
+use prometheus_client::registry::Registry;
 use seams::fakes::FakeCatalog;
 use seams::{
     BoxFuture, CatalogAccess, Committed, ExistingChecks, Leadership, Proposal, Reader,
@@ -87,6 +88,15 @@ impl World {
 
     pub fn instances(&self) -> Vec<String> {
         self.registrar.instances().iter().map(|instance| instance.id.to_string()).collect()
+    }
+
+    /// The value of a metric without labels, as a scrape has it.
+    pub fn metric(&self, name: &str) -> u64 {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        self.agent.register(&mut registry);
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        value.unwrap_or_else(|| panic!("no {name} in {text}")).parse().unwrap()
     }
 
     /// Waits until the catalog has these rows. A paused clock advances meanwhile.

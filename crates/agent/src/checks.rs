@@ -186,7 +186,6 @@ pub struct Checks {
 #[derive(Debug)]
 struct Watched {
     spec: Spec,
-    status: Status,
     /// The output of the last report on a TTL check.
     reported: String,
     due: Option<Moment>,
@@ -261,7 +260,6 @@ impl Checks {
             // reaped starts with that.
             critical_since: since.filter(|_| status == Status::Critical),
             spec,
-            status,
             reported: String::new(),
             due,
             is_extended: false,
@@ -383,7 +381,6 @@ impl Watched {
     fn set_result(&mut self, id: Folded, status: Status, output: String, now: Moment) -> Output {
         self.critical_since =
             (status == Status::Critical).then(|| self.critical_since.unwrap_or(now));
-        self.status = status.clone();
         Output::Result { id, status, output }
     }
 
@@ -416,10 +413,7 @@ pub fn cut_output(output: String, limit: usize) -> String {
     if output.len() <= limit {
         return output;
     }
-    let mut end = limit;
-    while !output.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = output.floor_char_boundary(limit);
     format!("{} ... (captured {end} of {} bytes)", &output[..end], output.len())
 }
 

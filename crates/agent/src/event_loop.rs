@@ -321,10 +321,8 @@ impl EventLoop {
         if self.aliases.next_due().is_some_and(|due| due <= now) {
             self.evaluate_due_aliases();
         }
-        while self.waiting.front().is_some_and(|waiting| waiting.until <= now) {
-            if let Some(waiting) = self.waiting.pop_front() {
-                answer(Some(waiting.reply), Ok(()));
-            }
+        while let Some(waiting) = self.waiting.pop_front_if(|waiting| waiting.until <= now) {
+            answer(Some(waiting.reply), Ok(()));
         }
         if self.report_due.is_some_and(|due| due <= now) {
             self.store_reports();
@@ -374,10 +372,8 @@ impl EventLoop {
                 if report.refused > 0 {
                     self.syncer.compare_soon(now);
                 }
-                while self.waiting.front().is_some_and(|waiting| waiting.change <= up_to) {
-                    if let Some(waiting) = self.waiting.pop_front() {
-                        answer(Some(waiting.reply), Ok(()));
-                    }
+                while let Some(done) = self.waiting.pop_front_if(|one| one.change <= up_to) {
+                    answer(Some(done.reply), Ok(()));
                 }
             }
             Err(failure) => {

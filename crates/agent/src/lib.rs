@@ -24,7 +24,7 @@ mod store;
 mod sync;
 mod time;
 
-pub use checks::{MAX_PROBES, MIN_CRITICAL_LIMIT, MIN_INTERVAL, REAP_PERIOD};
+pub use checks::MAX_PROBES;
 pub use cloud_map::CloudMapHealth;
 pub use discoverable::{undiscoverable, undiscoverable_names};
 pub use handle::{Agent, Config, Definitions, Files, Scripts, start};

@@ -146,7 +146,7 @@ impl Runner {
                 Event::Ended(ended) => self.ended(ended, now),
                 Event::Due => {
                     let outputs = self.checks.step(Input::Tick, now);
-                    self.carry_out(outputs, now);
+                    self.execute(outputs, now);
                 }
                 Event::Stop => break,
             }
@@ -190,10 +190,10 @@ impl Runner {
         let Some((id, run)) = self.runs.remove(&task) else { return };
         let Observation { status, output } = observation;
         let outputs = self.checks.step(Input::Ran { id, run, status, output }, now);
-        self.carry_out(outputs, now);
+        self.execute(outputs, now);
     }
 
-    fn carry_out(&mut self, outputs: Vec<Output>, now: Moment) {
+    fn execute(&mut self, outputs: Vec<Output>, now: Moment) {
         for output in outputs {
             match output {
                 Output::Run { id, run } => self.start(id, run, now),
@@ -214,7 +214,7 @@ impl Runner {
             }
             Err(Observation { status, output }) => {
                 let outputs = self.checks.step(Input::Ran { id, run, status, output }, now);
-                self.carry_out(outputs, now);
+                self.execute(outputs, now);
             }
         }
     }

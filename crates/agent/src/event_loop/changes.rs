@@ -127,10 +127,8 @@ impl EventLoop {
     }
 
     fn appended(&mut self, up_to: u64, result: &Result<(), Loss>) {
-        while self.storing.front().is_some_and(|storing| storing.ticket <= up_to) {
-            if let Some(storing) = self.storing.pop_front() {
-                self.apply(storing, result);
-            }
+        while let Some(storing) = self.storing.pop_front_if(|storing| storing.ticket <= up_to) {
+            self.apply(storing, result);
         }
     }
 

@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// Connects to `host:port` before the deadline.
 pub async fn tcp(target: &str, deadline: Instant) -> Result<TcpStream, String> {
-    let found = within(target, deadline, addresses("tcp", target)).await??;
+    let found = timeout_at(deadline, addresses("tcp", target)).await;
+    let found = found.map_err(|_| format!("dial tcp: lookup {target}: i/o timeout"))??;
     dial::first_of(&found, Some(deadline)).await
 }
 
@@ -28,22 +29,17 @@ pub async fn addresses(network: &str, target: &str) -> Result<Vec<SocketAddr>, S
     dial::lookup(network, host, port).await
 }
 
+/// The host of a target, for which its certificate must be valid.
+pub fn host(target: &str) -> &str {
+    split(target).map_or(target, |(host, _)| host)
+}
+
 /// Splits `host:port` or `[host]:port`.
-pub fn split(target: &str) -> Option<(&str, &str)> {
+fn split(target: &str) -> Option<(&str, &str)> {
     let (host, port) = target.rsplit_once(':')?;
     match host.strip_prefix('[') {
         Some(address) => Some((address.strip_suffix(']')?, port)),
         None if host.contains(':') => None,
         None => Some((host, port)),
     }
-}
-
-async fn within<T>(
-    target: &str,
-    deadline: Instant,
-    looking: impl Future<Output = T>,
-) -> Result<T, String> {
-    timeout_at(deadline, looking)
-        .await
-        .map_err(|_| format!("dial tcp: lookup {target}: i/o timeout"))
 }

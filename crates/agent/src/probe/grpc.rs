@@ -69,7 +69,7 @@ async fn check(definition: &CheckDefinition, deadline: Instant) -> Result<&'stat
     if !definition.grpc_use_tls {
         return call(stream, server, service).await;
     }
-    let host = dial::split(server).map_or(server, |(host, _)| host);
+    let host = dial::host(server);
     let stream = tls::open(definition, stream, host, Alpn::Http2)
         .await
         .map_err(|why| unavailable("authentication handshake failed", why))?;

@@ -39,7 +39,7 @@ async fn connect_and_ping(definition: &CheckDefinition, deadline: Instant) -> Re
     if !definition.h2ping_use_tls {
         return ping(stream).await;
     }
-    let host = dial::split(target).map_or(target, |(host, _)| host);
+    let host = dial::host(target);
     ping(tls::open(definition, stream, host, Alpn::Http2).await.map_err(not_dialed)?).await
 }
 

@@ -32,7 +32,7 @@ async fn connect(definition: &CheckDefinition, deadline: Instant) -> Result<&'st
     if !definition.tcp_use_tls {
         return Ok("TCP");
     }
-    let host = dial::split(target).map_or(target, |(host, _)| host);
+    let host = dial::host(target);
     let opened = timeout_at(deadline, tls::open(definition, stream, host, Alpn::None)).await;
     opened.unwrap_or_else(|_| Err(format!("dial tcp {target}: i/o timeout"))).map(|_| "TCP+TLS")
 }

@@ -7,6 +7,7 @@
 mod gauges;
 mod haproxy;
 mod meters;
+mod netlink;
 mod plug;
 mod rights;
 mod running;

@@ -14,7 +14,6 @@
 
 mod datapaths;
 mod kernel;
-mod netlink;
 mod plan;
 mod planner;
 mod routes;

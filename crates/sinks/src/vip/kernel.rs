@@ -21,8 +21,8 @@ use nix::sys::socket::SockProtocol;
 use self::batch::Batch;
 use self::conntrack::Flow;
 pub use self::monitor::Monitor;
-use super::netlink::Socket;
 use super::plan::{Front, Plan, Protocol, Target};
+use crate::netlink::Socket;
 
 /// `NFT_TABLE_MAXNAMELEN` without the final zero.
 const MOST_NAME_BYTES: usize = 255;

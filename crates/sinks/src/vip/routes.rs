@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use nix::errno::Errno;
 use nix::sys::socket::SockProtocol;
 
-use super::netlink::{self, CREATE, DUMP, EXCLUSIVE, IPV4, IPV6, REPLACE, Request, Socket};
+use crate::netlink::{self, CREATE, DUMP, EXCLUSIVE, IPV4, IPV6, REPLACE, Request, Socket};
 
 /// Marks our routes. It is unassigned in `linux/rtnetlink.h`.
 const OUR_PROTOCOL: u8 = 114;

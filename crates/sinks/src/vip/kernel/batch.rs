@@ -3,7 +3,7 @@
 use std::io;
 
 use super::rule::Expression;
-use crate::vip::netlink::{self, APPEND, CREATE, DUMP, Message, Request, Socket};
+use crate::netlink::{self, APPEND, CREATE, DUMP, Message, Request, Socket};
 
 const SUBSYSTEM: u16 = 10;
 const BATCH_BEGIN: u16 = 16;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use nix::errno::Errno;
 
 use super::{PROTOCOLS, protocol_number};
-use crate::vip::netlink::{self, DUMP, NESTED, Request, Socket, attribute};
+use crate::netlink::{self, DUMP, NESTED, Request, Socket, attribute};
 use crate::vip::plan::Front;
 
 const GET: u16 = 0x101;

@@ -8,7 +8,7 @@ use socket2::SockFilter;
 use tokio::net::UdpSocket;
 
 use super::batch;
-use crate::vip::netlink::{self, DATAGRAM_BYTES};
+use crate::netlink::{self, DATAGRAM_BYTES};
 
 /// The bit of the multicast group `NFNLGRP_NFTABLES`.
 const NFTABLES_GROUP: u32 = 1 << 6;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use super::batch::{COUNTER, ITEM, Set, Type, VALUE, encode_jump};
 use super::protocol_number;
-use crate::vip::netlink::{IPV4, IPV6, Request, octets};
+use crate::netlink::{IPV4, IPV6, Request, octets};
 use crate::vip::plan::Protocol;
 
 /// `NFT_REG32_00`. Each register has four bytes, and a longer value continues in the next.

@@ -20,7 +20,7 @@ use std::net::{IpAddr, SocketAddr};
 use super::batch::{Batch, Element, Set, Type};
 use super::rule::{Expression, Family};
 use super::{PROTOCOLS, protocol_number};
-use crate::vip::netlink::octets;
+use crate::netlink::octets;
 use crate::vip::plan::{self, Front, Target};
 
 const PREROUTING_HOOK: u32 = 0;

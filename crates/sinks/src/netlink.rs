@@ -13,32 +13,32 @@ use nix::sys::socket::{self, AddressFamily, MsgFlags, NetlinkAddr, SockFlag, Soc
 use nix::sys::socket::{SockType, sockopt};
 
 /// `NLM_F_REPLACE`.
-pub(super) const REPLACE: u16 = 0x100;
+pub const REPLACE: u16 = 0x100;
 /// `NLM_F_EXCL`.
-pub(super) const EXCLUSIVE: u16 = 0x200;
+pub const EXCLUSIVE: u16 = 0x200;
 /// `NLM_F_CREATE`.
-pub(super) const CREATE: u16 = 0x400;
+pub const CREATE: u16 = 0x400;
 /// `NLM_F_APPEND`.
-pub(super) const APPEND: u16 = 0x800;
+pub const APPEND: u16 = 0x800;
 /// `NLM_F_DUMP`.
-pub(super) const DUMP: u16 = 0x300;
+pub const DUMP: u16 = 0x300;
 const REQUEST: u16 = 0x1;
 const DUMP_INTERRUPTED: u16 = 0x10;
 
 /// `AF_INET`, which is also `NFPROTO_IPV4`.
-pub(super) const IPV4: u8 = 2;
+pub const IPV4: u8 = 2;
 /// `AF_INET6`, which is also `NFPROTO_IPV6`.
-pub(super) const IPV6: u8 = 10;
+pub const IPV6: u8 = 10;
 
 const ERROR: u16 = 2;
 const DONE: u16 = 3;
 const HEADER_BYTES: usize = 16;
 /// `NLA_F_NESTED`.
-pub(super) const NESTED: u16 = 0x8000;
+pub const NESTED: u16 = 0x8000;
 const ATTRIBUTE_KIND: u16 = 0x3fff;
 
 /// Twice the largest datagram of a dump.
-pub(super) const DATAGRAM_BYTES: usize = 64 << 10;
+pub const DATAGRAM_BYTES: usize = 64 << 10;
 /// A request up to this size fits the default send buffer.
 const SMALL_REQUEST_BYTES: usize = 64 << 10;
 /// How often a dump is started if concurrent changes interrupt it.
@@ -48,35 +48,29 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Messages that are sent together.
 #[derive(Debug, Default)]
-pub(super) struct Request {
+pub struct Request {
     bytes: Vec<u8>,
 }
 
 /// A received message.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Message<'a> {
-    pub(super) kind: u16,
+pub struct Message<'a> {
+    pub kind: u16,
     flags: u16,
     /// The fixed header of the protocol, then attributes.
-    pub(super) payload: &'a [u8],
+    pub payload: &'a [u8],
 }
 
 /// A socket in the network namespace of the thread that opened it.
 #[derive(Debug)]
-pub(super) struct Socket {
+pub struct Socket {
     socket: socket2::Socket,
     buffer: Vec<u8>,
 }
 
 impl Request {
     /// Appends a message: the fixed header of its protocol, and the attributes that `fill` appends.
-    pub(super) fn message(
-        &mut self,
-        kind: u16,
-        flags: u16,
-        header: &[u8],
-        fill: impl FnOnce(&mut Self),
-    ) {
+    pub fn message(&mut self, kind: u16, flags: u16, header: &[u8], fill: impl FnOnce(&mut Self)) {
         let start = self.bytes.len();
         self.bytes.extend([0; 4]);
         self.bytes.extend(kind.to_ne_bytes());
@@ -88,21 +82,21 @@ impl Request {
         self.bytes[start..start + 4].copy_from_slice(&length.to_ne_bytes());
     }
 
-    pub(super) fn bytes(&mut self, kind: u16, value: &[u8]) -> &mut Self {
+    pub fn bytes(&mut self, kind: u16, value: &[u8]) -> &mut Self {
         self.attribute(kind, |request| request.bytes.extend(value))
     }
 
-    pub(super) fn text(&mut self, kind: u16, value: &str) -> &mut Self {
+    pub fn text(&mut self, kind: u16, value: &str) -> &mut Self {
         self.attribute(kind, |request| request.bytes.extend(value.bytes().chain([0])))
     }
 
     /// Appends a number in network byte order, as netfilter expects it.
-    pub(super) fn number(&mut self, kind: u16, value: u32) -> &mut Self {
+    pub fn number(&mut self, kind: u16, value: u32) -> &mut Self {
         self.bytes(kind, &value.to_be_bytes())
     }
 
     /// Appends an attribute of attributes. Panics if they exceed 64 KiB.
-    pub(super) fn nested(&mut self, kind: u16, fill: impl FnOnce(&mut Self)) -> &mut Self {
+    pub fn nested(&mut self, kind: u16, fill: impl FnOnce(&mut Self)) -> &mut Self {
         self.attribute(kind | NESTED, fill)
     }
 
@@ -127,7 +121,7 @@ impl Message<'_> {
 }
 
 impl Socket {
-    pub(super) fn open(protocol: SockProtocol) -> io::Result<Self> {
+    pub fn open(protocol: SockProtocol) -> io::Result<Self> {
         let socket = unbound(protocol)?;
         socket::bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
         socket.set_read_timeout(Some(DUMP_TIMEOUT))?;
@@ -135,23 +129,23 @@ impl Socket {
     }
 
     /// The number with which events name this socket as their cause.
-    pub(super) fn port_id(&self) -> io::Result<u32> {
+    pub fn port_id(&self) -> io::Result<u32> {
         Ok(socket::getsockname::<NetlinkAddr>(self.socket.as_raw_fd())?.pid())
     }
 
     /// Sends a request and fails with the first error that it causes.
-    pub(super) fn execute(&mut self, request: &Request) -> io::Result<()> {
+    pub fn execute(&mut self, request: &Request) -> io::Result<()> {
         self.execute_all(request)?.first().map_or(Ok(()), |error| Err((*error).into()))
     }
 
     /// Sends a request and returns the errors of its messages.
-    pub(super) fn execute_all(&mut self, request: &Request) -> io::Result<Vec<Errno>> {
+    pub fn execute_all(&mut self, request: &Request) -> io::Result<Vec<Errno>> {
         self.send(request)?;
         self.queued_errors()
     }
 
     /// Sends a request with [`DUMP`] and returns what `parse` makes of the payloads of the response.
-    pub(super) fn dump<T>(
+    pub fn dump<T>(
         &mut self,
         request: &Request,
         parse: impl Fn(&[u8]) -> Option<T>,
@@ -227,13 +221,13 @@ impl Socket {
 }
 
 /// A netlink socket that has no address yet.
-pub(super) fn unbound(protocol: SockProtocol) -> io::Result<socket2::Socket> {
+pub fn unbound(protocol: SockProtocol) -> io::Result<socket2::Socket> {
     let flags = SockFlag::SOCK_CLOEXEC;
     Ok(socket::socket(AddressFamily::Netlink, SockType::Raw, flags, protocol)?.into())
 }
 
 /// The messages of a datagram. The last one may be truncated: an error repeats its whole request.
-pub(super) fn messages(mut rest: &[u8]) -> impl Iterator<Item = Message<'_>> {
+pub fn messages(mut rest: &[u8]) -> impl Iterator<Item = Message<'_>> {
     std::iter::from_fn(move || {
         let &[l0, l1, l2, l3, k0, k1, f0, f1] = rest.first_chunk()?;
         let length = (u32::from_ne_bytes([l0, l1, l2, l3]) as usize).min(rest.len());
@@ -245,7 +239,7 @@ pub(super) fn messages(mut rest: &[u8]) -> impl Iterator<Item = Message<'_>> {
 }
 
 /// The value of the first attribute of this kind.
-pub(super) fn attribute(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
+pub fn attribute(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
     loop {
         let &[l0, l1, k0, k1] = attributes.first_chunk()?;
         let length = usize::from(u16::from_ne_bytes([l0, l1]));
@@ -258,17 +252,17 @@ pub(super) fn attribute(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
 }
 
 /// The value of the first attribute of this kind, which is a string.
-pub(super) fn text(attributes: &[u8], kind: u16) -> Option<&str> {
+pub fn text(attributes: &[u8], kind: u16) -> Option<&str> {
     std::ffi::CStr::from_bytes_until_nul(attribute(attributes, kind)?).ok()?.to_str().ok()
 }
 
 /// The address that a value of 4 or 16 bytes contains.
-pub(super) fn address(value: &[u8]) -> Option<IpAddr> {
+pub fn address(value: &[u8]) -> Option<IpAddr> {
     let short = <[u8; 4]>::try_from(value).map(IpAddr::from);
     short.or_else(|_| <[u8; 16]>::try_from(value).map(IpAddr::from)).ok()
 }
 
-pub(super) fn octets(address: IpAddr) -> Vec<u8> {
+pub fn octets(address: IpAddr) -> Vec<u8> {
     match address {
         IpAddr::V4(address) => address.octets().into(),
         IpAddr::V6(address) => address.octets().into(),

@@ -7,6 +7,7 @@
 mod gauges;
 mod haproxy;
 mod meters;
+mod mutex;
 mod netlink;
 mod plug;
 mod rights;

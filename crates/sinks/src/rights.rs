@@ -1,10 +1,11 @@
 //! Limits what a sink reads to what its token may.
 
+use crate::mutex::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token, View};
 use lang::settings::{Key, Settings};
 use seams::{AgentTokens, Complaint, TokenUse};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 /// The key of every sink for its token.
 pub const TOKEN: Key = Key::text_or(
@@ -78,7 +79,7 @@ impl Rights {
         if !rights.is_enforced() {
             return Arc::clone(view);
         }
-        let mut filtered = self.tokens.filtered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut filtered = lock(&self.tokens.filtered);
         filtered.retain(|(.., shown)| shown.strong_count() > 0);
         let is_same =
             |(of, with, _): &&Filtered| of.as_ptr() == Arc::as_ptr(view) && with == rights;

@@ -6,6 +6,7 @@
 
 use crate::Meters;
 use crate::gauges::Gauges;
+use crate::mutex::lock;
 use crate::plug::{Configured, Tools};
 use catalog::{Interest, View, Watch};
 use model::{Index, Tenant};
@@ -14,7 +15,7 @@ use seams::{
     Applied, BoxFuture, Complaint, LoggedComplaints, Position, Reader, Sink, SinkAccess,
     SinkReport, Sinks, Sources, Subscription,
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -74,7 +75,7 @@ impl Running {
     /// Runs these sinks from now on: new ones start, unchanged ones go on, and others end without a change outside.
     /// Must be called in a runtime.
     pub fn follow(&self, wanted: &[Configured]) {
-        let mut followed = self.lock();
+        let mut followed = lock(&self.followed);
         let (mut kept, mut ended): (Vec<Followed>, Vec<Followed>) = std::mem::take(&mut *followed)
             .into_iter()
             .partition(|one| wanted.contains(&one.configured));
@@ -129,7 +130,7 @@ impl Running {
 
     /// Ends all sinks, and waits until they have.
     pub async fn stop(&self) {
-        let followed = std::mem::take(&mut *self.lock());
+        let followed = std::mem::take(&mut *lock(&self.followed));
         for one in followed {
             one.task.abort();
             // It was cancelled or has panicked, and neither matters here.
@@ -147,14 +148,10 @@ impl Running {
     pub(crate) fn states(&self) -> Vec<SinkState> {
         // The view must be loaded before the positions are read.
         let newest = self.reader.view().index();
-        let followed = self.lock();
+        let followed = lock(&self.followed);
         let mut states: Vec<SinkState> = followed.iter().map(|one| one.state(newest)).collect();
         states.sort_by(|one, other| one.label.cmp(&other.label));
         states
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Followed>> {
-        self.followed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -169,14 +166,14 @@ impl Sinks for Running {
     }
 
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>> {
-        let followed = self.lock();
+        let followed = lock(&self.followed);
         let is_it =
             |one: &&Followed| (one.configured.plug.kind, &*one.configured.name) == (kind, name);
         followed.iter().find(is_it).map(|one| Arc::clone(&one.access))
     }
 
     fn positions(&self) -> Vec<(String, Arc<Position>)> {
-        let followed = self.lock();
+        let followed = lock(&self.followed);
         followed.iter().map(|one| (label(&one.configured), Arc::clone(&one.position))).collect()
     }
 }

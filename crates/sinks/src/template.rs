@@ -40,8 +40,3 @@ pub const PLUG: Plug = Plug {
     check: |settings| settings::Options::read(settings).err().into_iter().collect(),
     open: sink::open,
 };
-
-/// Each change of such a value is a single step, so a panic leaves it consistent.
-fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

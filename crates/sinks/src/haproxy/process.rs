@@ -35,6 +35,7 @@ pub mod user;
 pub mod validate;
 
 use super::configuration::Configuration;
+use crate::mutex::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
 use file::{Target, Version};
@@ -47,7 +48,7 @@ use seams::Complaint;
 use status::LastReload;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Renders the newest configuration, without the newest definitions of these apps: with their last accepted ones, or
@@ -288,9 +289,4 @@ impl Inner {
 
 fn not_written(detail: String) -> Complaint {
     Complaint { cause: "configuration file not written", detail }
-}
-
-/// A panic elsewhere leaves the data valid: each change of it is one assignment.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,7 +3,7 @@
 //! A command that reloads a proxy may start a process that must stay. So its process group is only killed at the limit,
 //! and its output is read for as long as any process writes it, but not waited for.
 
-use super::lock;
+use crate::mutex::lock;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::io::Read;

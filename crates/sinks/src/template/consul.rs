@@ -2,8 +2,8 @@
 //!
 //! Source: consul-template 0.41, `dependency`.
 
-use super::lock;
 use super::reading::Reading;
+use crate::mutex::lock;
 use catalog::{Interest, KvRowKey, NodeKey, Offer, ServiceKey, View};
 use lang::template::{Arguments, Shape, Value};
 use model::{Check, Instance, KvEntry, Node, NodeName, Row, Status, Tenant, Text, TextMap};

@@ -4,7 +4,8 @@
 //! fetched together. The text of such a rendering is not used.
 
 use super::settings::Options;
-use super::{Identity, consul, lock};
+use super::{Identity, consul};
+use crate::mutex::lock;
 use catalog::{Holdings, Interest, KvRowKey, View};
 use lang::template::{Arguments, Host, Value};
 use model::Tenant;

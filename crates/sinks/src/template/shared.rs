@@ -1,6 +1,7 @@
 //! What all sinks for templates of one agent share.
 
-use super::{Api, lock};
+use super::Api;
+use crate::mutex::lock;
 use seams::{Reader, Sources};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

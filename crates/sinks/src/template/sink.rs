@@ -1,12 +1,13 @@
 //! Renders a template when something that it has read changes, and installs the text if it differs from the file.
 
+use super::Shared;
 use super::install;
 use super::pages::Pages;
 use super::reading::{self, MOST_FETCHES, Reading, Reads, Stamp};
 use super::settings::Options;
 use super::shared::blocking;
 use super::source::{self, Rendered, Source};
-use super::{Shared, lock};
+use crate::mutex::lock;
 use crate::rights::Rights;
 use crate::{Meters, Reload, Tools, Way};
 use catalog::{Interest, View, Watch};

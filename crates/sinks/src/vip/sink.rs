@@ -4,6 +4,7 @@ use super::datapaths::Datapaths;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
 use super::settings::Options;
+use crate::mutex::lock;
 use crate::{Meters, ServerState, Tools, Way};
 use catalog::vip::MOST_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
@@ -13,7 +14,7 @@ use seams::{
     Applied, BoxFuture, Complaint, LocalFront, LocalVips, Page, Proposal, Sink, SinkAccess,
 };
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const TENANT: Tenant = Tenant::DEFAULT;
@@ -216,7 +217,7 @@ impl VipSink {
 
 impl Drop for VipSink {
     fn drop(&mut self) {
-        self.access.datapaths.lock().unwrap_or_else(PoisonError::into_inner).end();
+        lock(&self.access.datapaths).end();
     }
 }
 
@@ -236,9 +237,7 @@ impl Access {
         call: impl FnOnce(&mut Datapaths) -> T + Send + 'static,
     ) -> BoxFuture<'static, T> {
         let datapaths = Arc::clone(&self.datapaths);
-        let task = tokio::task::spawn_blocking(move || {
-            call(&mut datapaths.lock().unwrap_or_else(PoisonError::into_inner))
-        });
+        let task = tokio::task::spawn_blocking(move || call(&mut lock(&datapaths)));
         Box::pin(async {
             match task.await {
                 Ok(result) => result,

@@ -12,11 +12,12 @@ mod tcp;
 mod tests;
 mod udp;
 
+use crate::mutex::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
@@ -249,8 +250,4 @@ fn front_socket(address: SocketAddr, kind: Type) -> io::Result<Socket> {
         socket.set_freebind_v6(true)?;
     }
     Ok(socket)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

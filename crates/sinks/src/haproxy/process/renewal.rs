@@ -2,7 +2,8 @@
 
 use super::certificates::{CertificateFile, Copies};
 use super::file::{Version, version};
-use super::{Inner, lock, master};
+use super::{Inner, master};
+use crate::mutex::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};

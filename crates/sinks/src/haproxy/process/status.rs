@@ -2,7 +2,8 @@
 
 use super::reload;
 use super::running;
-use super::{Inner, Process, lock, master};
+use super::{Inner, Process, master};
+use crate::mutex::lock;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 

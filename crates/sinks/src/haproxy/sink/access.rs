@@ -7,13 +7,14 @@ use crate::haproxy::configuration::{Backend, Configuration, ServerLine};
 use crate::haproxy::process::Process;
 use crate::haproxy::runtime::Socket;
 use crate::haproxy::settings::{Options, Runtime};
+use crate::mutex::lock;
 use catalog::InstanceKey;
 use model::Text;
 use seams::{BoxFuture, Complaint, Page, SinkAccess};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
 /// Access to a sink. It is there before the sink has opened anything.
@@ -222,10 +223,6 @@ fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u6
 
 fn failed(detail: String) -> Complaint {
     Complaint { cause: "HAProxy cannot be queried", detail }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@ use crate::haproxy::process::{Build, Deployed};
 use crate::haproxy::render::{Rendered, render, update};
 use crate::haproxy::routes::{Memory, Routed, routes};
 use crate::haproxy::settings::Options;
+use crate::mutex::lock;
 use catalog::{Held, View};
 use model::Text;
 use seams::Complaint;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
 /// be one that cannot be rendered any more.
@@ -171,11 +172,6 @@ impl Attempts {
         }
         memory.accept(&attempt.routed);
     }
-}
-
-/// A panic elsewhere leaves the data valid: each change of it is one step.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! Source: nixy, `syncApps` and `MergeAppsByLabel`.
 
 use super::{App, Task, texts};
-use crate::template::lock;
+use crate::mutex::lock;
 use crate::template::reading::Reading;
 use lang::template::{Function, Shape, Value};
 use model::{PortScope, TaskPort};

@@ -1,11 +1,10 @@
 //! The pipes through which `splice` moves bytes from socket to socket without copying them.
 
+use crate::mutex::lock;
 use std::os::fd::OwnedFd;
 use std::sync::Mutex;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
-
-use super::lock;
 
 /// Together a quarter of what Linux grants a user by default (`fs.pipe-user-pages-soft`).
 const MOST_PIPES: usize = 64;

@@ -1,5 +1,6 @@
 //! The balancer of a front as its connections share it, and the signal of a target's removal.
 
+use crate::mutex::lock;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
@@ -9,7 +10,7 @@ use socket2::Type;
 use tokio_util::sync::CancellationToken;
 
 use super::balance::Balancer;
-use super::{Options, Usage, lock, socket_for};
+use super::{Options, Usage, socket_for};
 use crate::vip::plan::Target;
 
 /// How many targets are tried for one connection.

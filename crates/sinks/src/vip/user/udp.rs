@@ -2,6 +2,7 @@
 //!
 //! Nothing is queued: a datagram that a socket does not accept at once is dropped.
 
+use crate::mutex::lock;
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -26,7 +27,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::pool::{Lease, MOST_ATTEMPTS, Pool};
-use super::{Listener, Permit, Shared, front_socket, lock, socket_for};
+use super::{Listener, Permit, Shared, front_socket, socket_for};
 
 thread_local! {
     /// No datagram is larger.

@@ -19,7 +19,7 @@ use super::labels;
 use super::settings::Options;
 use catalog::{Held, NodeKey, View};
 use endpoints::Host;
-use model::{Index, Instance, Mesos, Row, Tenant, Text, is_haproxy_label};
+use model::{Index, Instance, Mesos, Row, Tenant, Text, TextMap, is_haproxy_label};
 use seams::Complaint;
 use standing::{NodeChecks, Standing};
 use std::collections::BTreeMap;
@@ -102,6 +102,31 @@ fn own_labels(row: &Instance) -> impl Iterator<Item = (&str, &str)> {
     meta.chain(tags).filter(|(name, _)| is_haproxy_label(name))
 }
 
+/// The labels of an app that count. Those without effect are reported.
+fn labels_of<'l>(
+    app: &str,
+    pairs: impl Iterator<Item = (&'l str, &'l str)>,
+    complaints: &mut Vec<Complaint>,
+) -> TextMap {
+    let mut ignored = Vec::new();
+    let labels = labels::normalised(pairs, &mut ignored);
+    complaints.extend(ignored.into_iter().map(|why| Complaint {
+        cause: "label has no effect",
+        detail: format!("app {}: {why}", app.escape_debug()),
+    }));
+    labels
+}
+
+fn marathon_definition(app: &model::App, labels: TextMap) -> Definition {
+    Definition {
+        kind: Kind::App,
+        version: app.version.clone(),
+        labels,
+        service_ports: app.service_ports.clone(),
+        checks: app.checks.clone(),
+    }
+}
+
 /// An app while its tasks are collected.
 struct Draft<'v> {
     /// The row whose definition counts, and its rank.
@@ -158,21 +183,10 @@ impl<'v> Draft<'v> {
             }
         }
         let (_, row) = self.defining;
-        let mut ignored = Vec::new();
-        let labels = labels::normalised(own_labels(row), &mut ignored);
-        complaints.extend(ignored.into_iter().map(|why| Complaint {
-            cause: "label has no effect",
-            detail: format!("app {}: {why}", id.escape_debug()),
-        }));
+        let labels = labels_of(&id, own_labels(row), complaints);
         let marathon = marathon_app(row);
         let definition = match marathon {
-            Some(app) => Definition {
-                kind: Kind::App,
-                version: app.version.clone(),
-                labels,
-                service_ports: app.service_ports.clone(),
-                checks: app.checks.clone(),
-            },
+            Some(app) => marathon_definition(app, labels),
             None => Definition {
                 kind: Kind::Service,
                 labels,

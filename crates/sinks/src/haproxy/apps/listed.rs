@@ -1,9 +1,8 @@
 //! The apps that a command has read from Marathon itself.
 
-use super::super::app::{App, Condition, Definition, Kind, Task};
-use super::super::labels;
-use super::Apps;
+use super::super::app::{App, Condition, Task};
 use super::groups::{self, Member};
+use super::{Apps, labels_of, marathon_definition};
 use catalog::InstanceKey;
 use model::{Folded, Index, Tenant};
 use seams::{BalancedApp, BalancedTask, Complaint};
@@ -25,19 +24,8 @@ fn member<'l>(
     complaints: &mut Vec<Complaint>,
 ) -> Member<'l> {
     let BalancedApp { app, settings, tasks } = listed;
-    let mut ignored = Vec::new();
     let pairs = settings.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let definition = Definition {
-        kind: Kind::App,
-        version: app.version.clone(),
-        labels: labels::normalised(pairs, &mut ignored),
-        service_ports: app.service_ports.clone(),
-        checks: app.checks.clone(),
-    };
-    complaints.extend(ignored.into_iter().map(|why| Complaint {
-        cause: "label has no effect",
-        detail: format!("app {}: {why}", app.id.escape_debug()),
-    }));
+    let definition = marathon_definition(app, labels_of(&app.id, pairs, complaints));
     let used = || tasks.iter().filter(|task| task.is_healthy || !health_check);
     Member {
         app: App {

@@ -172,7 +172,7 @@ impl Inner {
         build: &Build,
         running: Option<&Running>,
     ) -> Result<(Candidate, BTreeMap<Text, String>), Complaint> {
-        let ours = running.map(processes).unwrap_or_default();
+        let ours = running.map(Running::processes).unwrap_or_default();
         let mut accepted = Candidate::default();
         let new_socket = running.and_then(|_| self.new_socket(target));
         let mut rejected_certificates = BTreeMap::new();
@@ -314,12 +314,6 @@ pub fn is_ready(running: &Running) -> Result<(), Complaint> {
             "{old} old workers still have connections; lower `hard_stop_after` to end them earlier"
         ),
     })
-}
-
-/// All processes that have the ports of this file.
-fn processes(running: &Running) -> Vec<i32> {
-    let parents = running.others.iter().chain([&running.pid]);
-    parents.flat_map(|pid| running::children(*pid).into_iter().chain([*pid])).collect()
 }
 
 /// The socket of a configuration that passes on open ports.

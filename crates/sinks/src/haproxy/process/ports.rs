@@ -4,6 +4,7 @@
 //! does not notice it.
 
 use super::listening::listening;
+use super::running;
 use nix::errno::Errno;
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,9 +84,8 @@ fn user(address: SocketAddr, listening: &[(SocketAddr, u64)]) -> Option<String> 
 
 /// The process that has one of these sockets, and its name.
 fn owner(wanted: &[u64]) -> Option<(i32, String)> {
-    let entries = fs::read_dir("/proc").ok()?.flatten();
-    let mut ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let pid = ids.find(|pid| sockets(*pid).iter().any(|socket| wanted.contains(socket)))?;
+    let has_one = |pid: &i32| sockets(*pid).iter().any(|socket| wanted.contains(socket));
+    let pid = running::all_ids().find(has_one)?;
     Some((pid, fs::read_to_string(format!("/proc/{pid}/comm")).ok()?.trim_end().to_owned()))
 }
 

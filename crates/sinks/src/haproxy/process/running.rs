@@ -58,19 +58,29 @@ const NAME: &[u8] = b"haproxy";
 /// How many times the command line of a process is read, a millisecond apart.
 const MAX_READS: usize = 100;
 
+impl Running {
+    /// The ids of all processes that have the file: masters, workers, and old ones.
+    pub fn processes(&self) -> Vec<i32> {
+        let parents = self.others.iter().chain([&self.pid]);
+        parents.flat_map(|pid| children(*pid).into_iter().chain([*pid])).collect()
+    }
+}
+
 /// Finds it. Of several, the one that was started last.
 pub fn find(config: &Path) -> Option<Running> {
     let config = resolve(config);
+    choose(all_ids().filter_map(|pid| candidate(pid, &config)).collect())
+}
+
+/// The ids of all processes that are visible.
+pub fn all_ids() -> impl Iterator<Item = i32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    choose(ids.filter_map(|pid| candidate(pid, &config)).collect())
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
 /// The children of a process.
 pub fn children(parent: i32) -> Vec<i32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    ids.filter(|pid| origin(*pid).is_some_and(|origin| origin.parent == parent)).collect()
+    all_ids().filter(|pid| origin(*pid).is_some_and(|origin| origin.parent == parent)).collect()
 }
 
 /// Whether the process runs. One that has ended and was not waited for does not.

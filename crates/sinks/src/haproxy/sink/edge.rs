@@ -161,7 +161,7 @@ impl Edge {
         self.count(&followed, began, &servers);
         let reason = self.reason(&built, &followed);
         if reason.is_none() {
-            self.is_loaded(&built);
+            self.note_loaded(&built);
         }
         if let Some(reason) = reason.clone().or_else(|| self.forced.clone())
             && self.deploying.is_none()
@@ -275,8 +275,8 @@ impl Edge {
         followed.reload.clone()
     }
 
-    /// HAProxy has this structure, and the same servers as far as possible.
-    fn is_loaded(&mut self, built: &Built) {
+    /// Notes that HAProxy has this structure, and the same servers as far as possible.
+    fn note_loaded(&mut self, built: &Built) {
         if self.loaded.as_ref().is_none_or(|(_, structure)| *structure != built.structure) {
             Arc::make_mut(&mut self.memory).accept(&built.routed);
         }

@@ -2,7 +2,8 @@
 
 use super::Outcome;
 use crate::haproxy::process::reload::{self, Launch, Replaced};
-use crate::haproxy::process::{run_directory, running};
+use crate::haproxy::process::run_directory;
+use crate::haproxy::process::running::{self, Running};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
 use std::collections::BTreeSet;
@@ -99,9 +100,7 @@ pub fn find_program(name: &str) -> Option<PathBuf> {
 
 /// The ids of all processes of HAProxy that run with this file: masters, workers, and old ones.
 pub fn processes(config: &Path) -> BTreeSet<i32> {
-    let Some(running) = running::find(config) else { return BTreeSet::new() };
-    let parents = running.others.into_iter().chain([running.pid]);
-    parents.flat_map(|pid| running::children(pid).into_iter().chain([pid])).collect()
+    running::find(config).iter().flat_map(Running::processes).collect()
 }
 
 /// Ends the HAProxy that runs with this file.

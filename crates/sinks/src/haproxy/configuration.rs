@@ -180,7 +180,7 @@ fn write_words(out: &mut String, words: &str, is_disabled: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::Folded;
+    use crate::haproxy::rows;
 
     fn server(port: u16, condition: Condition) -> ServerLine {
         ServerLine {
@@ -188,11 +188,7 @@ mod tests {
             address: SocketAddr::from(([10, 0, 0, 1], port)),
             words: "check inter 2s".to_owned(),
             condition,
-            instance: InstanceKey {
-                tenant: model::Tenant::DEFAULT,
-                node: Folded::new("n"),
-                id: Folded::new("i"),
-            },
+            instance: rows::key("n", "i"),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Rows for tests, as the Marathon source writes them.
 
-use catalog::{Acl, Command, View, apply};
+use catalog::{Acl, Command, InstanceKey, View, apply};
 use model::{
-    AddressSource, App, Check, CheckId, Index, Instance, Mesos, MesosTask, NO_RESULT, Node, Phase,
-    Status, TaskAddress, TaskPort, Text, TextMap,
+    AddressSource, App, Check, CheckId, Folded, Index, Instance, Mesos, MesosTask, NO_RESULT, Node,
+    Phase, Status, TaskAddress, TaskPort, Tenant, Text, TextMap,
 };
 use seams::fakes::entry;
 use std::sync::Arc;
@@ -15,6 +15,11 @@ pub fn view(commands: impl IntoIterator<Item = Command>) -> View {
     let is_done = |outcome: &catalog::Outcome| matches!(outcome, catalog::Outcome::Done(_));
     assert!(applied.outcomes.iter().all(is_done), "{:?}", applied.outcomes);
     applied.view
+}
+
+/// The key of an instance's row.
+pub fn key(node: &str, id: &str) -> InstanceKey {
+    InstanceKey { tenant: Tenant::DEFAULT, node: Folded::new(node), id: Folded::new(id) }
 }
 
 /// A node.

@@ -3,8 +3,8 @@
 use super::*;
 use crate::haproxy::app::Condition;
 use crate::haproxy::route::BackendServer;
-use catalog::InstanceKey;
-use model::{AppCheck, Folded, Tenant};
+use crate::haproxy::rows;
+use model::AppCheck;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -35,11 +35,7 @@ fn server(address: &str) -> BackendServer {
         address,
         check_port: None,
         host: address.ip().to_string().into(),
-        instance: InstanceKey {
-            tenant: Tenant::DEFAULT,
-            node: Folded::new("n"),
-            id: Folded::new(&address.to_string()),
-        },
+        instance: rows::key("n", &address.to_string()),
         condition: Condition::Ready,
     }
 }

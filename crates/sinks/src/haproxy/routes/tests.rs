@@ -4,8 +4,8 @@ mod laws;
 
 use super::super::app::{Condition, Kind, Task};
 use super::*;
-use catalog::InstanceKey;
-use model::{AppCheck, Folded, Index, Tenant, TextMap};
+use crate::haproxy::rows;
+use model::{AppCheck, Index, TextMap};
 use std::net::SocketAddr;
 
 fn options() -> Options {
@@ -26,11 +26,7 @@ fn options() -> Options {
 fn task(id: &str, host: &str, endpoints: &[&str]) -> Task {
     let endpoint = |text: &&str| text.parse::<SocketAddr>().ok();
     Task {
-        instance: InstanceKey {
-            tenant: Tenant::DEFAULT,
-            node: Folded::new(host),
-            id: Folded::new(id),
-        },
+        instance: rows::key(host, id),
         since: Index(1),
         host: host.into(),
         endpoints: endpoints.iter().map(endpoint).collect(),

@@ -233,9 +233,7 @@ async fn the_connections_to_an_instance_are_counted_as_long_as_it_is_in_use() {
     let port = free_port();
     let view = view(&[("web", port, &[&origin])]);
     router.apply(&view).await;
-    let key = |id: &str| model::Folded::new(id);
-    let instance =
-        |id: &str| catalog::InstanceKey { tenant: Tenant::DEFAULT, node: key("n"), id: key(id) };
+    let instance = |id: &str| rows::key("n", id);
     let access = router.sink.access();
     let id = format!("web-{}", origin.port());
     assert_eq!(access.connections(instance(&id)).await, Ok(Some(0)));

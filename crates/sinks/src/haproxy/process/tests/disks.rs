@@ -31,9 +31,7 @@ fn on_a_full_or_read_only_disk_the_last_files_remain() {
 }
 
 async fn deploy_on(disk: &str) {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     let (good, files) = (fs::read(edge.config()).unwrap(), edge.files());
     let check = async |expected: &str| {
         let complaint = edge.deploy().await.unwrap_err();

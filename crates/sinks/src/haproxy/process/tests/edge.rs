@@ -76,6 +76,14 @@ impl Edge {
         Edge::with_start(true)
     }
 
+    /// With a HAProxy that serves this app.
+    pub async fn serving(app: &str) -> Edge {
+        let edge = Edge::new();
+        edge.set(vec![App::new(app)]);
+        edge.deploy().await.unwrap();
+        edge
+    }
+
     pub fn with_start(start: bool) -> Edge {
         let place = tempfile::tempdir().unwrap();
         let process = open(place.path(), start).unwrap();

@@ -133,9 +133,7 @@ async fn a_certificate_that_is_missing_costs_only_its_port() {
 
 #[tokio::test]
 async fn a_haproxy_that_was_killed_is_started_again() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     for _ in 0..3 {
         // Its worker ends with the master.
         edge.signal(Signal::SIGKILL);
@@ -147,9 +145,7 @@ async fn a_haproxy_that_was_killed_is_started_again() {
 
 #[tokio::test]
 async fn a_master_that_hangs_is_reported_and_its_worker_goes_on() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     edge.signal(Signal::SIGSTOP);
     let complaint = edge.deploy().await.unwrap_err();
     assert_eq!(complaint.cause, "HAProxy does not respond");
@@ -162,9 +158,7 @@ async fn a_master_that_hangs_is_reported_and_its_worker_goes_on() {
 
 #[tokio::test]
 async fn a_master_whose_socket_is_gone_is_still_reloaded() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     fs::remove_file(edge.process.run_directory().join("master.sock")).unwrap();
     edge.set(vec![App::new("/b")]);
     edge.deploy().await.unwrap();
@@ -173,9 +167,7 @@ async fn a_master_whose_socket_is_gone_is_still_reloaded() {
 
 #[tokio::test]
 async fn a_runtime_socket_that_is_gone_is_opened_again() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     let socket = edge.process.socket();
     for _ in 0..3 {
         assert!(edge.process.outdated().is_none());
@@ -188,9 +180,7 @@ async fn a_runtime_socket_that_is_gone_is_opened_again() {
 
 #[tokio::test]
 async fn a_directory_of_sockets_that_was_removed_is_created_again() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     fs::remove_dir_all(edge.process.run_directory()).unwrap();
     assert!(edge.process.outdated().is_some());
     edge.deploy().await.unwrap();
@@ -205,9 +195,7 @@ async fn a_directory_of_sockets_that_was_removed_is_created_again() {
 
 #[tokio::test]
 async fn a_failed_reload_restores_the_last_files() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     let good = fs::read(edge.config()).unwrap();
     // Validation does not open the socket.
     edge.state.lock().unwrap().head =
@@ -222,9 +210,7 @@ async fn a_failed_reload_restores_the_last_files() {
 
 #[tokio::test]
 async fn a_configuration_that_ends_haproxy_is_replaced_by_the_last_one() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     // Validation does not try it, and the master ends with its worker.
     edge.state.lock().unwrap().head = "  chroot /no/such/directory\n".into();
     let complaint = edge.deploy().await.unwrap_err();
@@ -332,9 +318,7 @@ async fn a_file_that_publishes_something_else_is_replaced_only_where_it_was_chos
 
 #[tokio::test]
 async fn a_file_that_was_changed_or_removed_by_hand_is_written_again() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     let good = fs::read_to_string(edge.config()).unwrap();
     let restored = async || {
         let reason = edge.process.outdated().unwrap();

@@ -24,9 +24,7 @@ fn workers(edge: &Edge) -> Vec<i32> {
 
 #[tokio::test]
 async fn haproxy_lives_on_without_us_and_is_found_again() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     let running = edge.running();
     let before = workers(&edge);
     // It is no child of this process.
@@ -101,9 +99,7 @@ async fn a_master_without_a_socket_is_reloaded_by_a_signal() {
 
 #[tokio::test]
 async fn of_several_haproxys_the_newest_is_used_and_the_others_are_reported() {
-    let edge = Edge::new();
-    edge.set(vec![App::new("/a")]);
-    edge.deploy().await.unwrap();
+    let edge = Edge::serving("/a").await;
     let old = edge.running().pid;
     let mut newer = haproxy(edge.place.path(), "-W -S $PWD/newer.sock").spawn().unwrap();
     wait("the newer HAProxy runs", || edge.running().pid == newer.id().cast_signed());

@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::haproxy::configuration::Section;
-use catalog::InstanceKey;
-use model::Folded;
+use crate::haproxy::rows;
 use std::sync::Arc;
 
 /// The lines of servers: the last part of the address, and the condition.
@@ -13,11 +12,7 @@ fn configuration(accepts_servers: bool, servers: &[(u8, Condition)]) -> Configur
         address: address(host),
         words: "check inter 2s".to_owned(),
         condition,
-        instance: InstanceKey {
-            tenant: model::Tenant::DEFAULT,
-            node: Folded::new("n"),
-            id: Folded::new("i"),
-        },
+        instance: rows::key("n", "i"),
     };
     let backend = Backend {
         name: "b".to_owned(),

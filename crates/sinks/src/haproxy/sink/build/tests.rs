@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::haproxy::app::{App, Condition, Definition, Kind, Task};
+use crate::haproxy::rows;
 use crate::haproxy::settings::Runtime;
-use catalog::InstanceKey;
-use model::{AppCheck, Folded, Index, Tenant};
+use model::{AppCheck, Index};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -44,11 +44,7 @@ fn app(id: usize, number: usize) -> App {
 fn task(number: u16, condition: Condition) -> Task {
     let endpoint = |port| Some(SocketAddr::from(([10, 0, 0, 1], port + number)));
     Task {
-        instance: InstanceKey {
-            tenant: Tenant::DEFAULT,
-            node: Folded::new("n"),
-            id: Folded::new(&number.to_string()),
-        },
+        instance: rows::key("n", &number.to_string()),
         since: Index(number.into()),
         host: "10.0.0.1".into(),
         // Not every task has the second port.

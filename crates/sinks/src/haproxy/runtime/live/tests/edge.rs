@@ -2,10 +2,9 @@
 
 use super::*;
 use crate::haproxy::configuration::{Backend, Bind, Section, ServerLine};
-use crate::haproxy::process::tests::edge::{end, free_port};
-use crate::haproxy::process::{Process, Setup};
-use catalog::InstanceKey;
-use model::Folded;
+use crate::haproxy::process::Process;
+use crate::haproxy::process::tests::edge::{end, free_port, open};
+use crate::haproxy::rows;
 use tempfile::TempDir;
 
 /// A HAProxy with the backend `b`. It ends when this is dropped.
@@ -23,17 +22,10 @@ impl Edge {
 
     pub async fn with(servers: &[(&Origin, Condition)], runtime: Runtime) -> Edge {
         let place = tempfile::tempdir().unwrap();
-        let process = Process::open(Setup {
-            config: place.path().join("haproxy.cfg"),
-            replaces_others: true,
-            program: "haproxy".into(),
-            start: true,
-            run_dir: Some(place.path().join("run")),
-            reload_interval: Duration::from_millis(100),
-        });
+        let process = open(place.path(), true).unwrap();
         let port = free_port();
         let slots = if runtime == Runtime::Slots { 3 } else { 0 };
-        let edge = Edge { process: process.unwrap(), port, slots, place };
+        let edge = Edge { process, port, slots, place };
         let configuration = edge.configuration(servers);
         let build = Arc::new(move |_: &BTreeSet<_>| configuration.clone());
         edge.process.deploy(build, "test".into()).await.unwrap();
@@ -62,11 +54,7 @@ impl Edge {
             address: origin.address(),
             words: "check inter 60s fall 4".to_owned(),
             condition,
-            instance: InstanceKey {
-                tenant: model::Tenant::DEFAULT,
-                node: Folded::new("n"),
-                id: Folded::new(&origin.name()),
-            },
+            instance: rows::key("n", &origin.name()),
         };
         let backend = Backend {
             name: "b".into(),

@@ -17,6 +17,7 @@ mod status;
 
 use super::process::{Process, Setup};
 use super::settings::{self, Options, Surroundings};
+use super::templates;
 use crate::{Meters, Tools};
 use access::Access;
 use catalog::{View, Watch};
@@ -25,6 +26,7 @@ use lang::settings::Settings;
 use model::Tenant;
 use seams::{Applied, BoxFuture, Complaint, Sink, SinkAccess};
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -133,8 +135,12 @@ impl Block {
         })
     }
 
-    /// The options, with the environment and the templates as they are now.
-    fn options(&self, process: &Process) -> Options {
+    /// The options, with the environment and the templates as they are now, and the templates that cannot be read.
+    fn options(&self, process: &Process) -> (Options, Vec<Complaint>) {
+        let (template_files, unread) = match self.settings.text(&settings::TEMPLATES) {
+            "" => Default::default(),
+            directory => template_files(Path::new(directory)),
+        };
         let environment = std::env::vars_os();
         let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -142,29 +148,43 @@ impl Block {
         let surroundings = Surroundings {
             http: self.http,
             environment: environment.filter_map(text).collect(),
-            template_files: template_files(self.settings.text(&settings::TEMPLATES)),
+            template_files,
             socket: process.socket(),
             open_files: Some(process.open_files()),
             has_own_user: process.has_own_user(),
         };
-        Options::new(&self.name, &self.settings, surroundings)
+        (Options::new(&self.name, &self.settings, surroundings), unread)
     }
 }
 
-/// The files of a directory whose names begin with `HAPROXY_`.
-pub fn template_files(directory: &str) -> BTreeMap<String, String> {
-    if directory.is_empty() {
-        return BTreeMap::new();
-    }
-    let entries = std::fs::read_dir(Path::new(directory)).into_iter().flatten().flatten();
-    let template = |entry: std::fs::DirEntry| {
-        let name = entry.file_name().into_string().ok()?;
-        let is_template = name.starts_with("HAPROXY_")
-            && std::fs::metadata(entry.path()).is_ok_and(|file| file.len() <= MAX_TEMPLATE);
-        let text = is_template.then(|| std::fs::read_to_string(entry.path()))?.ok()?;
-        Some((name, text))
+/// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
+pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Complaint>) {
+    let (mut files, mut complaints) = (BTreeMap::new(), Vec::new());
+    let mut complain = |path: &Path, error: io::Error| {
+        let detail = format!(
+            "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",
+            path.display()
+        );
+        complaints.push(Complaint { cause: templates::CAUSE, detail });
     };
-    entries.filter_map(template).collect()
+    let entries = std::fs::read_dir(directory).map_err(|error| complain(directory, error));
+    for entry in entries.into_iter().flatten().flatten() {
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        if name.starts_with("HAPROXY_") {
+            match read_template(&entry.path()) {
+                Ok(text) => drop(files.insert(name, text)),
+                Err(error) => complain(&entry.path(), error),
+            }
+        }
+    }
+    (files, complaints)
+}
+
+fn read_template(path: &Path) -> io::Result<String> {
+    if std::fs::metadata(path)?.len() > MAX_TEMPLATE {
+        return Err(io::Error::other(format!("it is longer than {MAX_TEMPLATE} bytes")));
+    }
+    std::fs::read_to_string(path)
 }
 
 #[cfg(test)]

@@ -31,6 +31,8 @@ pub struct Edge {
     block: Block,
     process: Process,
     options: Arc<Options>,
+    /// The templates that could not be read with the options.
+    unread_templates: Vec<Complaint>,
     memory: Arc<Memory>,
     newest: Arc<Newest>,
     access: Arc<Access>,
@@ -118,7 +120,7 @@ impl Check {
 impl Edge {
     /// Does nothing outside before the first view.
     pub fn new(block: Block, process: Process, access: Arc<Access>) -> Edge {
-        let options = Arc::new(block.options(&process));
+        let (options, unread_templates) = block.options(&process);
         let socket = Socket::new(process.socket());
         Edge {
             memory: Arc::new(file::load(&process)),
@@ -134,7 +136,8 @@ impl Edge {
             forced: None,
             block,
             process,
-            options,
+            options: Arc::new(options),
+            unread_templates,
             access,
         }
     }
@@ -171,6 +174,7 @@ impl Edge {
             self.deploy(reason);
         }
         let mut complaints = built.complaints.clone();
+        complaints.extend(self.unread_templates.iter().cloned());
         complaints.extend(self.deploy_complaints.iter().cloned());
         complaints.extend(followed.complaints.iter().cloned());
         if let (Some(detail), true) = (&followed.error, self.loaded.is_some()) {
@@ -202,7 +206,8 @@ impl Edge {
     fn take_requests(&mut self) {
         let Requests { read_again, reload } = self.access.take_requests();
         if read_again || reload {
-            self.options = Arc::new(self.block.options(&self.process));
+            let (options, unread) = self.block.options(&self.process);
+            (self.options, self.unread_templates) = (Arc::new(options), unread);
             self.try_refused_again();
         }
         if reload {

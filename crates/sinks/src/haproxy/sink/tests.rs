@@ -5,6 +5,7 @@ use crate::haproxy::process::tests::edge::{end, free_port};
 use crate::haproxy::rows;
 use crate::haproxy::runtime::testing::{Load, Origin};
 use catalog::Command;
+use lang::tree::{Place, Tree, Value};
 use model::Instance;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -174,6 +175,27 @@ async fn a_haproxy_that_was_killed_is_started_again() {
     let load = Load::start(port, 1);
     load.wait_for(10).await;
     assert!(load.end().await.1.is_empty());
+}
+
+#[tokio::test]
+async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
+    let mut router = Router::new();
+    let directory = router.place.path().join("templates");
+    let value = Value::Text(directory.display().to_string());
+    let tree = Tree { place: Place::default(), value };
+    router.block.settings.set(&settings::TEMPLATES, "templates", tree).unwrap();
+    router.restart();
+    let mut reported = async || {
+        router.sink.access().page("hup").await;
+        let complaints = router.apply(&view(&[])).await.complaints.into_iter();
+        let of_templates = complaints.filter(|complaint| complaint.cause == templates::CAUSE);
+        of_templates.map(|complaint| complaint.detail).collect::<String>()
+    };
+    assert!(reported().await.contains("/templates: No such file"));
+    std::fs::create_dir(&directory).unwrap();
+    assert_eq!(reported().await, "");
+    std::fs::write(directory.join("HAPROXY_HEAD"), b"\xff").unwrap();
+    assert!(reported().await.contains("/templates/HAPROXY_HEAD: "));
 }
 
 #[tokio::test]

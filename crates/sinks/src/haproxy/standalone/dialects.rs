@@ -129,7 +129,7 @@ impl Setup {
     /// The operator's templates. Other files are ignored, and the last line end may be missing.
     fn templates(&self) -> BTreeMap<String, String> {
         let directories = self.template_directories.iter();
-        let files = directories.flat_map(|path| template_files(&path.to_string_lossy())).collect();
+        let files = directories.flat_map(|path| template_files(path).0).collect();
         let mut environment = self.environment.clone();
         environment.retain(|_, value| !value.is_empty());
         let mut templates = templates::replacements(&environment, &files);

@@ -38,8 +38,8 @@ pub struct Known {
     apps: BTreeMap<Text, KnownApp>,
     ended: BTreeMap<Text, Ended>,
     hosts: Hosts,
-    /// What the last read could not read.
-    complaints: Vec<Complaint>,
+    /// What the last read of all apps, and that of all pods, could not read.
+    complaints: BTreeMap<Scope, Vec<Complaint>>,
     /// Which app has each service port.
     service_ports: BTreeMap<u16, Text>,
     /// The apps and tasks that events changed since a read began.
@@ -152,8 +152,8 @@ impl Known {
                 }
             }
         }
-        if *scope == Scope::All {
-            self.complaints = read.complaints;
+        if matches!(scope, Scope::All | Scope::Pods) {
+            self.complaints.insert(scope.clone(), read.complaints);
         }
         self.assign_service_ports();
         lost

@@ -15,7 +15,7 @@ use std::time::Duration;
 impl Known {
     /// The instances of all tasks, with what is wrong with the others.
     pub fn set(&mut self) -> Set {
-        let mut complaints = self.complaints.clone();
+        let mut complaints: Vec<Complaint> = self.complaints.values().flatten().cloned().collect();
         let mut instances = Vec::new();
         for (id, app) in &self.apps {
             complaints.extend(app.complaints.iter().cloned());

@@ -443,6 +443,18 @@ fn a_task_that_is_not_ready_is_unhealthy_during_a_deployment() {
 }
 
 #[test]
+fn a_pod_that_cannot_be_read_is_reported_until_it_can() {
+    let mut known = Known::default();
+    let mut causes = |status: &[u8]| {
+        known.replace(&Scope::Pods, pods::many(status).unwrap(), Instant::now());
+        read(&mut known, &web(&["a"], json!({})));
+        known.set().complaints.iter().map(|complaint| complaint.cause).collect::<Vec<_>>()
+    };
+    assert_eq!(causes(br#"[{"id": "/pod", "instances": 1}]"#), ["pod cannot be read"]);
+    assert_eq!(causes(br#"[{"id": "/pod", "instances": []}]"#), [""; 0]);
+}
+
+#[test]
 fn the_containers_of_a_pod_are_tasks() {
     let status = json!([{
         "id": "/group/pod",

@@ -40,8 +40,6 @@ pub struct Known {
     hosts: Hosts,
     /// What the last read of all apps, and that of all pods, could not read.
     complaints: BTreeMap<Scope, Vec<Complaint>>,
-    /// Which app has each service port.
-    service_ports: BTreeMap<u16, Text>,
     /// The apps and tasks that events changed since a read began.
     changed: BTreeSet<Text>,
 }
@@ -52,8 +50,6 @@ struct KnownApp {
     is_pod: bool,
     tasks: BTreeMap<Text, KnownTask>,
     complaints: Vec<Complaint>,
-    /// Its service ports that another app has.
-    denied: BTreeSet<u16>,
 }
 
 #[derive(Debug, Default)]
@@ -155,7 +151,6 @@ impl Known {
         if matches!(scope, Scope::All | Scope::Pods) {
             self.complaints.insert(scope.clone(), read.complaints);
         }
-        self.assign_service_ports();
         lost
     }
 
@@ -219,14 +214,12 @@ impl Known {
                 self.changed.insert(read.id.clone());
                 let known = self.apps.entry(read.id).or_default();
                 known.define(read.definition, read.complaints);
-                self.assign_service_ports();
                 vec![app(&definition.id)]
             }
             Action::RemoveApp(id) => {
                 let removed = self.apps.remove(id.as_str()).unwrap_or_default();
                 removed.tasks.into_keys().for_each(|task| self.end(task, true, now));
                 self.changed.insert(Text::from(id));
-                self.assign_service_ports();
                 Vec::new()
             }
             Action::Status(status) => self.set_status(&status, now),

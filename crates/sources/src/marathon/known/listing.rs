@@ -17,10 +17,8 @@ impl Known {
     pub fn set(&mut self) -> Set {
         let mut complaints: Vec<Complaint> = self.complaints.values().flatten().cloned().collect();
         let mut instances = Vec::new();
-        for (id, app) in &self.apps {
-            complaints.extend(app.complaints.iter().cloned());
-            complaints.extend(self.conflicts(id, app));
-        }
+        complaints.extend(self.apps.values().flat_map(|app| &app.complaints).cloned());
+        complaints.extend(self.shared_service_ports());
         let Known { apps, hosts, framework, .. } = self;
         for known in apps.values_mut().flat_map(|app| app.tasks.values_mut()) {
             let KnownTask { task, definition, listed } = known;

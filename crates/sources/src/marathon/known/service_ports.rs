@@ -1,53 +1,33 @@
-//! Which app has a service port that several define.
+//! Service ports that several apps define.
 //!
-//! Marathon assigns free ones, but accepts any number that a definition gives. A port stays with the app that has
-//! it; of several new apps, the oldest gets it. The others are reported. All tasks keep the number, because load
-//! balancers that do not share an address can open it for each of the apps.
+//! Marathon assigns free ones, but accepts any number that a definition gives. All tasks keep the number, and no owner is
+//! named here: each load balancer decides among the apps that it publishes, and different ones can each open the port.
 
-use super::{Known, KnownApp};
+use super::Known;
 use model::Text;
 use seams::Complaint;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Known {
-    /// Gives each service port to one app, after definitions may have changed.
-    pub(super) fn assign_service_ports(&mut self) {
-        let mut claims: BTreeMap<u16, Vec<(&Text, &Text)>> = BTreeMap::new();
+    /// A complaint for each app with a service port that an older definition has too.
+    pub(super) fn shared_service_ports(&self) -> Vec<Complaint> {
+        let mut claims: BTreeMap<u16, BTreeSet<(&Text, &Text)>> = BTreeMap::new();
         for (id, app) in &self.apps {
-            for port in app.service_ports() {
-                claims.entry(port).or_default().push((&app.definition.since, id));
+            for port in app.definition.ports.iter().filter(|port| port.service_port > 0) {
+                claims.entry(port.service_port).or_default().insert((&app.definition.since, id));
             }
         }
-        let winner = |(port, claims): (u16, Vec<(&Text, &Text)>)| {
-            let holder = self.service_ports.get(&port);
-            let holder = holder.filter(|holder| claims.iter().any(|(_, id)| id == holder));
-            Some((port, holder.or(claims.iter().min().map(|(_, id)| *id))?.clone()))
-        };
-        let winners = claims.into_iter().filter_map(winner).collect();
-        self.service_ports = winners;
-        for (id, app) in &mut self.apps {
-            let ports = app.service_ports().into_iter();
-            app.denied = ports.filter(|port| self.service_ports.get(port) != Some(id)).collect();
+        let mut complaints = Vec::new();
+        for (port, claims) in claims {
+            let mut apps = claims.into_iter().map(|(_, id)| id.escape_debug());
+            let oldest = apps.next().expect("a port has a claim");
+            complaints.extend(apps.map(|app| Complaint {
+                cause: "several apps have one service port",
+                detail: format!(
+                    "app {app}: service port {port} is also that of {oldest}; give one of them another port"
+                ),
+            }));
         }
-    }
-
-    /// The complaints about the service ports of an app that belong to another one.
-    pub(super) fn conflicts(&self, id: &str, app: &KnownApp) -> Vec<Complaint> {
-        let conflict = |port: &u16| Complaint {
-            cause: "service port belongs to another app",
-            detail: format!(
-                "app {}: service port {port} belongs to {}; give one of them another port",
-                id.escape_debug(),
-                self.service_ports[port].escape_debug()
-            ),
-        };
-        app.denied.iter().map(conflict).collect()
-    }
-}
-
-impl KnownApp {
-    fn service_ports(&self) -> BTreeSet<u16> {
-        let ports = self.definition.ports.iter().map(|port| port.service_port);
-        ports.filter(|port| *port > 0).collect()
+        complaints
     }
 }

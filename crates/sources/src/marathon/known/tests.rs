@@ -349,9 +349,9 @@ fn a_host_name_that_cannot_be_resolved_is_reported_with_its_app() {
     );
 }
 
-/// Row M5: a service port that two apps define belongs to the older one, and the other is reported.
+/// Row M5: a service port that two apps define is reported with the later one.
 #[test]
-fn a_service_port_belongs_to_one_app() {
+fn a_service_port_of_two_apps_is_reported_without_an_owner() {
     let app = |id: &str, version: &str| {
         let apps = web(&[id], json!({"id": id, "version": version}));
         let mut apps: Value = serde_json::from_slice(&apps).unwrap();
@@ -366,11 +366,15 @@ fn a_service_port_belongs_to_one_app() {
     };
     let (given, complaints) = ports(&mut known);
     assert_eq!(given, [10000, 10000], "a load balancer decides who gets it");
-    let conflict = "app /a: service port 10000 belongs to /old; give one of them another port";
+    let conflict = "app /a: service port 10000 is also that of /old; give one of them another port";
     assert_eq!(complaints[0].detail, conflict);
-    // It keeps the port when it changes, and gives it up when it is deleted.
+    // The report depends only on the present definitions, so it is the same on each server.
     read(&mut known, json!({"apps": [app("/old", "5"), app("/a", "4")]}).to_string().as_bytes());
-    assert_eq!(ports(&mut known).1[0].detail, conflict);
+    assert!(
+        ports(&mut known).1[0]
+            .detail
+            .starts_with("app /old: service port 10000 is also that of /a")
+    );
     event(&mut known, "app_terminated_event", json!({"appId": "/old"}));
     assert_eq!(ports(&mut known), (vec![10000], vec![]));
 }

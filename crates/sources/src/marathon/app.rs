@@ -1,7 +1,7 @@
 //! Apps and tasks in one form for all versions of Marathon.
 
 use super::definition::Definition;
-use super::shapes::{self, Part, reason};
+use super::shapes::{self, Part, reason, text};
 use model::{Phase, Text};
 use seams::Complaint;
 use serde::Deserialize;
@@ -136,10 +136,11 @@ pub struct Apps {
     pub complaints: Vec<Complaint>,
 }
 
+/// The response to `/v2/apps`, with each app unparsed, so that one that cannot be read costs only itself.
 #[derive(Deserialize)]
-struct ManyApps<'a> {
+pub struct ManyApps<'a> {
     #[serde(borrow)]
-    apps: Vec<&'a RawValue>,
+    pub apps: Vec<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -228,7 +229,6 @@ pub fn one(app: &shapes::App) -> App {
 }
 
 fn task(task: &shapes::Task) -> Task {
-    let text = |text: &Option<String>| Text::new(text.as_deref().unwrap_or_default());
     let state = match &task.state {
         Some(name) => State::parse(name, true),
         // Up to 1.1.
@@ -255,7 +255,7 @@ fn health(result: &shapes::HealthResult) -> Health {
     let has_result = result.last_success.is_some() || result.last_failure.is_some();
     Health {
         is_alive: (result.alive || has_result).then_some(result.alive),
-        cause: Text::new(result.last_failure_cause.as_deref().unwrap_or_default()),
+        cause: text(&result.last_failure_cause),
     }
 }
 
@@ -267,5 +267,5 @@ pub fn host_ports(ports: &[i64]) -> Vec<u16> {
 /// The addresses that can be parsed.
 pub fn addresses(addresses: &[shapes::Address]) -> Vec<IpAddr> {
     let texts = addresses.iter().filter_map(|address| address.ip_address.as_deref());
-    texts.filter_map(|text| text.parse().ok()).collect()
+    texts.filter_map(|address| address.parse().ok()).collect()
 }

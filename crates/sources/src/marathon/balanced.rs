@@ -3,7 +3,7 @@
 //! It differs from the source in three points: a task without a state counts as running, one successful health check is
 //! enough, and a task in a network of containers is reached at its own address even if it has a port on the host.
 
-use super::app::{State, addresses, host_ports};
+use super::app::{ManyApps, State, addresses, host_ports};
 use super::definition::Definition;
 use super::ports::{self, Mode, Place};
 use super::shapes::{self, Part, reason};
@@ -11,7 +11,6 @@ use crate::hosts::Hosts;
 use model::{Text, TextMap};
 use seams::{BalancedApp, BalancedTask, Complaint};
 use serde::Deserialize;
-use serde_json::value::RawValue;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -55,12 +54,6 @@ struct ReadTask {
     is_alive: Option<bool>,
 }
 
-#[derive(Deserialize)]
-struct Listing<'a> {
-    #[serde(borrow)]
-    apps: Vec<&'a RawValue>,
-}
-
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Others {
@@ -70,7 +63,7 @@ struct Others {
 
 /// Reads the response; an error means that it is incomplete or something else.
 pub fn parse(body: &[u8], configured: Configured) -> Result<Reading, serde_json::Error> {
-    let Listing { apps } = serde_json::from_slice(body)?;
+    let ManyApps { apps } = serde_json::from_slice(body)?;
     let mut read = Reading::default();
     for raw in apps {
         let others = || serde_json::from_str::<Others>(raw.get()).unwrap_or_default();
@@ -111,10 +104,7 @@ fn one(given: &shapes::App, wrong: &mut Vec<String>) -> ReadApp {
 
 /// The ports of an app's containers, also of those that are mapped to the host.
 fn container_ports(app: &shapes::App, ports: &[ports::Port]) -> Vec<u16> {
-    let mappings = app.container.as_ref().and_then(|container| {
-        let in_docker = || container.docker.as_ref()?.port_mappings.as_ref();
-        container.port_mappings.as_ref().or_else(in_docker)
-    });
+    let mappings = app.port_mappings();
     let number = |(index, port): (usize, &ports::Port)| match port.place {
         Place::Container { number, .. } => Some(number),
         _ => u16::try_from(mappings?.get(index)?.0.as_ref().ok()?.container_port).ok(),

@@ -1,7 +1,7 @@
 //! What the tasks of an app have in common.
 
 use super::ports::{self, Mode, Port};
-use super::shapes::{self, HealthCheck, Part};
+use super::shapes::{self, HealthCheck, Part, text};
 use model::{AppCheck, Text, TextMap};
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ fn check(given: &HealthCheck) -> AppCheck {
     let first = (given.port.is_none() && protocol != COMMAND).then_some(0);
     AppCheck {
         protocol: protocol.into(),
-        path: Text::new(given.path.as_deref().unwrap_or_default()),
+        path: text(&given.path),
         port_index: given.port_index.or(first),
         port: given.port,
         interval_s: given.interval_seconds.unwrap_or(60),

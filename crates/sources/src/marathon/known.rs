@@ -13,6 +13,7 @@ mod service_ports;
 use super::app::{App, Apps, Health, State, Task, addresses, host_ports, one};
 use super::definition::{Definition, reversed};
 use super::events::{Action, Status};
+use super::shapes::text;
 use crate::hosts::Hosts;
 use crate::task::container;
 use model::Text;
@@ -379,7 +380,6 @@ impl KnownTask {
         let task = &mut self.task;
         task.state = state;
         self.listed = None;
-        let text = |text: &Option<String>| Text::new(text.as_deref().unwrap_or_default());
         if task.host.is_empty() {
             task.host = text(&status.host);
             task.agent = text(&status.slave_id);

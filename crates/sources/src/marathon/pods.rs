@@ -5,7 +5,7 @@
 use super::app::{App, Apps, Health, State, Task, addresses};
 use super::definition::{Definition, reversed};
 use super::ports::{self, Place, Port};
-use super::shapes::{Address, Labels, Network, Part};
+use super::shapes::{Address, Labels, Network, Part, text};
 use model::Text;
 use seams::Complaint;
 use serde::Deserialize;
@@ -173,7 +173,7 @@ fn definition(pod: &Pod, container: &Container, wrong: &mut Vec<String>) -> Defi
     });
     Definition {
         name: reversed(&pod.id),
-        since: Text::new(pod.spec.version.as_deref().unwrap_or_default()),
+        since: text(&pod.spec.version),
         ports: endpoints.collect(),
         labels: of_pod.pairs().iter().chain(own.pairs().iter()).cloned().collect(),
         checks: usize::from(container.health_check.is_some()),
@@ -187,7 +187,6 @@ fn task(
     status: &ContainerStatus,
     definition: Option<&Arc<Definition>>,
 ) -> Task {
-    let text = |text: &Option<String>| Text::new(text.as_deref().unwrap_or_default());
     let id = status.container_id.clone();
     let id = id.unwrap_or_else(|| format!("{}.{}", instance.id, status.name));
     let allocated = status.endpoints.iter().flatten();

@@ -12,7 +12,7 @@
 //!
 //! Source: Marathon, "Ports", "Networking"; `PortDiscovery.scala`.
 
-use super::shapes::{App, DiscoveryPort, Labels, Part, PortDefinition, PortMapping};
+use super::shapes::{App, DiscoveryPort, Labels, Part, PortDefinition, PortMapping, text};
 use model::{PortScope, TaskPort, Text, TextMap};
 
 const SCOPE: &str = "network-scope";
@@ -90,14 +90,10 @@ pub fn mode(app: &App) -> Mode {
 /// The ports that an app defines, each at its position. Adds what is wrong with one to `wrong`.
 pub fn defined(app: &App, wrong: &mut Vec<String>) -> Vec<Port> {
     let mut reader = Reader { wrong, ports: Vec::new() };
-    let container = app.container.as_ref();
-    let in_docker =
-        container.and_then(|container| container.docker.as_ref()?.port_mappings.as_ref());
-    let mappings = container.and_then(|container| container.port_mappings.as_ref()).or(in_docker);
     let discovered =
         app.ip_address.as_ref().and_then(|address| address.discovery.as_ref()?.ports.as_ref());
     let mode = mode(app);
-    match (mode, mappings, discovered) {
+    match (mode, app.port_mappings(), discovered) {
         (Mode::Bridge | Mode::Container, Some(mappings), _) if !mappings.is_empty() => {
             reader.mappings(app, mode, mappings);
             reader.service_ports(app);
@@ -205,7 +201,7 @@ impl Reader<'_> {
         self.wrong.extend(wrong.into_iter().map(|why| format!("port {position}: {why}")));
         let protocol = protocol.as_deref().filter(|protocol| !protocol.is_empty());
         Port {
-            name: Text::new(name.as_deref().unwrap_or_default()),
+            name: text(name),
             protocol: protocol.unwrap_or("tcp").into(),
             labels,
             ..Port::default()

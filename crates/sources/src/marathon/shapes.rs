@@ -3,6 +3,7 @@
 //! Missing and `null` are the same, and unknown fields are ignored. A [`Part`] that has another type than expected
 //! costs nothing but itself.
 
+use model::Text;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -55,6 +56,11 @@ pub fn explained(error: &serde_json::Error) -> String {
     format!("{found}, expected {expected}{position}")
 }
 
+/// The text of a field; empty if it is missing.
+pub fn text(field: &Option<String>) -> Text {
+    Text::new(field.as_deref().unwrap_or_default())
+}
+
 /// The labels of an app or a port.
 pub type Labels = Option<BTreeMap<String, Part<String>>>;
 
@@ -79,6 +85,15 @@ pub struct App {
     pub readiness_check_results: Option<Vec<Readiness>>,
     pub deployments: Option<Vec<serde::de::IgnoredAny>>,
     pub tasks: Option<Vec<Part<Task>>>,
+}
+
+impl App {
+    /// The port mappings of its container, wherever this version has them.
+    pub fn port_mappings(&self) -> Option<&[Part<PortMapping>]> {
+        let container = self.container.as_ref()?;
+        let in_docker = || container.docker.as_ref()?.port_mappings.as_deref();
+        container.port_mappings.as_deref().or_else(in_docker)
+    }
 }
 
 /// When an app changed.

@@ -26,6 +26,10 @@ impl Lookups {
     /// Adds names, and starts as many lookups as there may be.
     pub fn add(&mut self, names: Vec<Text>) {
         self.waiting.extend(names);
+        self.start_waiting();
+    }
+
+    fn start_waiting(&mut self) {
         while self.running.len() < self.most
             && let Some(name) = self.waiting.pop_front()
         {
@@ -41,6 +45,7 @@ impl Lookups {
     /// lost.
     pub async fn next(&mut self) -> Option<Found> {
         let ended = self.running.join_next().await?;
+        self.start_waiting();
         Some(ended.expect("a lookup does not panic"))
     }
 }

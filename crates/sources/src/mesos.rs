@@ -29,12 +29,11 @@ mod tracker;
 mod zookeeper;
 
 use crate::plug::{Plug, Scope, Tools};
-use crate::upstream;
+use crate::upstream::{self, KEYS};
 use lang::settings::{Key, Settings};
 use leader::Leaders;
 use masters::Masters;
 use seams::{BoxFuture, Publisher, Source};
-use std::time::Duration;
 use tracker::Tracker;
 use url::Url;
 use zookeeper::Directory;
@@ -55,20 +54,9 @@ pub const PLUG: Plug = Plug {
     kind: "mesos",
     about: "the tasks of all frameworks of a Mesos cluster, its agents and masters",
     scope: Scope::Cluster,
-    keys: &KEYS,
+    keys: &[MASTERS, ZK, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]],
     check,
     open,
-};
-
-const KEYS: [Key; 2 + upstream::KEYS.len()] = {
-    let mut keys = [MASTERS; 2 + upstream::KEYS.len()];
-    keys[1] = ZK;
-    let mut at = 0;
-    while at < upstream::KEYS.len() {
-        keys[2 + at] = upstream::KEYS[at];
-        at += 1;
-    }
-    keys
 };
 
 /// What is wrong with the values of a block.
@@ -115,7 +103,7 @@ impl Source for Mesos {
             let directory = Directory::parse(settings.text(&ZK)).ok();
             let leaders = Leaders::new(upstream, masters.clone(), scheme.to_owned(), directory);
             let masters = Masters { configured: leaders.configured(), ..Masters::default() };
-            let resync: Duration = settings.duration(&upstream::RESYNC);
+            let resync = settings.duration(&upstream::RESYNC);
             session::follow(leaders, Tracker::new(publisher, masters), resync).await;
         })
     }

@@ -73,8 +73,8 @@ impl Runner {
             tasks.spawn(read(open(), self.publisher.clone()));
             tasks.spawn(self.follower().run());
             if runs_on.wait_for(|on| !is_here(on)).await.is_err() {
-                // Where the source runs never changes.
-                return pending_with(tasks).await;
+                // Where the source runs never changes, so its tasks go on.
+                return pending().await;
             }
             tasks.shutdown().await;
             info!(source = %self.owner, "source stopped, it runs on another server");
@@ -142,11 +142,6 @@ async fn read(source: Box<dyn Source>, publisher: Publisher) {
     task.join_next().await;
     let detail = "restart the agent".to_owned();
     publisher.fail(Complaint { cause: "source has ended", detail });
-}
-
-async fn pending_with(tasks: JoinSet<()>) {
-    pending::<()>().await;
-    drop(tasks);
 }
 
 #[cfg(test)]

@@ -158,7 +158,6 @@ impl MarathonClient {
         lookups.add(self.hosts.due(self.began.elapsed()));
         while let Some((name, found)) = lookups.next().await {
             self.hosts.found(&name, found, self.began.elapsed());
-            lookups.add(Vec::new());
         }
     }
 }

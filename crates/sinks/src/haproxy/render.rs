@@ -13,7 +13,7 @@ mod port;
 mod servers;
 mod shared;
 
-use super::configuration::{Bind, Configuration, Map, Section};
+use super::configuration::{Bind, Configuration, Section};
 use super::route::Route;
 use super::settings::Options;
 use super::templates::Templates;
@@ -115,11 +115,6 @@ fn push_binds(binds: &mut Vec<Bind>, text: &str, app: Option<&Text>) {
         let ports = addresses.split(',').filter(|address| !address.contains(['@', '/']));
         binds.extend(ports.map(|address| Bind { address: address.to_owned(), app: app.cloned() }));
     }
-}
-
-/// A map file.
-fn map(name: &'static str, entries: Vec<(String, String)>) -> Map {
-    Map { name, entries }
 }
 
 #[cfg(test)]

@@ -85,3 +85,10 @@ pub struct BackendServer {
     /// Its condition.
     pub condition: Condition,
 }
+
+/// The text as a part of a name: other characters than letters, digits and `-` become `_`.
+pub fn cleaned(text: &str) -> String {
+    text.chars()
+        .map(|char| if char.is_ascii_alphanumeric() || char == '-' { char } else { '_' })
+        .collect()
+}

@@ -5,9 +5,10 @@
 
 use super::head::use_defaults_for_tcp;
 use super::hosts::Rules;
-use super::port::{Port, cleaned};
+use super::port::Port;
 use super::shared::{certificates, push_rules, write};
 use crate::haproxy::configuration::hex;
+use crate::haproxy::route::cleaned;
 use crate::haproxy::settings::Options;
 use crate::haproxy::templates::{Placeholder, Templates, Value, Values};
 use sha1::{Digest, Sha1};

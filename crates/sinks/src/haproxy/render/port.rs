@@ -6,7 +6,7 @@ use super::head;
 use super::hosts;
 use super::shared::Shared;
 use crate::haproxy::configuration::Section;
-use crate::haproxy::route::{Auth, Route};
+use crate::haproxy::route::{Auth, Route, cleaned};
 use crate::haproxy::settings::{Dialect, Options};
 use crate::haproxy::templates::{
     self, Pattern, Placeholder, Templates, Value, Values, Words, quote,
@@ -210,11 +210,4 @@ fn app_id(id: &str) -> Words {
 /// The text with a space before it, unless it is empty.
 pub fn spaced(text: &str) -> String {
     if text.is_empty() { String::new() } else { format!(" {text}") }
-}
-
-/// The text as a part of a name: other characters than letters, digits and `-` become `_`.
-pub fn cleaned(text: &str) -> String {
-    text.chars()
-        .map(|char| if char.is_ascii_alphanumeric() || char == '-' { char } else { '_' })
-        .collect()
 }

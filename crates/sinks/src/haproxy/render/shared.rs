@@ -2,7 +2,6 @@
 
 use super::grouped::Groups;
 use super::hosts::{PortRules, Rules};
-use super::map;
 use super::port::Port;
 use crate::haproxy::configuration::Map;
 use crate::haproxy::route::Route;
@@ -85,7 +84,7 @@ impl<'a> Shared<'a> {
             ));
         }
         let maps = [("domain2backend.map", self.hosts), ("app2backend.map", self.apps)];
-        let maps = maps.into_iter().map(|(name, entries)| map(name, entries));
+        let maps = maps.into_iter().map(|(name, entries)| Map { name, entries });
         (texts, if options.haproxy_map { maps.collect() } else { Vec::new() })
     }
 

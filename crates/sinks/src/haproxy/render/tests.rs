@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::haproxy::app::Condition;
-use crate::haproxy::route::BackendServer;
+use crate::haproxy::route::{BackendServer, cleaned};
 use crate::haproxy::rows;
 use model::AppCheck;
 use std::net::SocketAddr;
@@ -31,7 +31,7 @@ fn options() -> Options {
 fn server(address: &str) -> BackendServer {
     let address: SocketAddr = address.parse().unwrap();
     BackendServer {
-        name: port::cleaned(&address.to_string()),
+        name: cleaned(&address.to_string()),
         address,
         check_port: None,
         host: address.ip().to_string().into(),

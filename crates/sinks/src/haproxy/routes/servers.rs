@@ -1,7 +1,7 @@
 //! The servers of a route.
 
 use super::super::app::{App, Condition, Task};
-use super::super::route::{BackendServer, Route};
+use super::super::route::{BackendServer, Route, cleaned};
 use super::super::settings::{Dialect, Options};
 use std::cmp::Reverse;
 use std::fmt::Write;
@@ -30,7 +30,7 @@ pub fn servers(app: &App, route: &Route, options: &Options) -> Vec<BackendServer
         };
         BackendServer {
             name: match options.dialect {
-                Dialect::Servicerouter => cleaned(format!("{}_{}", task.host, address.port())),
+                Dialect::Servicerouter => cleaned(&format!("{}_{}", task.host, address.port())),
                 Dialect::Sink | Dialect::MarathonLb => name(&task.host, address),
             },
             address,
@@ -58,14 +58,5 @@ fn name(host: &str, address: SocketAddr) -> String {
         name.insert_str(0, host);
     }
     write!(name, "_{}", address.port()).expect("a string accepts all text");
-    cleaned(name)
-}
-
-/// A name with `_` for each character that it cannot have.
-fn cleaned(name: String) -> String {
-    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
-    if name.chars().all(|letter| is_allowed(letter) || letter == '_') {
-        return name;
-    }
-    name.chars().map(|letter| if is_allowed(letter) { letter } else { '_' }).collect()
+    cleaned(&name)
 }

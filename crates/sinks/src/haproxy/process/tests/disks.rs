@@ -2,7 +2,7 @@
 //!
 //! It is a tmpfs in a mount namespace of its own, in which the test runs again.
 
-use super::edge::{App, Edge, get};
+use super::edge::{Edge, get};
 use std::fs;
 use std::process::Command;
 

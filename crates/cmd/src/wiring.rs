@@ -47,7 +47,7 @@ pub struct Plan {
     pub invoked_as: String,
 }
 
-/// After this time, a client agent that has joined has run all that only its start needs.
+/// After this time, a node that has joined has run all that only its start needs.
 const SETTLED: Duration = Duration::from_secs(2);
 
 /// How long an orderly end may take before the process ends in any case.
@@ -253,7 +253,7 @@ async fn start(
         let (access, node) = (running.cluster.access().clone(), config.node.name.clone());
         tokio::spawn(cluster::publish_coordinate(&gossip, access, node));
     }
-    running.joining = complete(is_complete, &running.cluster, process);
+    running.joining = Some(complete(is_complete, &running.cluster, process));
     Ok(running)
 }
 
@@ -349,26 +349,20 @@ fn serve(
 }
 
 /// Starts what needs the whole catalog: now, or when this node has joined its cluster.
-fn complete(
-    is_complete: bool,
-    cluster: &Role,
-    process: &Arc<Process>,
-) -> Option<AbortOnDropHandle<()>> {
+fn complete(is_complete: bool, cluster: &Role, process: &Arc<Process>) -> AbortOnDropHandle<()> {
     if is_complete {
         process.catalog_is_complete();
-        return None;
     }
     let (cluster, process) = (cluster.clone(), Arc::clone(process));
-    let joining = tokio::spawn(async move {
-        cluster.ready().await;
-        info!("the catalog is complete");
-        process.catalog_is_complete();
-        if cluster.client().is_some() {
-            tokio::time::sleep(SETTLED).await;
-            net::release_program_pages();
+    AbortOnDropHandle::new(tokio::spawn(async move {
+        if !is_complete {
+            cluster.ready().await;
+            info!("the catalog is complete");
+            process.catalog_is_complete();
         }
-    });
-    Some(AbortOnDropHandle::new(joining))
+        tokio::time::sleep(SETTLED).await;
+        net::release_program_pages();
+    }))
 }
 
 /// The metrics of all parts.

@@ -62,22 +62,31 @@ const FLAGS: &[(&str, &str, FlagType)] = &[
 const HELP: &[(&str, &str, &str)] = &[
     ("disable-keyring-file", "BOOL", "Do not store the key for gossip in the data directory"),
     ("encrypt", "KEY", "Key for messages to other members, from `rutter keygen`"),
+    ("https-port", "PORT", "Port for HTTP with TLS; default: none"),
     ("join", "ADDRESS", "The same as -retry-join"),
+    ("join-wan", "ADDRESS", "The same as -retry-join-wan"),
     (
         "recursor",
         "ADDRESS",
         "Address of a DNS server for names outside the domain; may be repeated",
     ),
+    ("rejoin", "BOOL", "Let a client agent that has left join its known members again"),
     ("retry-interval", "TIME", "Time between two attempts to join; default: 30s"),
+    ("retry-interval-wan", "TIME", "The same for other datacenters"),
     ("retry-join", "ADDRESS", "Address of a member to join; may be repeated"),
+    ("retry-join-wan", "ADDRESS", "Address of a server of another datacenter; may be repeated"),
     ("retry-max", "N", "Number of attempts to join before the agent exits; default: no limit"),
+    ("retry-max-wan", "N", "The same for other datacenters"),
     ("serf-lan-bind", "IP", "Address to bind for gossip; default: the bind address"),
     (
         "serf-lan-port",
         "PORT",
         "Port for gossip over UDP and TCP; 0 for any free port; default: 8301",
     ),
+    ("serf-wan-bind", "IP", "Address to bind for gossip with other datacenters"),
+    ("serf-wan-port", "PORT", "Port for gossip with other datacenters; default: 8302"),
     ("ui", "BOOL", "Serve the web page at /ui/; default: only with -dev"),
+    ("ui-content-path", "PATH", "Path of the web page; default: /ui/"),
 ];
 
 /// The flags that were given, as the members of a configuration file.

@@ -11,7 +11,6 @@ use super::lengths::has_cfg_test;
 /// Where `unsafe` is allowed: for system calls that no library provides as we need them.
 const UNSAFE_PLACES: &[&str] = &[
     "crates/net/src/",
-    "crates/dns/src/serve",
     "bench/src/load.rs",
     "bench/src/packets.rs",
     "fuzz/src/memory.rs",

@@ -44,7 +44,7 @@ fn forbidden(text: impl Into<String>) -> Problem {
     Problem::Own { status: StatusCode::FORBIDDEN, code: "", text: text.into() }
 }
 
-/// `GET /v1/acl/replication`: no datacenter copies the objects of another.
+/// `GET /v1/acl/replication`: how far this datacenter has copied the objects of the primary one.
 pub async fn replication(call: Call) -> Result<Answer, Problem> {
     const NEVER: &str = "0001-01-01T00:00:00Z";
     admit(&call)?;

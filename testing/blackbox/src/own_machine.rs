@@ -69,12 +69,13 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
     let ended = machine.env_remove("XDG_RUNTIME_DIR").output()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (out, err) = (text(&ended.stdout), text(&ended.stderr));
+    // The lines of the test harness would look like those of the outer one.
+    let is_own = |line: &&str| !HARNESS.iter().any(|start| line.starts_with(start));
+    let own = out.lines().filter(is_own).collect::<Vec<_>>().join("\n");
     if !ended.status.success() || !out.contains("test result: ok. 1 passed") {
-        // The lines of the test harness would look like those of the outer one.
-        let is_own = |line: &&str| !HARNESS.iter().any(|start| line.starts_with(start));
-        let out: Vec<&str> = out.lines().filter(is_own).collect();
-        bail!("{test} on its own machine: {}\n{}\n{err}", ended.status, out.join("\n").trim());
+        bail!("{test} on its own machine: {}\n{}\n{err}", ended.status, own.trim());
     }
+    println!("{}", own.trim());
     Ok(())
 }
 

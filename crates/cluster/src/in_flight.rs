@@ -55,8 +55,8 @@ fn location(bytes: &Bytes) -> (usize, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::{Claim, Command, format};
-    use model::{Author, Owner, Tenant, Timestamp};
+    use catalog::{Command, format};
+    use model::Timestamp;
 
     #[test]
     fn an_entry_is_found_once_by_its_own_bytes_while_the_guard_exists() {

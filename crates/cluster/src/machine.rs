@@ -181,8 +181,8 @@ impl FsmSnapshot for ViewSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::{Claim, Command as Change};
-    use model::{Author, Node, Owner, Tenant, Timestamp};
+    use catalog::Command as Change;
+    use model::{Node, Tenant, Timestamp};
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     #[derive(Default)]

@@ -9,12 +9,8 @@ use super::checkout::Checkout;
 use super::lengths::has_cfg_test;
 
 /// Where `unsafe` is allowed: for system calls that no library provides as we need them.
-const UNSAFE_PLACES: &[&str] = &[
-    "crates/net/src/",
-    "bench/src/load.rs",
-    "bench/src/packets.rs",
-    "fuzz/src/memory.rs",
-];
+const UNSAFE_PLACES: &[&str] =
+    &["crates/net/src/", "bench/src/load.rs", "bench/src/packets.rs", "fuzz/src/memory.rs"];
 
 /// No `unwrap` in shipped code.
 pub(super) fn no_unwrap_outside_tests(checkout: &Checkout) -> Vec<Complaint> {

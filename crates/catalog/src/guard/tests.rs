@@ -4,7 +4,7 @@ use super::*;
 use crate::entry::{Claim, Entry, Outcome};
 use crate::reconcile::{Wanted, WantedNode, reconcile};
 use crate::{LONGEST_HOLD, apply};
-use model::{Author, Index, Instance, NodeName, Timestamp};
+use model::{Index, Instance, NodeName, Timestamp};
 
 const HELD: &str = "a server holds everything";
 

@@ -1,10 +1,10 @@
 //! Two sources list a task: which row is served, with which health, and which keys a change touches.
 
-use crate::entry::{Claim, Command, Entry};
+use crate::entry::{Command, Entry};
 use crate::tables::rig::{HELD, instance_key, put_check, put_instance, put_node, service_key};
 use crate::why::{Judge, Terms};
 use crate::{Health, Touched, View, Watch, apply};
-use model::{Author, Index, Instance, Mesos, MesosTask, Owner, Tenant, Timestamp};
+use model::{Index, Instance, Mesos, MesosTask, Tenant, Timestamp};
 use std::sync::Arc;
 
 const MARATHON: &str = "marathon:web.1";

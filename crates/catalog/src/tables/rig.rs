@@ -3,8 +3,8 @@
 use crate::entry::{Claim, Command, Entry, KvCondition, KvWrite, Outcome, Reply};
 use crate::{CheckKey, InstanceKey, KvRowKey, NodeKey, Refusal, ServiceKey, View, apply};
 use model::{
-    Author, Check, Index, Instance, KvEntry, KvKey, Node, NodeId, Owner, Row, Session, SessionId,
-    Status, Tenant, Text, Timestamp,
+    Check, Index, Instance, KvEntry, KvKey, Node, NodeId, Owner, Row, Session, SessionId, Status,
+    Tenant, Text, Timestamp,
 };
 
 pub const HELD: &str = "a server holds everything";

@@ -3,13 +3,12 @@
 
 use crate::bytes::{load, save};
 use catalog::{
-    Cause, Claim, Command, Entry, Failure, KvCondition, KvRowKey, KvWrite, Operation, Outcome,
+    Cause, Command, Entry, Failure, KvCondition, KvRowKey, KvWrite, Operation, Outcome,
     REFUSAL_TEXT, REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT, Refusal, Reply, RowName, Selection,
     View, apply,
 };
 use model::{
-    Author, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner, RequestKey, Session, Tenant,
-    Timestamp,
+    Index, Instance, InstanceId, KvKey, Node, NodeName, RequestKey, Session, Tenant, Timestamp,
 };
 use uuid::Uuid;
 

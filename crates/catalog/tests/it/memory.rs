@@ -5,8 +5,8 @@ use crate::bytes::load;
 use catalog::format::write_snapshot;
 use catalog::{Claim, Command, Entry, View, apply};
 use model::{
-    Author, Check, CheckDetails, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner,
-    ServiceName, Status, Tenant, Text, Timestamp,
+    Check, CheckDetails, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner, ServiceName,
+    Status, Text, Timestamp,
 };
 
 const NODES: usize = 10_000;

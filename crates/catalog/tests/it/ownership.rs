@@ -7,8 +7,8 @@ use catalog::{
     Refusal, View, Wanted, WantedNode, apply, reconcile,
 };
 use model::{
-    Author, Check, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner, ServiceName,
-    Status, Tenant, Text, Timestamp,
+    Check, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner, ServiceName, Status,
+    Tenant, Text, Timestamp,
 };
 
 const AGENT: &str = "agent/n1";

@@ -4,12 +4,12 @@
 use crate::bytes::{load, save};
 use crate::samples;
 use catalog::format::{decode_entry, encode_entry};
-use catalog::{Claim, Command, Entry, NodeKey, Outcome, View, apply};
+use catalog::{Command, Entry, NodeKey, Outcome, View, apply};
 use model::cloud_map::Membership;
 use model::{
-    Author, Check, CheckDefinition, CheckDetails, CheckId, Index, Instance, InstanceDetails,
-    InstanceId, Locality, Mesos, NamedPort, Nanos, Node, NodeName, Opaque, Owner, Phase,
-    ServiceAddress, ServiceName, Status, Tenant, Text, TextMap, Timestamp, Weights,
+    Check, CheckDefinition, CheckDetails, CheckId, Index, Instance, InstanceDetails, InstanceId,
+    Locality, Mesos, NamedPort, Nanos, Node, NodeName, Opaque, Phase, ServiceAddress, ServiceName,
+    Status, Tenant, Text, TextMap, Timestamp, Weights,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option;

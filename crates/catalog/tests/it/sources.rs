@@ -5,7 +5,7 @@ use catalog::{
     Claim, Command, Conflict, Contested, Difference, Entry, NodeKey, Outcome, Owned, View, Wanted,
     WantedNode, apply, reconcile,
 };
-use model::{Author, Instance, Node, Owner, Tenant, Timestamp};
+use model::{Instance, Node, Owner, Tenant, Timestamp};
 use std::collections::BTreeMap;
 
 const ADDRESS: &str = "10.0.0.9";

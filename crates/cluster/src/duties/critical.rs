@@ -104,7 +104,7 @@ fn limit_of(view: &View, row: &Row<Check>) -> Held<Option<(Duration, Owner)>> {
 mod tests {
     use super::*;
     use catalog::{Acl, Claim, Command, Entry, apply};
-    use model::{Author, CheckDefinition, Index, Instance as Row, Nanos, Node, Timestamp};
+    use model::{CheckDefinition, Index, Instance as Row, Nanos, Node, Timestamp};
 
     /// A catalog to which entries are applied one by one.
     struct Rows {

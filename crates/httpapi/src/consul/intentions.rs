@@ -220,20 +220,25 @@ pub async fn check(call: Call) -> Result<Answer, Problem> {
     let (source, destination) = Named::pair(&call)?;
     let name = destination.name;
     Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
-    let all = current(&call).await?;
-    let first =
-        all.iter().find(|of| source.matches_source(of) && destination.matches_destination(of));
-    Ok(Answer::json(&value!({ "Allowed": first.is_none_or(|of| of["Action"] == "allow") })))
+    params::read_options(&call)?.view(&*call.requested_datacenter()?.reader).await?;
+    let first = deciding(&call, (source.peer, source.name), name).await?;
+    let is_allowed = first.map_or(allows_by_default(&call), |of| of["Action"] == "allow");
+    Ok(Answer::json(&value!({ "Allowed": is_allowed })))
+}
+
+/// Without an intention, the default policy of the ACLs decides.
+pub(super) fn allows_by_default(call: &Call) -> bool {
+    call.here().reader.view().acl_settings().is_none_or(|acls| acls.default_allows)
 }
 
 /// The intention that decides about a connection, whether or not the caller may read it.
 pub(super) async fn deciding(
     call: &Call,
-    source: &str,
+    (peer, name): (&str, &str),
     destination: &str,
 ) -> Result<Option<Value>, Problem> {
     let tenant = call.authorizer().tenant();
-    let source = Named { peer: "", name: source };
+    let source = Named { peer, name };
     let read = |view: &View| {
         let rows = view.config_entries(tenant, INTENTIONS)?.value.into_iter();
         let rows = rows.filter(|row| [destination, "*"].contains(&row.name.as_str()));

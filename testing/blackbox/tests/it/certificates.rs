@@ -244,11 +244,14 @@ fn only_the_roots_are_open_and_intentions_authorize() -> Result<()> {
     };
     authorize("")?.expect_status(403)?;
     ensure!(authorize("t")?.json()?["Authorized"] == false);
+    let check = "/v1/connect/intentions/check?source=a%20b&destination=db&token=t";
+    ensure!(http.get_json(check)?["Allowed"] == false, "the default policy decides");
     http.put_ok(
         "/v1/connect/intentions/exact?source=a%20b&destination=db&token=t",
         r#"{"Action": "allow"}"#,
     )?;
     ensure!(authorize("t")?.json()?["Authorized"] == true);
+    ensure!(http.get_json(check)?["Allowed"] == true);
     Ok(())
 }
 

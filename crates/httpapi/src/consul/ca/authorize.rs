@@ -37,7 +37,7 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
         source.ok_or_else(|| Problem::bad("ClientCertURI not a valid Connect identifier"))?;
     Problem::unless(call.authorizer().service_write(target), "service:write", target)?;
     certificates(&call)?.authority().await?;
-    let (is_allowed, reason) = match intentions::deciding(&call, &source, target).await? {
+    let (is_allowed, reason) = match intentions::deciding(&call, ("", &source), target).await? {
         Some(it) => {
             let is_allowed = it["Action"] == "allow";
             let (from, to) = (text(&it["SourceName"]), text(&it["DestinationName"]));
@@ -54,9 +54,7 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
             )
         }
         None => {
-            let denies =
-                call.here().reader.view().acl_settings().is_some_and(|acls| !acls.default_allows);
-            (!denies, "Default behavior configured by ACLs".to_owned())
+            (intentions::allows_by_default(&call), "Default behavior configured by ACLs".to_owned())
         }
     };
     Ok(Answer::json(&json!({ "Authorized": is_allowed, "Reason": reason })))

@@ -54,7 +54,10 @@ pub const PLUG: Plug = Plug {
     kind: "mesos",
     about: "the tasks of all frameworks of a Mesos cluster, its agents and masters",
     scope: Scope::Cluster,
-    keys: &[MASTERS, ZK, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]],
+    keys: &{
+        let [a, b, c, d, e, f] = KEYS;
+        [MASTERS, ZK, a, b, c, d, e, f]
+    },
     check,
     open,
 };
@@ -128,7 +131,7 @@ mod tests {
             ("", "masters or zk must be given"),
         ] {
             let tree = lang::hcl::parse(lines).expect(lines);
-            let settings = Settings::read("b", tree, &KEYS).expect(lines);
+            let settings = Settings::read("b", tree, PLUG.keys).expect(lines);
             assert_eq!(check(&settings).join(", "), expected, "{lines}");
         }
     }

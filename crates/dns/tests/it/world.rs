@@ -154,7 +154,7 @@ fn instance_line(words: &[&str]) -> Vec<Command> {
     vec![Command::PutInstance(Box::new(instance)), check(node, id, &format!("of-{id}"), status)]
 }
 
-/// What `why` asks about a name by default.
+/// The default question of `why` about a name.
 pub fn name_question(name: &str, qtype: u16) -> NameQuestion<'_> {
     NameQuestion { name, qtype, edns: None, tcp: false, passing: false, on: None, client: None }
 }

@@ -16,7 +16,7 @@ pub fn run() -> Result<()> {
     parts.into_iter().chain(whole).try_for_each(|load: fn() -> Result<()>| load())
 }
 
-/// Ends with a restart from disk.
+/// Includes a restart from disk.
 fn alone() -> Result<()> {
     let mut server = Server::rutter()?;
     crate::load::fill(server.http_port, 30_000, memory::registration)?;

@@ -22,7 +22,7 @@ pub fn build() -> Result<PathBuf> {
     train.arg("--train").env("RUTTER_BIN", counting).stdout(Stdio::null());
     run(train.env("LLVM_PROFILE_FILE", counts.join("%m.profraw")))?;
     run(Command::new(merger).arg("merge").arg("--output").arg(&profile).arg(&counts))?;
-    // Cargo does not notice that a profile has changed.
+    // So that nothing is kept that was compiled with an earlier profile.
     anew(&home.join("optimised"))?;
     let built = compile(&home.join("optimised"), &format!("-Cprofile-use={}", profile.display()))?;
     let program = target.join("dist/rutter");

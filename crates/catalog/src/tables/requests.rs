@@ -41,8 +41,11 @@ pub const REQUESTS_KEPT: usize = 16_384;
 /// limit, a client could fill the memory with transactions that return whole trees of keys.
 pub const RESULTS_KEPT: u64 = 8 << 20;
 
-/// The outcome of nearly every entry: its only command was applied.
-static DONE: LazyLock<Arc<Outcome>> = LazyLock::new(|| Arc::new(Outcome::Done(vec![Reply::Done])));
+/// The outcomes of nearly all entries, by their number of commands: each was applied. A registration has one command for
+/// its node, one for its instance and one for each check.
+static DONE: LazyLock<[Arc<Outcome>; 8]> = LazyLock::new(|| {
+    std::array::from_fn(|commands| Arc::new(Outcome::Done(vec![Reply::Done; commands])))
+});
 
 static TOO_LATE: LazyLock<Arc<Outcome>> =
     LazyLock::new(|| Arc::new(Outcome::Refused(Refusal::TooLateToKnow)));
@@ -74,10 +77,10 @@ impl Requests {
     /// Adds an outcome, and drops the oldest ones if there are too many.
     pub fn remember(&mut self, request: RequestKey, time: Timestamp, outcome: &Outcome) {
         let weight = outcome.weight_v1();
-        let outcome = match outcome {
-            _ if weight > RESULTS_KEPT => Arc::clone(&TOO_LATE),
-            outcome if *outcome == **DONE => Arc::clone(&DONE),
-            outcome => Arc::new(outcome.clone()),
+        let outcome = match DONE.iter().find(|done| ***done == *outcome) {
+            Some(done) => Arc::clone(done),
+            None if weight > RESULTS_KEPT => Arc::clone(&TOO_LATE),
+            None => Arc::new(outcome.clone()),
         };
         self.outcomes.insert(request, (time, outcome));
         self.order.insert((time, request), ());

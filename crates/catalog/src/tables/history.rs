@@ -34,6 +34,9 @@ pub(crate) enum PastRow {
     Kv(KvRowKey, Option<Box<(Row<KvEntry>, ValueDigest)>>),
 }
 
+// A registration adds four rows to the history, and the largest key and row of any table decide their size.
+const _: () = assert!(size_of::<PastRow>() <= 64);
+
 /// The recent history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct History {

@@ -77,14 +77,16 @@ impl Rows for Ranges {
 
 impl Rows for Addresses {
     type Key = NameKey;
-    type Row = Assignment;
+    /// Boxed, because each row of the history has the size of the largest one of any table.
+    type Row = Box<Assignment>;
     const COUNTED: Option<&'static str> = None;
 
-    fn get(state: &State, key: &NameKey) -> Option<Assignment> {
-        state.vips.names.get(key).copied()
+    fn get(state: &State, key: &NameKey) -> Option<Box<Assignment>> {
+        state.vips.names.get(key).copied().map(Box::new)
     }
 
-    fn put(state: &mut State, key: &NameKey, row: Option<Assignment>) {
+    fn put(state: &mut State, key: &NameKey, row: Option<Box<Assignment>>) {
+        let row = row.map(|row| *row);
         let (vips, (range, name)) = (Arc::make_mut(&mut state.vips), key);
         let unused = |row: Assignment| Some((*range, row.unused_since?, name.clone()));
         if let Some(old) = replace(&mut vips.names, key, row) {
@@ -95,8 +97,8 @@ impl Rows for Addresses {
         vips.unused.extend(row.and_then(unused));
     }
 
-    fn all(state: &State) -> impl Iterator<Item = (NameKey, Assignment)> {
-        pairs(&state.vips.names)
+    fn all(state: &State) -> impl Iterator<Item = (NameKey, Box<Assignment>)> {
+        pairs(&state.vips.names).map(|(key, row)| (key, Box::new(row)))
     }
 
     fn count(state: &State) -> usize {
@@ -210,10 +212,11 @@ impl Tx<'_> {
         let is_used = self.state.declaring(self.tenant, host()).next().is_some();
         if let Some(row) = Addresses::get(self.state, key) {
             let unused_since = (!is_used).then_some(row.unused_since.unwrap_or(self.time));
-            return self.mark::<Addresses>(key, Some(Assignment { unused_since, ..row }));
+            return self
+                .mark::<Addresses>(key, Some(Box::new(Assignment { unused_since, ..*row })));
         }
         let Some(address) = is_used.then(|| self.free_address(key)).flatten() else { return };
-        self.write::<Addresses>(key, Some(Assignment { address, unused_since: None }));
+        self.write::<Addresses>(key, Some(Box::new(Assignment { address, unused_since: None })));
         // Their records in DNS have the address.
         for instance in self.state.declaring(self.tenant, host()) {
             self.touched.touch_instance(&instance, self.state.instance(&instance).cloned());

@@ -214,7 +214,7 @@ claims! {
     model::ConfigEntry: ConfigEntry(it) = it.into(), Ok(it.into());
     Arc<model::NodeCoordinate>: Coordinate(it) = (&**it).into(), it.try_into().map(Arc::new);
     model::Nanos: Nanos(time) = time.0, Ok(model::Nanos(time));
-    crate::vip::Assignment: VipAddress(it) = it.into(), it.try_into();
+    Box<crate::vip::Assignment>: VipAddress(it) = (&**it).into(), it.try_into().map(Box::new);
     model::authority::Authority: Authority(it) = Box::new(it.into()), Ok((*it).into());
     model::Autopilot: Autopilot(it) = Box::new(it.into()), Ok((*it).into());
     Index: NodeMark(index) = index.0, Ok(Index(index));

@@ -165,6 +165,12 @@ impl Problem {
     }
 }
 
+impl From<NotHeld> for Problem {
+    fn from(NotHeld(rows): NotHeld) -> Problem {
+        ReadError::NotHeld(rows).into()
+    }
+}
+
 impl From<NotHeld> for Stop {
     fn from(not_held: NotHeld) -> Stop {
         Stop::NotHeld(not_held)

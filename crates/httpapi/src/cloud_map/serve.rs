@@ -8,9 +8,9 @@ use crate::answer::Answer;
 use crate::aws::{self, Settings};
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::View;
 use catalog::acl::{Access, Resource};
 use catalog::cloud_map::Request;
-use catalog::{NotHeld, View};
 use http::StatusCode;
 use http::header::{AGE, HeaderValue};
 use jiff::Timestamp;
@@ -85,7 +85,7 @@ async fn respond(
     let (view, age) = view(&*call.here().reader, freshness).await.map_err(Problem::from)?;
     let now = model::Timestamp(now.as_millisecond().unsigned_abs()).max(view.time());
     let tenant = authorizer.tenant();
-    let directory = view.cloud_map(tenant).map_err(not_held)?;
+    let directory = view.cloud_map(tenant).map_err(Problem::from)?;
     let settings = &*settings;
     let scope = Scope {
         api,
@@ -154,7 +154,7 @@ async fn propose(
         Response::Operation => json!({ "OperationId": id }),
         Response::Service => {
             let view = call.here().reader.view();
-            let directory = view.cloud_map(authorizer.tenant()).map_err(not_held)?;
+            let directory = view.cloud_map(authorizer.tenant()).map_err(Problem::from)?;
             let service = directory.service(&id).ok_or_else(|| {
                 let text = format!(
                     "Service {id} was created, but this server does not have it; repeat the request"
@@ -165,8 +165,4 @@ async fn propose(
             json!({ "Service": super::services::describe(settings, &namespace, service, count) })
         }
     })
-}
-
-fn not_held(NotHeld(interest): NotHeld) -> Problem {
-    ReadError::NotHeld(interest).into()
 }

@@ -35,7 +35,8 @@ fn status_and_code(problem: &Problem) -> (StatusCode, &'static str) {
         problem if problem.is_temporary() => (StatusCode::BAD_REQUEST, "Throttling"),
         problem if problem.is_about_token() => (StatusCode::FORBIDDEN, "AccessDenied"),
         Problem::Bad(_) | Problem::Body(_) => (StatusCode::BAD_REQUEST, "InvalidInput"),
-        Problem::Read(ReadError::NoLeader) | Problem::Write(WriteError::NoLeader) => {
+        Problem::Read(ReadError::NoLeader | ReadError::NotHeld(_))
+        | Problem::Write(WriteError::NoLeader) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable")
         }
         _ => (StatusCode::INTERNAL_SERVER_ERROR, "InternalFailure"),

@@ -11,7 +11,6 @@ use catalog::cloud_map::Directory;
 use catalog::{Authorizer, View};
 use model::cloud_map::{HostedZone, Namespace, Service};
 use model::{Instance, Row};
-use seams::ReadError;
 use std::sync::Arc;
 
 /// An authenticated request, and the view that it reads.
@@ -52,7 +51,7 @@ impl Input {
     }
 
     pub fn directory(&self) -> Result<Directory<'_>, Problem> {
-        self.view.cloud_map(self.auth.tenant()).map_err(|_| ReadError::NoLeader.into())
+        Ok(self.view.cloud_map(self.auth.tenant())?)
     }
 
     /// A parameter in the path, by its position.

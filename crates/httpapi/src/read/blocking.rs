@@ -30,14 +30,17 @@ pub(super) struct PreviousResult {
     /// Whether the response is large enough to be shared.
     is_large: bool,
     /// The subscription to these keys and to the token. It is kept as long as they stay the same.
-    pub subscription: Option<Subscription>,
+    subscription: Option<Subscription>,
+    /// Whether there was a token to subscribe to. A stream gets one when ACLs are enabled.
+    has_token: bool,
 }
 
 impl PreviousResult {
     pub fn of(found: &ReadOutput, fingerprint: u64, at: Index) -> PreviousResult {
         let (index, watches, is_large) =
             (found.index, found.watches.clone(), is_large(&found.body));
-        PreviousResult { fingerprint, index, watches, at, is_large, subscription: None }
+        let (subscription, has_token) = (None, false);
+        PreviousResult { fingerprint, index, watches, at, is_large, subscription, has_token }
     }
 
     /// Remembers a result that is sent.
@@ -89,14 +92,17 @@ impl ReadRequest<'_> {
     ) -> Result<ReadOutput, Problem> {
         let deadline = Instant::now() + self.options.wait + jitter(self.options.wait);
         let shared = Arc::clone(&self.call.shared);
-        let mut waiting = None;
+        let (has_token, mut waiting) = (self.call.caller.is_some(), None);
+        if previous.has_token != has_token {
+            (previous.has_token, previous.subscription) = (has_token, None);
+        }
         loop {
             // The order is subscribe, evaluate, wait, so that no change is missed. If no view was published
             // since the last evaluation, that one is still valid.
             let is_new = previous.subscription.is_none();
             let subscription = previous.subscription.get_or_insert_with(|| {
                 let mut subscription = reader.subscribe(&previous.watches);
-                if self.call.caller.is_some() {
+                if has_token {
                     subscription.extend(&[self.call.token.watch()]);
                 }
                 subscription

@@ -48,13 +48,8 @@ impl Follower {
 
     /// Waits for a different result; `None` if there is none in this time. After an error it must not be called again.
     pub async fn next(&mut self, wait: Duration) -> Result<Option<ReadOutput>, Problem> {
-        let had_token = self.request.call.caller.is_some();
         // The token may have expired, or the leader may be gone for too long.
         self.request.call.check_token().transpose()?;
-        if !had_token && self.request.call.caller.is_some() {
-            // ACLs have been enabled, so the token must be watched too.
-            self.previous.subscription = None;
-        }
         let known = self.previous.fingerprint;
         self.request.options.wait = wait;
         let found = self.request.wait_on(&*self.reader, &mut self.previous).await?;

@@ -25,6 +25,7 @@ use seams::{CatalogAccess, Reader};
 use serde_json::{Map, Value, json as value};
 use sha2::{Digest, Sha256};
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 /// The fields of an intention, and those of a source that they are stored in.
 const STORED_AS: [(&str, &str); 12] = [
@@ -220,8 +221,8 @@ pub async fn check(call: Call) -> Result<Answer, Problem> {
     let (source, destination) = Named::pair(&call)?;
     let name = destination.name;
     Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
-    params::read_options(&call)?.view(&*call.requested_datacenter()?.reader).await?;
-    let first = deciding(&call, (source.peer, source.name), name).await?;
+    let view = params::read_options(&call)?.view(&*call.requested_datacenter()?.reader).await?;
+    let first = deciding(&call, view, (source.peer, source.name), name).await?;
     let is_allowed = first.map_or(allows_by_default(&call), |of| of["Action"] == "allow");
     Ok(Answer::json(&value!({ "Allowed": is_allowed })))
 }
@@ -234,6 +235,7 @@ pub(super) fn allows_by_default(call: &Call) -> bool {
 /// The intention that decides about a connection, whether or not the caller may read it.
 pub(super) async fn deciding(
     call: &Call,
+    view: Arc<View>,
     (peer, name): (&str, &str),
     destination: &str,
 ) -> Result<Option<Value>, Problem> {
@@ -245,7 +247,7 @@ pub(super) async fn deciding(
         let matching = rows.flat_map(|row| of_entry(row)).filter(|of| source.matches_source(of));
         Ok(matching.max_by_key(|of| of["Precedence"].as_i64()))
     };
-    call.evaluate(call.here().reader.view(), read).await
+    call.evaluate(view, read).await
 }
 
 /// `GET exact`.

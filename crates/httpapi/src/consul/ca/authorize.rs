@@ -37,7 +37,8 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
         source.ok_or_else(|| Problem::bad("ClientCertURI not a valid Connect identifier"))?;
     Problem::unless(call.authorizer().service_write(target), "service:write", target)?;
     certificates(&call)?.authority().await?;
-    let (is_allowed, reason) = match intentions::deciding(&call, ("", &source), target).await? {
+    let deciding = intentions::deciding(&call, call.here().reader.view(), ("", &source), target);
+    let (is_allowed, reason) = match deciding.await? {
         Some(it) => {
             let is_allowed = it["Action"] == "allow";
             let (from, to) = (text(&it["SourceName"]), text(&it["DestinationName"]));

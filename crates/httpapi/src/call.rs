@@ -101,6 +101,12 @@ impl Call {
         String::from_utf8_lossy(&self.rest).into_owned()
     }
 
+    /// The same if it must not be empty. Otherwise the request is rejected with `Missing WHAT`.
+    pub fn required_name(&self, what: &str) -> Result<String, Problem> {
+        let name = self.name();
+        if name.is_empty() { Err(Problem::Bad(format!("Missing {what}"))) } else { Ok(name) }
+    }
+
     /// What the scheduler needs to know about the request.
     pub fn request_info(&self) -> RequestInfo<'_> {
         let Call { request, class, endpoint, .. } = self;

@@ -40,15 +40,6 @@ impl ReadInput<'_> {
     pub fn tenant(&self) -> Tenant {
         self.auth.tenant()
     }
-
-    /// The rest of the path after the route's prefix. If it is empty, the request is rejected with `Missing
-    /// WHAT`.
-    pub fn name(&self, what: &str) -> Result<String, Problem> {
-        match self.call.name() {
-            name if name.is_empty() => Err(Problem::Bad(format!("Missing {what}"))),
-            name => Ok(name),
-        }
-    }
 }
 
 /// The result of a read.

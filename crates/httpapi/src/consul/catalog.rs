@@ -177,7 +177,7 @@ pub fn may_read(input: &ReadInput, offer: &Offer<'_>) -> bool {
 
 /// `GET service/:name`: all instances, including unhealthy ones.
 pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let name = input.name("service name")?;
+    let name = input.call.required_name("service name")?;
     let search = filter::of(input.call, &filter::INSTANCE_ON_NODE)?;
     let key = ServiceKey::new(input.tenant(), &ServiceName::new(name));
     let offers = input.view.service(&key)?;
@@ -188,7 +188,7 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 /// The index of `GET service/:name`.
 pub fn service_index(input: &ReadInput) -> Result<Index, Stop> {
-    let name = ServiceName::new(input.name("service name")?);
+    let name = ServiceName::new(input.call.required_name("service name")?);
     let mark = input.view.service_mark(&ServiceKey::new(input.tenant(), &name))?;
     Ok(near::cached_index(input, mark.instances))
 }
@@ -221,14 +221,17 @@ fn instances(
 
 /// `GET connect/:service`: the instances that serve it in a mesh.
 pub fn connect(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let key = ServiceKey::new(input.tenant(), &ServiceName::new(input.name("service name")?));
+    let key = ServiceKey::new(
+        input.tenant(),
+        &ServiceName::new(input.call.required_name("service name")?),
+    );
     let search = filter::of(input.call, &filter::INSTANCE_ON_NODE)?;
     instances(input, search.as_ref(), mesh_instances(input, &key, |mark| mark.instances)?)
 }
 
 /// `GET gateway-services/:gateway`: empty, because the services of a gateway cannot be configured.
 pub fn gateway_services(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    input.name("gateway name")?;
+    input.call.required_name("gateway name")?;
     Ok(empty_list(Index(1), Vec::new()))
 }
 
@@ -269,7 +272,7 @@ impl OnNode<'_> {
 }
 
 fn on_node<'v>(input: &ReadInput<'v>) -> Result<OnNode<'v>, Stop> {
-    let name = input.name("node name")?;
+    let name = input.call.required_name("node name")?;
     let search = filter::of(input.call, &filter::INSTANCE)?;
     let key = NodeKey::new(input.tenant(), &NodeName::new(name.clone()));
     let mut watches = vec![Watch::Node(key.clone())];

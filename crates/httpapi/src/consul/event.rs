@@ -32,7 +32,7 @@ const MOST_BYTES: usize = 512;
 
 /// `PUT fire/:name`; also POST, which Spring sends.
 pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
-    let name = params::name(&call, "name")?;
+    let name = call.required_name("name")?;
     let given = |name: &str| call.query.first(name).unwrap_or_default().to_owned();
     let (node, service, tag) = (given("node"), given("service"), given("tag"));
     let payload = call.body().await?;

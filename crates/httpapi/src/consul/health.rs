@@ -18,7 +18,10 @@ use model::{Check, Index, Instance, NodeName, Row, ServiceName};
 use std::sync::Arc;
 
 fn service_key(input: &ReadInput) -> Result<ServiceKey, Problem> {
-    Ok(ServiceKey::new(input.tenant(), &ServiceName::new(input.name("service name")?)))
+    Ok(ServiceKey::new(
+        input.tenant(),
+        &ServiceName::new(input.call.required_name("service name")?),
+    ))
 }
 
 /// `GET service/:name`: the instances with the checks that apply to them; with `?passing` only healthy ones.
@@ -161,7 +164,7 @@ pub fn checks_index(input: &ReadInput) -> Result<Index, Stop> {
 
 /// `GET node/:node`: the checks of the node and of its instances.
 pub fn node(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let name = NodeName::new(input.name("node name")?);
+    let name = NodeName::new(input.call.required_name("node name")?);
     let key = NodeKey::new(input.tenant(), &name);
     let checks = input.view.checks_on(&key)?.value;
     answer(input, checks, vec![Watch::Node(key)])
@@ -181,7 +184,7 @@ pub fn checks(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 /// `GET state/:state`: the checks with this status; all checks for `any`.
 pub fn state(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let state = input.name("check state")?;
+    let state = input.call.required_name("check state")?;
     let all = input.view.checks(input.tenant())?.value;
     let checks = all.into_iter().filter(|row| state == "any" || row.status.as_str() == state);
     answer(input, checks.collect(), vec![Watch::Checks(input.tenant())])

@@ -3,7 +3,7 @@
 //! Maintenance mode is a critical check that is never run, so it works with all clients that evaluate checks.
 //! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
 
-use super::{params, rights};
+use super::rights;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
@@ -32,7 +32,7 @@ pub async fn of_node(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT /v1/agent/service/maintenance/:id`: one instance.
 pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
-    let id = params::name(&call, "service ID")?;
+    let id = call.required_name("service ID")?;
     let enable = enable(&call)?;
     let instance = rights::instance_to_write(&call, &id)?;
     let check = Check {

@@ -84,12 +84,6 @@ impl Selector {
     }
 }
 
-/// The rest of the path. If it is empty, the request is rejected with `Missing WHAT`.
-pub fn name(call: &Call, what: &str) -> Result<String, Problem> {
-    let name = call.name();
-    if name.is_empty() { Err(Problem::Bad(format!("Missing {what}"))) } else { Ok(name) }
-}
-
 /// The options of a read.
 pub fn read_options(call: &Call) -> Result<ReadOptions, Problem> {
     let query = &call.query;

@@ -3,7 +3,6 @@
 //! Source: Consul, "Session HTTP API"; stories 11 and 42.
 
 use super::json::{FieldPath, float, members, parse};
-use super::params;
 use super::shapes::SessionShape;
 use crate::answer::{Answer, append};
 use crate::call::Call;
@@ -45,13 +44,13 @@ pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 /// `GET node/:node`.
 pub fn of_node(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let node = NodeName::new(input.name("node name")?).fold();
+    let node = NodeName::new(input.call.required_name("node name")?).fold();
     matching_sessions(input, |session| session.node.fold() == node)
 }
 
 /// `GET info/:id`; an empty list if the session does not exist.
 pub fn info(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let id = input.name("session")?.parse::<SessionId>().ok();
+    let id = input.call.required_name("session")?.parse::<SessionId>().ok();
     matching_sessions(input, |session| Some(session.id) == id)
 }
 
@@ -207,7 +206,7 @@ async fn node_of(call: &Call, id: SessionId) -> Result<Option<NodeName>, Problem
 
 /// `PUT destroy/:id`; returns true also if the session does not exist, and writes nothing then.
 pub async fn destroy(call: Call) -> Result<Answer, Problem> {
-    let id = params::name(&call, "session")?;
+    let id = call.required_name("session")?;
     let access = call.access()?;
     let Ok(id) = id.parse::<SessionId>() else { return Ok(Answer::json(&true)) };
     let Some(node) = node_of(&call, id).await? else { return Ok(Answer::json(&true)) };
@@ -218,7 +217,7 @@ pub async fn destroy(call: Call) -> Result<Answer, Problem> {
 
 /// `PUT renew/:id`.
 pub async fn renew(call: Call) -> Result<Answer, Problem> {
-    let text = params::name(&call, "session")?;
+    let text = call.required_name("session")?;
     let access = call.access()?;
     let absent = || Problem::Absent(format!("Session id '{text}' not found"));
     let id = text.parse::<SessionId>().map_err(|_| absent())?;

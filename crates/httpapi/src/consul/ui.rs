@@ -157,7 +157,7 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
 
 /// `GET node/:node`: one node.
 pub fn node(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let key = NodeKey::new(input.tenant(), &NodeName::new(input.name("node name")?));
+    let key = NodeKey::new(input.tenant(), &NodeName::new(input.call.required_name("node name")?));
     let found = input.view.node(&key)?;
     let (row, filtered) = match found.value {
         Some(row) => dump(input.view, input.auth, row)?,

@@ -87,7 +87,7 @@ async fn config() -> Result<Answer, Problem> {
 }
 
 fn host(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let key = NodeKey::new(input.tenant(), &NodeName::new(input.name("host")?));
+    let key = NodeKey::new(input.tenant(), &NodeName::new(input.call.required_name("host")?));
     let found = input.view.node(&key)?;
     let body = found.value.map_or(Body::Absent, |node| {
         Body::Json(

@@ -76,13 +76,14 @@ fn one(scope: &Scope, row: Option<&Stored>) -> ReadOutput {
 }
 
 fn by_id(input: &ReadInput, kind: Kind, what: &str) -> Result<ReadOutput, Stop> {
-    let (id, scope) = (input.name(what)?, readable(input)?);
+    let (id, scope) = (input.call.required_name(what)?, readable(input)?);
     Ok(one(&scope, scope.find(kind, &id)?))
 }
 
 fn by_name(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
     // Consul's Go client escapes the name twice.
-    let name = lang::url::query_unescape(&input.name(&format!("{} Name", noun(kind)))?);
+    let name =
+        lang::url::query_unescape(&input.call.required_name(&format!("{} Name", noun(kind)))?);
     let scope = readable(input)?;
     Ok(one(&scope, scope.objects.named(kind, &name)))
 }
@@ -137,7 +138,7 @@ fn acts_as(links: &Links, service: &str) -> bool {
 }
 
 fn token(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let (id, scope) = (input.name("token AccessorID")?, readable(input)?);
+    let (id, scope) = (input.call.required_name("token AccessorID")?, readable(input)?);
     let row = scope.find(Kind::Token, &id)?.ok_or_else(|| forbidden(NO_TOKEN))?;
     let token = row.token().expect("the key is that of a token");
     let secret = scope.auth.acl_write().then(|| scope.secret(token.accessor)).transpose()?;

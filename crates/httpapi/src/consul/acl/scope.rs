@@ -4,7 +4,6 @@ use super::super::error::invalid_uuid;
 use super::{admit, shape};
 use crate::answer::Answer;
 use crate::call::Call;
-use crate::consul::params;
 use crate::problem::{Problem, Stop};
 use catalog::acl::{Change, Directory, Stored};
 use catalog::{Authorizer, Command, View};
@@ -223,7 +222,7 @@ pub async fn delete(
     check: impl Fn(&Scope, &Object) -> Result<(), Problem>,
 ) -> Result<Answer, Problem> {
     admit(call)?;
-    let id = params::name(call, what)?;
+    let id = call.required_name(what)?;
     let plan = |scope: &Scope| {
         scope.must_write()?;
         let absent = || Problem::Absent(format!("Cannot find {} to delete", noun(kind)));

@@ -5,7 +5,6 @@ use super::scope::{self, Scope};
 use super::{admit, links, shape};
 use crate::answer::Answer;
 use crate::call::Call;
-use crate::consul::params;
 use crate::problem::Problem;
 use catalog::acl::templates::{self, Template};
 use lang::quote;
@@ -44,7 +43,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 /// `GET /v1/acl/templated-policy/name/:name`.
 pub async fn read(call: Call) -> Result<Answer, Problem> {
     respond(&call, |_| {
-        let name = params::name(&call, "templated policy Name")?;
+        let name = call.required_name("templated policy Name")?;
         let absent = || Problem::Bad(format!("Invalid templated policy Name: {name}"));
         templates::named(&name).map(describe).ok_or_else(absent)
     })
@@ -57,7 +56,7 @@ pub async fn preview(mut call: Call) -> Result<Answer, Problem> {
         body::read(&mut call, "Failed to decode request body", Need::Optional, links::variable);
     let variable = variable.await?;
     respond(&call, |scope| {
-        let name = params::name(&call, "templated policy Name")?;
+        let name = call.required_name("templated policy Name")?;
         let shown = quote(&name);
         let absent = || Problem::Bad(format!("templated policy {shown} does not exist"));
         let template = templates::named(&name).ok_or_else(absent)?;

@@ -94,7 +94,7 @@ impl Options {
         Ok(Options {
             name: query
                 .given("service")
-                .map_or_else(|| input.name("name"), |name| Ok(name.to_owned()))?,
+                .map_or_else(|| input.call.required_name("name"), |name| Ok(name.to_owned()))?,
             node: query.given("node").map(str::to_owned),
             tag: tag.map(str::to_owned),
             passing: params::passing(query)?,

@@ -8,7 +8,7 @@
 //! renewed          9 s: SIGTERM                 14 s: SIGKILL   15 s: another client may hold the lock
 //! ```
 
-use rustix::time::{ClockId, clock_gettime};
+use nix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -26,9 +26,7 @@ pub const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time since boot, including suspension.
 pub fn now() -> Duration {
-    let time = clock_gettime(ClockId::Boottime);
-    let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
-    Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or_default())
+    clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has this clock since 2.6.39").into()
 }
 
 /// The time until SIGTERM is due, if the session was renewed at `renewed`.

@@ -5,6 +5,7 @@ use super::complaints::{self, Missed};
 use super::definitions::{Defined, Definition};
 use super::loaded::{Loaded, SCRIPTS_ARE_OFF, complaints};
 use super::protection::{Guard, refusals};
+use super::raw::Merge;
 use super::recursors;
 use super::resolve::{Use, resolve, scripts};
 use super::{Raw, Read, parse, read_file, sort};

@@ -1,5 +1,6 @@
 //! Tables: what configuration is taken, what it becomes, what is refused.
 
+use super::raw::Merge;
 use super::resolve::{Config, Use, resolve};
 use super::*;
 use std::time::Duration;

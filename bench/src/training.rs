@@ -10,10 +10,14 @@ use crate::{acl, cloud_map, dns, health, kv, memory, mesos, register, streams, t
 
 /// Runs each load. The figures that some print are those of an instrumented program, and mean nothing.
 pub fn run() -> Result<()> {
-    let parts = [alone, with_an_agent, three_servers];
-    let whole: [fn() -> Result<()>; _] =
-        [|| acl::in_rounds(1), streams::run, mesos::run, templates::run, cloud_map::run];
-    parts.into_iter().chain(whole).try_for_each(|load: fn() -> Result<()>| load())
+    alone()?;
+    with_an_agent()?;
+    three_servers()?;
+    acl::in_rounds(1)?;
+    streams::run()?;
+    mesos::run()?;
+    templates::run()?;
+    cloud_map::run()
 }
 
 /// Includes a restart from disk.

@@ -7,8 +7,12 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 
-use crate::package::anew;
 use crate::shell::{self, cargo, run};
+
+/// The flags for the last step of the released program: optimise it as one module, and put the code that the load has run
+/// on pages of its own. They are not in cargo's profile, which must be the same for both builds because the names of
+/// functions depend on it: the counting program is built sooner with thin LTO.
+const LINKING: &[&str] = &["-Clto=fat", "-Clink-arg=-Wl,-z,keep-text-section-prefix"];
 
 /// Builds the program with counters, runs the load, builds it again, and returns its path.
 pub fn build() -> Result<PathBuf> {
@@ -16,15 +20,16 @@ pub fn build() -> Result<PathBuf> {
     let home = target.join("profiled");
     let (counts, profile) = (home.join("counts"), home.join("rutter.profdata"));
     run(&mut cargo(&["build", "--locked", "--release", "--package", "bench"]))?;
-    let counting = compile(&home.join("counting"), "-Cprofile-generate")?;
-    anew(&counts)?;
+    let counting = compile(&home.join("counting"), "-Cprofile-generate", &[])?;
+    shell::empty_directory(&counts)?;
     let mut train = Command::new(target.join("release/bench"));
     train.arg("--train").env("RUTTER_BIN", counting).stdout(Stdio::null());
     run(train.env("LLVM_PROFILE_FILE", counts.join("%m.profraw")))?;
     run(Command::new(merger).arg("merge").arg("--output").arg(&profile).arg(&counts))?;
     // So that nothing is kept that was compiled with an earlier profile.
-    anew(&home.join("optimised"))?;
-    let built = compile(&home.join("optimised"), &format!("-Cprofile-use={}", profile.display()))?;
+    shell::empty_directory(&home.join("optimised"))?;
+    let flag = format!("-Cprofile-use={}", profile.display());
+    let built = compile(&home.join("optimised"), &flag, LINKING)?;
     let program = target.join("dist/rutter");
     std::fs::create_dir_all(target.join("dist")).context("create target/dist")?;
     std::fs::copy(built, &program).with_context(|| format!("write {}", program.display()))?;
@@ -32,13 +37,13 @@ pub fn build() -> Result<PathBuf> {
     Ok(program)
 }
 
-/// Builds the program in this directory with one flag for the compiler.
-fn compile(directory: &Path, flag: &str) -> Result<PathBuf> {
+/// Builds the program in this directory with one flag for all crates, and others for the last step.
+fn compile(directory: &Path, flag: &str, linking: &[&str]) -> Result<PathBuf> {
     let host = print("host-tuple")?;
     let mut build =
-        cargo(&["build", "--locked", "--profile=dist", "--features=ecs", "--bin=rutter"]);
+        cargo(&["rustc", "--locked", "--profile=dist", "--features=ecs", "--bin=rutter"]);
     // With a target, the flag does not apply to build scripts and macros.
-    build.args(["--target", &host]).arg("--target-dir").arg(directory);
+    build.args(["--target", &host]).arg("--target-dir").arg(directory).arg("--").args(linking);
     // Unlike `RUSTFLAGS`, this is not split at the spaces of a path.
     run(build.env("CARGO_ENCODED_RUSTFLAGS", flag))?;
     Ok(directory.join(host).join("dist/rutter"))

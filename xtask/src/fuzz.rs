@@ -70,10 +70,6 @@ fn corpus(target: &str) -> PathBuf {
     Path::new("fuzz/corpus").join(target)
 }
 
-fn make(directory: &Path) -> Result<()> {
-    std::fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))
-}
-
 /// The names of the targets: each has a directory of inputs.
 fn targets() -> Result<Vec<String>> {
     let entries = std::fs::read_dir("fuzz/corpus").context("read fuzz/corpus")?;
@@ -118,7 +114,7 @@ impl Fuzzer {
     /// The directory of inputs that reached new code.
     fn found(&self, target: &str) -> Result<PathBuf> {
         let found = self.home.join(target);
-        make(&found)?;
+        shell::make_directory(&found)?;
         Ok(found)
     }
 

@@ -26,7 +26,7 @@ pub fn package(program: Option<&Path>) -> Result<()> {
         None => dist::build()?,
     };
     let home = target.join("package");
-    anew(&home)?;
+    shell::empty_directory(&home)?;
     let source = home.join("source");
     lay(&program, &source)?;
     let mut build = Command::new("dpkg-buildpackage");
@@ -36,24 +36,11 @@ pub fn package(program: Option<&Path>) -> Result<()> {
     Ok(())
 }
 
-/// Creates an empty directory, and removes the one of an earlier run.
-pub fn anew(directory: &Path) -> Result<()> {
-    if directory.exists() {
-        std::fs::remove_dir_all(directory)
-            .with_context(|| format!("remove {}", directory.display()))?;
-    }
-    make(directory)
-}
-
-fn make(directory: &Path) -> Result<()> {
-    std::fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))
-}
-
 /// Creates the source directory for debhelper: its own files in `debian`, all others in `built`.
 fn lay(program: &Path, source: &Path) -> Result<()> {
     let (debian, built) = (source.join("debian"), source.join("built"));
-    make(&debian)?;
-    make(&built.join("man"))?;
+    shell::make_directory(&debian)?;
+    shell::make_directory(&built.join("man"))?;
     for entry in std::fs::read_dir(SOURCES).with_context(|| format!("read {SOURCES}"))? {
         copy(&entry?.path(), &debian)?;
     }
@@ -63,7 +50,7 @@ fn lay(program: &Path, source: &Path) -> Result<()> {
     std::fs::copy(program, &installed).with_context(|| format!("copy {}", program.display()))?;
     for (shell, path) in COMPLETIONS {
         let path = built.join("completions").join(path);
-        make(path.parent().context("a completion has a parent directory")?)?;
+        shell::make_directory(path.parent().context("a completion has a parent directory")?)?;
         let script = shell::output(Command::new(&installed).args(["completion", shell]))?;
         write(&path, script.as_bytes())?;
     }

@@ -117,6 +117,20 @@ fn spell(command: &Command) -> String {
     std::iter::once(name).chain(words).collect::<Vec<_>>().join(" ")
 }
 
+/// Creates an empty directory, and removes the one of an earlier run.
+pub fn empty_directory(directory: &Path) -> Result<()> {
+    if directory.exists() {
+        std::fs::remove_dir_all(directory)
+            .with_context(|| format!("remove {}", directory.display()))?;
+    }
+    make_directory(directory)
+}
+
+/// Creates a directory with its parents.
+pub fn make_directory(directory: &Path) -> Result<()> {
+    std::fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

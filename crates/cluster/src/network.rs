@@ -53,7 +53,8 @@ impl Kind {
 
 /// Sends requests to other servers.
 ///
-/// It may lose, repeat and reorder them. The caller limits the time by dropping the future.
+/// It may lose and reorder them, but must not repeat one: the rejection of a write means that nothing changed.
+/// The caller limits the time by dropping the future.
 pub(crate) trait Messenger: fmt::Debug + Send + Sync {
     /// Sends a request and returns the response. After an error, the request may or may not have been handled.
     fn call(&self, to: Server, kind: Kind, request: Bytes)

@@ -15,16 +15,16 @@ const SEARCHED: u64 = 2000;
 /// A seed that finds the fault.
 fn recorded(bug: Bug) -> u64 {
     match bug {
-        Bug::EarlyAcknowledgement => 2,
+        Bug::EarlyAcknowledgement => 70,
         Bug::LeaseReads => 130,
         Bug::EveryoneFounds => 0,
         Bug::EarlyReadiness => 0,
         Bug::SlowClock => 102,
         Bug::NewRequestKey => 7,
         Bug::NewFirstTry => 169,
-        Bug::RefusedAlthoughUnknown => 79,
+        Bug::RefusedAlthoughUnknown => 82,
         Bug::UnconfirmedRead => 28,
-        Bug::UnappliedRead => 1,
+        Bug::UnappliedRead => 5,
         Bug::UnequalObject => 0,
         Bug::UnpublishedSnapshot => 0,
     }

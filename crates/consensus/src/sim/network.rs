@@ -169,7 +169,8 @@ impl Port {
         let Some((connection, handler)) = receiver.filter(|(known, _)| *known <= newest) else {
             return Err(io::ErrorKind::NotConnected.into());
         };
-        if is_repeated {
+        // Only the log's transport may do this. Of two copies of a write, one could be rejected and the other applied.
+        if is_repeated && kind == LOG {
             spawn(self.clone().repeat(to.to_owned(), handler.clone(), kind, request.clone()));
         }
         let response = handler(kind, request).await;

@@ -166,6 +166,12 @@ impl IdentityFile {
         self.set_cluster(random_id()?)
     }
 
+    /// Makes the server a member of no cluster, for a start with an empty log. The cluster's ID is stored before the
+    /// first entry, so a power failure can leave the ID of a cluster that no server has.
+    pub(crate) fn wait_again(&self) {
+        self.lock().is_waiting = true;
+    }
+
     fn replace(&self, held: &mut Identity, new: Identity) -> io::Result<()> {
         if let Some(disk) = self.disk.as_deref().filter(|_| *held != new) {
             disk::replace(disk, FILE, new.to_text().as_bytes())?;

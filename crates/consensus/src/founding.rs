@@ -3,7 +3,7 @@
 //! A server creates a cluster, alone or with others, or it waits. A waiting server takes the ID of the
 //! first cluster whose request names it by its own ID, which only the servers of that cluster know.
 //! As long as its log is empty, another cluster may do the same, because the first one may have failed
-//! before it was of any use.
+//! before it was of any use. For the same reason, a server that starts with an empty log waits again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,6 +32,7 @@ impl<H: Host> Running<H> {
         let fatal = |error: Fatal<_>| error.to_string();
         let is_new = self.members_in_log().await.map_err(fatal)?.log_id().is_none();
         if is_new && self.origin == Origin::Wait && !planted::is(Bug::EveryoneFounds) {
+            self.identity.wait_again();
             info!("waiting until a server of a cluster adds this one");
             return Ok(());
         }

@@ -206,6 +206,22 @@ fn three_servers_lose_nothing_and_agree() {
 }
 
 #[test]
+fn a_cluster_is_created_although_its_founder_loses_power_at_once() {
+    for seed in 0..16 {
+        let settled = run(&mut Random(seed), Duration::from_secs(300), async move {
+            let mut fleet = fleet(Random(seed), Arc::default());
+            fleet.start_all().await;
+            fleet.crash(0, true);
+            fleet.restart_all().await;
+            fleet.join().await;
+            fleet.settle().await;
+            fleet.violations.first()
+        });
+        assert_eq!(settled, Some(None), "seed {seed}");
+    }
+}
+
+#[test]
 fn writes_and_reads_without_a_majority_fail_in_time_with_their_outcome() {
     run(&mut Random(1), Duration::from_secs(60), async {
         let mut fleet = fleet(Random(1), Arc::default());

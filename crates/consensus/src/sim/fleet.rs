@@ -15,6 +15,7 @@ use super::network::{Port, SimNetwork};
 use super::runtime::{Violations, note, sleep, spawn, within};
 use super::seeds::Random;
 use super::server::RESERVE;
+use crate::error::ChangeError;
 use crate::handle::{Consensus, Server};
 use crate::options::Origin;
 
@@ -227,13 +228,20 @@ impl<S: Simulated> Fleet<S> {
         for nth in 1..SERVERS {
             self.start(nth, Origin::Wait).await;
         }
-        if self.is_founded_together {
-            let servers: Vec<_> = (0..SERVERS).filter_map(|nth| self.server(nth)).collect();
-            let Some(first) = self.running()[0].clone() else { return };
-            if let Err(error) = first.consensus().found(servers).await {
-                self.violations.report(format!("the cluster cannot be created: {error}"));
-            }
+        if let Err(error) = self.found().await {
+            self.violations.report(format!("the cluster cannot be created: {error}"));
         }
+    }
+
+    /// Has the first server create a cluster of all if none is in one, as real servers do for as long as they wait.
+    async fn found(&self) -> Result<(), ChangeError> {
+        let is_waiting = |server: &S| server.consensus().status().cluster_id.is_none();
+        if !self.is_founded_together || !self.running().iter().flatten().all(is_waiting) {
+            return Ok(());
+        }
+        let servers: Vec<_> = (0..SERVERS).filter_map(|nth| self.server(nth)).collect();
+        let Some(first) = self.running()[0].clone() else { return Ok(()) };
+        first.consensus().found(servers).await
     }
 
     /// Makes all servers members of one cluster, unless they are.
@@ -290,6 +298,8 @@ impl<S: Simulated> Fleet<S> {
                 self.start(nth, Origin::Wait).await;
             }
         }
+        // The founder may have lost power before it had synced the first entry.
+        let _disk_is_full = self.found().await;
     }
 
     /// The machine whose server considers itself the leader, of the latest term if there are several.

@@ -28,7 +28,6 @@ use http::header::{HeaderName, HeaderValue};
 use model::{Index, KvEntry, KvKey, Owner, Row};
 use net::http::BodyError;
 use ops::{Op, Subject};
-use seams::ReadError;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::sync::Arc;
@@ -198,7 +197,7 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
 fn unheld(stop: Stop) -> Problem {
     match stop {
         Stop::Problem(problem) => problem,
-        Stop::NotHeld(NotHeld(interest)) => ReadError::NotHeld(interest).into(),
+        Stop::NotHeld(missing) => missing.into(),
     }
 }
 

@@ -131,7 +131,7 @@ impl ReadRequest<'_> {
             let view = reader.hold(Interest::History, limit).await?;
             let index = at.index(&view).map_err(|stop| match stop {
                 Stop::Problem(problem) => problem,
-                Stop::NotHeld(missing) => seams::ReadError::NotHeld(missing.0).into(),
+                Stop::NotHeld(missing) => missing.into(),
             })?;
             self.options.at = Some(At::Index(index));
             Ok::<_, Problem>((self.evaluate_at(view, 0, reader).await?.0, index))

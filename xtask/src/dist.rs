@@ -31,7 +31,7 @@ pub fn build() -> Result<PathBuf> {
     let flag = format!("-Cprofile-use={}", profile.display());
     let built = compile(&home.join("optimised"), &flag, LINKING)?;
     let program = target.join("dist/rutter");
-    std::fs::create_dir_all(target.join("dist")).context("create target/dist")?;
+    shell::make_directory(&target.join("dist"))?;
     std::fs::copy(built, &program).with_context(|| format!("write {}", program.display()))?;
     println!("{}", program.display());
     Ok(program)

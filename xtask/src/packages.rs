@@ -74,7 +74,7 @@ fn anew(from: &Path, to: &Path, set: &Set) -> Result<()> {
     if to.exists() {
         std::fs::remove_dir_all(to).with_context(|| format!("remove {}", to.display()))?;
     }
-    std::fs::create_dir_all(to).with_context(|| format!("create {}", to.display()))?;
+    shell::make_directory(to)?;
     for pin in set.pins {
         std::fs::copy(from.join(pin), to.join(pin)).with_context(|| format!("copy {pin}"))?;
     }

@@ -2,7 +2,7 @@
 //!
 //! When a port is released, the kernel may assign it to the next process that requests any port.
 
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, UdpSocket};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -32,6 +32,15 @@ pub fn own_loopback() -> Ipv4Addr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let next = NEXT.fetch_add(1, Ordering::Relaxed) % 16;
     Ipv4Addr::from_bits(0x7f10_0000 + std::process::id() % 0x000e_f000 * 16 + next)
+}
+
+/// While the returned socket exists, `dig` cannot get the port of this DNS server as its own.
+///
+/// Both set SO_REUSEPORT, so the kernel may assign them the same port, and `dig` then receives its own query. A socket
+/// without the option prevents that, also at another address. Only 127.0.0.1 is both a client's and a server's address.
+pub fn keep_from_dig(server: SocketAddr) -> Option<UdpSocket> {
+    const UNUSED: Ipv4Addr = Ipv4Addr::new(127, 255, 255, 254);
+    (server.ip() == Ipv4Addr::LOCALHOST).then(|| UdpSocket::bind((UNUSED, server.port())).ok())?
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
@@ -16,6 +16,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::addresses::keep_from_dig;
 use crate::binary::rutter;
 use crate::expect::contains;
 use crate::http::Http;
@@ -184,7 +185,7 @@ impl Launch {
             format!("its threads:\n{}its output:\n{}", process.threads(), process.output())
         })?;
         let Listening { http, dns, server, gossip } = ports;
-        Ok(Server { http, dns, server, gossip, process })
+        Ok(Server { http, dns, server, gossip, process, _dns_port: keep_from_dig(dns) })
     }
 }
 
@@ -379,6 +380,7 @@ pub struct Server {
     pub gossip: SocketAddr,
     /// The process.
     pub process: Process,
+    _dns_port: Option<UdpSocket>,
 }
 
 impl Server {

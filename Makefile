@@ -28,14 +28,15 @@ check fix bench soak dist: cargo
 	@cargo xtask $@
 
 # `make fuzz SEED=1` uses the same random numbers each time; `DURATION=5` runs each target for 5 seconds instead of 20.
+# With `UNOPTIMISED=1` the build is shorter, and fewer inputs are tried.
 fuzz: cargo
 	@.ci/need c++=g++
-	@cargo xtask fuzz $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
+	@cargo xtask fuzz $(if $(UNOPTIMISED),--unoptimised) $(if $(SEED),--seed $(SEED)) $(if $(DURATION),--seconds $(DURATION))
 
 # Only builds what `make fuzz` runs.
 fuzzer: cargo
 	@.ci/need c++=g++
-	@cargo xtask fuzz --build
+	@cargo xtask fuzz $(if $(UNOPTIMISED),--unoptimised) --build
 
 budgets: cargo
 	@.ci/need valgrind=valgrind

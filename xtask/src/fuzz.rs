@@ -30,8 +30,12 @@ pub struct Length {
 }
 
 /// Runs the targets; fails if one has a finding.
-pub fn fuzz(target: Option<&str>, length: &Length, input: Option<&Path>) -> Result<()> {
-    let fuzzer = Fuzzer::build()?;
+pub fn fuzz(
+    fuzzer: &Fuzzer,
+    target: Option<&str>,
+    length: &Length,
+    input: Option<&Path>,
+) -> Result<()> {
     let targets = match target {
         Some(name) => vec![fuzzer.target(name)?],
         None => fuzzer.targets.clone(),
@@ -48,14 +52,8 @@ pub fn fuzz(target: Option<&str>, length: &Length, input: Option<&Path>) -> Resu
     Ok(())
 }
 
-/// Builds the fuzzer, so that a later run begins at once.
-pub fn build() -> Result<()> {
-    Fuzzer::build().map(drop)
-}
-
 /// Adds to each corpus a minimal set of the inputs found here that reach new code.
-pub fn collect() -> Result<()> {
-    let fuzzer = Fuzzer::build()?;
+pub fn collect(fuzzer: &Fuzzer) -> Result<()> {
     for target in &fuzzer.targets {
         let mut merge = fuzzer.start(target);
         // Counts which edges were reached, not how often: that takes a tenth of the files.
@@ -80,7 +78,8 @@ fn targets() -> Result<Vec<String>> {
     Ok(names)
 }
 
-struct Fuzzer {
+/// The built program, with its targets.
+pub struct Fuzzer {
     program: PathBuf,
     /// The directory of findings and new inputs.
     home: PathBuf,
@@ -88,8 +87,11 @@ struct Fuzzer {
 }
 
 impl Fuzzer {
-    fn build() -> Result<Fuzzer> {
-        let instrument = std::env::current_dir()?.join("fuzz/instrument");
+    /// Builds the program.
+    pub fn build(is_optimised: bool) -> Result<Fuzzer> {
+        // Cargo distinguishes the two builds by the name of the script.
+        let script = if is_optimised { "fuzz/instrument" } else { "fuzz/instrument-unoptimised" };
+        let instrument = std::env::current_dir()?.join(script);
         let mut build = cargo(&["build", "--release", "--package", "fuzz", "--features", "fuzzer"]);
         shell::run(build.env("RUSTC_WORKSPACE_WRAPPER", instrument))?;
         let target = shell::target_directory()?;

@@ -76,6 +76,9 @@ enum Command {
         /// Only build the fuzzer
         #[arg(long)]
         build: bool,
+        /// Do not optimise our crates: for a short run, which takes less time than their optimisation
+        #[arg(long)]
+        unoptimised: bool,
     },
     /// Compare instruction counts under callgrind with `bench/budgets.toml`
     Budgets {
@@ -131,10 +134,13 @@ fn run(command: Command) -> Result<()> {
         Command::Test { krate } => suite::test(krate.as_deref()),
         Command::Golden { update, krate } => commands::golden(update, krate.as_deref()),
         Command::Sim { seeds } => commands::sim(seeds),
-        Command::Fuzz { collect: true, .. } => fuzz::collect(),
-        Command::Fuzz { build: true, .. } => fuzz::build(),
-        Command::Fuzz { target, length, input, .. } => {
-            fuzz::fuzz(target.as_deref(), &length, input.as_deref())
+        Command::Fuzz { target, length, input, collect, build, unoptimised } => {
+            let fuzzer = fuzz::Fuzzer::build(!unoptimised)?;
+            match (collect, build) {
+                (true, _) => fuzz::collect(&fuzzer),
+                (_, true) => Ok(()),
+                _ => fuzz::fuzz(&fuzzer, target.as_deref(), &length, input.as_deref()),
+            }
         }
         Command::Budgets { update } => budgets::budgets(update),
         Command::Soak(soak) => soak.run(),

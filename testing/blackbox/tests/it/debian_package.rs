@@ -29,6 +29,8 @@ mount -t overlay overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/r
 mount --bind /dev "$1/root/dev"
 mount -t proc proc "$1/root/proc"
 mount -t tmpfs tmpfs "$1/root/run"
+# With this file, each installation indexes all manual pages of the machine.
+rm -f "$1/root/var/lib/man-db/auto-update"
 "#;
 
 struct Machine {

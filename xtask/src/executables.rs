@@ -16,8 +16,7 @@ use crate::shell::{self, cargo};
 use crate::suite::Tally;
 
 /// The executables that take longest, which are started first.
-const LONGEST: &[&str] =
-    &["testing/blackbox", "crates/cluster", "crates/consensus", "crates/catalog"];
+const LONGEST: &[&str] = &["testing/blackbox", "crates/cluster", "crates/consensus"];
 
 /// Tests of the blackbox crate that put a machine under full load. They run last, one at a time, so that only simulations
 /// add to the load.
@@ -29,6 +28,9 @@ const SIMULATIONS: [&str; 1] = ["sim::"];
 
 /// The crates that have such tests.
 const SIMULATING: &[&str] = &["crates/cluster", "crates/consensus", "crates/gossip"];
+
+/// The crate none of whose tests reads a clock, so that all of them run as simulations do.
+const PURE: &str = "crates/catalog";
 
 /// One test executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,6 +97,7 @@ pub fn run(mut all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Res
             simulations.push(Executable { words: &SIMULATIONS, ..one.clone() });
         }
     }
+    simulations.extend(all.extract_if(.., |one| one.home.ends_with(PURE)));
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let simulated = scope.spawn(|| run_each(simulations.into_iter(), settings, processors));
@@ -132,7 +135,7 @@ fn run_each(
 impl Executable {
     fn command(&self, settings: &[(&str, PathBuf)], processors: usize) -> Command {
         let mut test = Command::new(&self.program);
-        if self.words == SIMULATIONS {
+        if self.words == SIMULATIONS || self.home.ends_with(PURE) {
             test = Command::new("nice");
             test.args(["-n", "19"]).arg(&self.program);
         }
@@ -241,6 +244,7 @@ mod tests {
         assert_eq!(tally, "2 passed, 0 failed, 0 skipped");
         let own = shell::output(&mut Command::new("nice")).unwrap();
         assert_eq!(calls, [format!("--skip sim:: {}", own.trim()), "sim:: 19".to_owned()]);
+        assert_eq!(run_script(PURE, &script).1, [" 19"]);
     }
 
     #[test]

@@ -1,16 +1,17 @@
 //! Archives that cannot be restored are refused with the reason, and nothing is written.
 
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{present, printed};
+use flate2::read::GzDecoder;
 
 use super::{has, put, save};
 
@@ -27,6 +28,12 @@ fn edited(archive: &[u8], directory: &Path, edit: &str) -> Result<Vec<u8>> {
     shell.current_dir(directory).args(["-ec", &script]);
     printed(shell)?;
     Ok(fs::read(directory.join("out"))?)
+}
+
+/// The content; `None` if gzip finds a fault.
+fn unpacked(archive: &[u8]) -> Option<Vec<u8>> {
+    let mut content = Vec::new();
+    GzDecoder::new(archive).read_to_end(&mut content).ok().map(|_| content)
 }
 
 fn refuses(server: &Server, archive: &[u8], reason: &str) -> Result<()> {
@@ -58,10 +65,14 @@ fn damaged_newer_and_consuls_archives_are_refused_with_the_reason() -> Result<()
     for length in [10, 100, archive.len() / 2, archive.len() - 9, archive.len() - 1] {
         refuses(&server, &archive[..length], "cut short")?;
     }
+    let content = unpacked(&archive).context("the archive is not in gzip's format")?;
     for at in (12..archive.len()).step_by(37).chain([archive.len() - 5]) {
         let mut flipped = archive.clone();
         flipped[at] ^= 0xff;
-        refuses(&server, &flipped, "snapshot")?;
+        // About one such change in a thousand leaves the content as it is, such as another distance within zeros.
+        if unpacked(&flipped).as_ref() != Some(&content) {
+            refuses(&server, &flipped, "snapshot")?;
+        }
     }
     refuses(&server, &vec![b'x'; 6 << 20], "gzip: invalid header")?;
     let of_consul = r#"echo '{"Version":1,"ID":"2-13-1602222343947","Index":13,"Term":2,"Size":5}' > meta.json"#;

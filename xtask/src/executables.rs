@@ -55,10 +55,16 @@ struct Profile {
     test: bool,
 }
 
+/// Leaves out what only debugging and the next edit need, which adds a third to the build. Panics still name their line.
+const SHORT_BUILD: [(&str, &str); 2] =
+    [("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "0")];
+
 /// Builds all tests and programs of the workspace.
 pub fn build() -> Result<Vec<Executable>> {
     let words = ["build", "--workspace", "--features=ecs", "--bins", "--tests"];
-    let output = shell::output(cargo(&words).arg("--message-format=json-render-diagnostics"))?;
+    let output = shell::output(
+        cargo(&words).envs(SHORT_BUILD).arg("--message-format=json-render-diagnostics"),
+    )?;
     let mut all: Vec<Executable> = output.lines().filter_map(executable).collect();
     all.sort_by_key(|one| LONGEST.iter().position(|home| one.home.ends_with(home)).unwrap_or(9));
     Ok(all)
@@ -141,7 +147,7 @@ impl Executable {
         }
         // Tests of the whole program mostly wait for other processes.
         let mostly_waits = self.is_blackbox() && self.words != ALONE;
-        let threads = if mostly_waits { 2 * processors } else { processors };
+        let threads = if mostly_waits { processors * 5 / 2 } else { processors };
         test.args(self.words).current_dir(&self.home).env("CARGO_MANIFEST_DIR", &self.home);
         test.envs(settings.iter().map(|(name, value)| (name, value)));
         test.env("RUST_TEST_THREADS", threads.to_string());

@@ -99,16 +99,19 @@ fn counted(krate: Option<&str>) -> Result<Tally> {
         eprintln!("warning: {what}");
     }
     let binary = shell::target_directory()?.join("debug/rutter");
-    let all = match krate {
-        // One build serves the program and the tests, with the same features.
-        None => Some(executables::build()?),
-        Some(BLACKBOX) => build_the_program().map(|_| None)?,
-        Some(_) => None,
-    };
-    let clients = match krate {
-        None | Some(BLACKBOX) => Some(clients::install(shell::requires_what_is_fetched())?),
-        Some(_) => None,
-    };
+    let has_clients = matches!(krate, None | Some(BLACKBOX));
+    let install = || has_clients.then(|| clients::install(shell::requires_what_is_fetched()));
+    let (all, clients) = std::thread::scope(|scope| {
+        let installing = scope.spawn(install);
+        let all = match krate {
+            // One build serves the program and the tests, with the same features.
+            None => executables::build().map(Some),
+            Some(BLACKBOX) => build_the_program().map(|_| None),
+            Some(_) => Ok(None),
+        };
+        (all, installing.join().expect("the installation does not panic"))
+    });
+    let (all, clients) = (all?, clients.transpose()?);
     let skip_log = shell::target_directory()?.join("skipped-tests.log");
     std::fs::write(&skip_log, "").with_context(|| format!("write {}", skip_log.display()))?;
     let mut settings = vec![("RUTTER_BIN", binary), ("RUTTER_SKIP_LOG", skip_log.clone())];

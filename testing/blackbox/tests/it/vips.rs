@@ -131,6 +131,8 @@ fn endpoints<const N: usize>(server: &Server) -> Result<[Endpoint; N]> {
 #[test]
 fn v1_equal_endpoints_get_equal_shares_and_a_slow_one_gets_few() -> Result<()> {
     on_own_machine(TOOLS, || {
+        // With so many closed connections in TIME_WAIT, the kernel searches long for each free port.
+        std::fs::write("/proc/sys/net/ipv4/tcp_max_tw_buckets", "1000")?;
         for datapath in ["kernel", "user"] {
             let server = on_path(datapath).start()?;
             let [first, second, _] = endpoints(&server)?;

@@ -82,7 +82,6 @@ impl Routed {
         options: &Options,
         memory: &Memory,
     ) -> Option<Vec<Route>> {
-        // An app that has everything keeps it, no matter how old it is.
         let has_same_rank = before.since == now.since;
         let at = match self.used.binary_search_by(|used| used.app.cmp(&now.id)) {
             Ok(at) => at,
@@ -92,7 +91,9 @@ impl Routed {
             }
         };
         let used = &self.used[at];
-        let keeps_rank = has_same_rank || *memory.held(&now.id) == *used.held;
+        // An app that has all that its newest definition claims keeps it, no matter how old it is.
+        let has_all = used.definition == now.definition && *memory.held(&now.id) == *used.held;
+        let keeps_rank = has_same_rank || has_all;
         let mut definitions = [&now.definition, &used.definition].into_iter();
         let may_choose = definitions.any(|definition| may_choose_ports(definition, options));
         if !keeps_rank || may_choose || used.lacks_routes {

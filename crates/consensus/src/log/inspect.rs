@@ -2,13 +2,16 @@
 //!
 //! raft-log repairs a torn tail by truncating it, and mistakes some kinds of corruption for one. So
 //! the files are first read without changing them, and the server does not start if
-//! - a record is corrupt in another way than a torn one, or a file between two others is missing;
+//! - a record is corrupt in another way than a torn one;
 //! - the readable part ends before the [`Mark`](super::Mark), up to which the log was synced and so readable;
 //! - entries are missing in the readable part.
 //!
 //! A tail is torn if the file ends within the last record, or if this record consists of zeros from
 //! some disk block on, because a file's length may be stored before its contents. raft-log does not
 //! handle the second case, so such a record is truncated here, after everything else was checked.
+//!
+//! A purge removes several files and then syncs their directory, and a disk may keep any of these removals. raft-log
+//! does not open a log with a gap. So the files before a gap are removed here, if all entries are in those after it.
 //!
 //! A process that was killed may have written records without syncing them. The engine treats all
 //! records that it finds as synced, so the files behind the mark are synced here.
@@ -18,6 +21,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
+use raft_log::chunked_wal::Config;
 use raft_log::codeq::OffsetSize;
 use raft_log::{Dump, DumpApi, RaftLogAction, RaftLogRecord, WALRecord};
 use tracing::warn;
@@ -49,10 +53,7 @@ pub(crate) fn inspect(
         Ok(())
     });
     read.map_err(|source| fail("read the log in", source))?;
-    let path = |chunk| {
-        // raft-log's name of the file.
-        directory.join(raft_log::chunked_wal::Config::chunk_file_name(raft_log::ChunkId(chunk)))
-    };
+    let path = |chunk| directory.join(Config::chunk_file_name(raft_log::ChunkId(chunk)));
     let mut torn = None;
     if let Some((chunk, problem)) = &scan.unreadable
         && !scan.is_cut_off
@@ -68,6 +69,7 @@ pub(crate) fn inspect(
         }
     }
     let unsynced: Vec<_> = scan.behind(mark).map(path).collect();
+    let after_gap = scan.gap.map(|gap| gap.next);
     let checked = scan.check(mark);
     checked.map_err(|(chunk, problem)| StartError::Damaged { file: path(chunk), problem })?;
     if let Some((file, length)) = torn {
@@ -76,7 +78,25 @@ pub(crate) fn inspect(
             .map_err(|source| fail("truncate a torn record of the log in", source))?;
     }
     sync(directory, &unsynced).map_err(|source| fail("sync the log in", source))?;
+    // Only now is the record of the purge certainly synced.
+    if let Some(chunk) = after_gap {
+        warn!(before = %path(chunk).display(), "removing files of the log that a purge has left");
+        remove_before(directory, chunk)
+            .map_err(|source| fail("remove purged files of the log in", source))?;
+    }
     Ok(unsynced)
+}
+
+/// Removes the files that begin before this position.
+fn remove_before(directory: &Path, chunk: u64) -> io::Result<()> {
+    for file in std::fs::read_dir(directory)? {
+        let file = file?;
+        let start = Config::parse_chunk_file_name(&file.file_name().to_string_lossy());
+        if start.is_ok_and(|start| start < chunk) {
+            std::fs::remove_file(file.path())?;
+        }
+    }
+    File::open(directory)?.sync_all()
 }
 
 /// Syncs files and their names.
@@ -126,7 +146,17 @@ fn truncate(file: &Path, length: u64) -> io::Result<()> {
     file.sync_all()
 }
 
-/// The state of reading a log.
+/// Bytes that are missing between two files.
+#[derive(Clone, Copy)]
+struct Gap {
+    /// The start and end positions of the file before it.
+    chunk: u64,
+    end: u64,
+    /// The start position of the file after it.
+    next: u64,
+}
+
+/// The state of reading a log, from its last gap on.
 #[derive(Default)]
 struct Scan {
     /// The start position of the current file.
@@ -136,6 +166,7 @@ struct Scan {
     /// The position after the last intact record.
     end: u64,
     started: bool,
+    gap: Option<Gap>,
     /// The first unreadable record, as file and problem.
     unreadable: Option<(u64, String)>,
     /// Whether that record extends beyond the end of the file, as a torn one does.
@@ -167,10 +198,8 @@ impl Scan {
             return;
         }
         if self.started && chunk != self.chunk && chunk != self.end {
-            let (end, before) = (self.end, self.chunk);
-            let problem = format!("it ends at {end}, and the next file begins at {chunk}");
-            self.damage = Some((before, problem));
-            return;
+            let gap = Gap { chunk: self.chunk, end: self.end, next: chunk };
+            *self = Scan { gap: Some(gap), ..Scan::default() };
         }
         (self.started, self.chunk, self.end) = (true, chunk, chunk + length);
         self.ends.insert(chunk, self.end);
@@ -236,14 +265,16 @@ impl Scan {
             ));
         }
         let from = self.purged.map_or(0, |index| index + 1);
-        match (self.first, self.last) {
-            (Some(first), _) if first > from => {
-                Err((self.chunk, format!("entries {from} to {} are missing", first - 1)))
+        let to = match (self.first, self.last) {
+            (Some(first), _) if first > from => first - 1,
+            (None, Some(last)) if last >= from => last,
+            _ => return Ok(()),
+        };
+        Err(match self.gap {
+            Some(Gap { chunk, end, next }) => {
+                (chunk, format!("it ends at {end}, and the next file begins at {next}"))
             }
-            (None, Some(last)) if last >= from => {
-                Err((self.chunk, format!("entries {from} to {last} are missing")))
-            }
-            _ => Ok(()),
-        }
+            None => (self.chunk, format!("entries {from} to {to} are missing")),
+        })
     }
 }

@@ -295,9 +295,41 @@ fn a_purged_log_starts_after_the_purged_entries() {
     assert_eq!((texts.len() as u64, &texts[0][..]), (ENTRIES - 6, "command 6"));
 }
 
+#[test]
+fn a_log_opens_whichever_removals_of_a_purge_the_disk_has_kept() {
+    let root = scratch();
+    written(root.path());
+    let before = copy(root.path());
+    let (mut log, mark) = open(root.path()).unwrap();
+    synced(|done| log.purge(&log_id(1, 6), done));
+    let expected = contents(&log);
+    log.close().unwrap();
+    mark.write(true).unwrap();
+    let needed = files(root.path());
+    let mut purged = files(before.path());
+    purged.retain(|name| !needed.contains(name));
+    assert!(purged.len() >= 3, "{purged:?}");
+    for subset in 0..1 << purged.len() {
+        let after = copy(root.path());
+        for (_, name) in purged.iter().enumerate().filter(|(nth, _)| subset >> nth & 1 == 1) {
+            fs::copy(before.path().join(name), after.path().join(name)).unwrap();
+        }
+        // A further gap has entries that are not purged. Then nothing is removed.
+        let bad = copy(after.path());
+        fs::remove_file(bad.path().join(&needed[0])).unwrap();
+        let left = files(bad.path());
+        check_refused(bad.path(), if subset == 0 { "are missing" } else { "the next file begins" });
+        assert_eq!(files(bad.path()), left);
+
+        let (mut log, _) = open(after.path()).unwrap_or_else(|error| panic!("{subset:b}: {error}"));
+        assert_eq!(contents(&log), expected, "{subset:b}");
+        log.close().unwrap();
+        assert_eq!(files(after.path()), needed, "{subset:b}");
+    }
+}
+
 /// Copies a log that is being written, the latest file first, so that no file is newer than the one
-/// after it. Returns
-/// `None` if a file was purged meanwhile.
+/// after it. Returns `None` if a file was purged meanwhile.
 fn copy_live(from: &Path) -> Option<tempfile::TempDir> {
     let to = tempfile::tempdir().unwrap();
     fs::create_dir(to.path().join("log")).unwrap();

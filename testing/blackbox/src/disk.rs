@@ -120,7 +120,9 @@ impl Disk {
             rng.below(names.len() as u64) as usize
         };
         for name in names[kept..].iter().rev() {
-            forgotten.undone += usize::from(name.undo()?);
+            // It may also have kept a removal without what came before it.
+            let is_kept = matches!(name, Name::Removed { .. }) && seed != 0 && rng.below(3) == 0;
+            forgotten.undone += usize::from(!is_kept && name.undo()?);
         }
         let torn = seed != 0 && rng.below(3) == 0;
         forgotten.cut = cut_tails(&self.path(), &synced, torn.then_some(&mut rng))?;

@@ -72,5 +72,6 @@ fn a_rename_whose_directory_was_not_synced_is_undone() -> Result<()> {
 
 #[test]
 fn a_removal_whose_directory_was_not_synced_is_undone() -> Result<()> {
-    check("echo one > f; sync f; sync .; rm f", &[("f", "one")])
+    check("echo one > f; sync f; sync .; rm f", &[("f", "one")])?;
+    check("echo one | tee f g; sync f g; sync .; rm f g", &[("f", "one")]) // but a later one may be kept
 }

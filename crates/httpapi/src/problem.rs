@@ -165,6 +165,16 @@ impl Problem {
     }
 }
 
+impl Stop {
+    /// The error for a caller that obtains no more data.
+    pub(crate) fn into_problem(self) -> Problem {
+        match self {
+            Stop::Problem(problem) => problem,
+            Stop::NotHeld(missing) => missing.into(),
+        }
+    }
+}
+
 impl From<NotHeld> for Problem {
     fn from(NotHeld(rows): NotHeld) -> Problem {
         ReadError::NotHeld(rows).into()

@@ -189,15 +189,8 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
                 holds -= 1;
                 view = access.reader.hold(interest, limit).await?;
             }
-            seen => return Ok(meta.headers(seen.map_err(unheld)?)),
+            seen => return Ok(meta.headers(seen.map_err(Stop::into_problem)?)),
         }
-    }
-}
-
-fn unheld(stop: Stop) -> Problem {
-    match stop {
-        Stop::Problem(problem) => problem,
-        Stop::NotHeld(missing) => missing.into(),
     }
 }
 

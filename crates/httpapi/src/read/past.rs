@@ -129,10 +129,7 @@ impl ReadRequest<'_> {
             self.options.view(reader).await?;
             let limit = self.call.context.settings.hold_limit;
             let view = reader.hold(Interest::History, limit).await?;
-            let index = at.index(&view).map_err(|stop| match stop {
-                Stop::Problem(problem) => problem,
-                Stop::NotHeld(missing) => missing.into(),
-            })?;
+            let index = at.index(&view).map_err(Stop::into_problem)?;
             self.options.at = Some(At::Index(index));
             Ok::<_, Problem>((self.evaluate_at(view, 0, reader).await?.0, index))
         };

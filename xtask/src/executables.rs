@@ -40,6 +40,7 @@ pub struct Executable {
     words: &'static [&'static str],
     /// The directory of its crate, in which the tests must run.
     home: PathBuf,
+    has_low_priority: bool,
 }
 
 /// A line that cargo prints for each file that it builds.
@@ -56,6 +57,7 @@ struct Profile {
 }
 
 /// Leaves out what only debugging and the next edit need, which adds a third to the build. Panics still name their line.
+/// `.ci/run` sets the same for its other steps, which would otherwise build again.
 const SHORT_BUILD: [(&str, &str); 2] =
     [("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "0")];
 
@@ -73,7 +75,7 @@ pub fn build() -> Result<Vec<Executable>> {
 fn executable(line: &str) -> Option<Executable> {
     let built: Artifact = serde_json::from_str(line).ok()?;
     let program = built.executable.filter(|_| built.profile.test)?;
-    Some(Executable { program, words: &[], home: built.manifest_path.parent()?.to_owned() })
+    Some(Executable::new(program, built.manifest_path.parent()?.to_owned()))
 }
 
 /// The results of executables.
@@ -104,6 +106,7 @@ pub fn run(mut all: Vec<Executable>, settings: &[(&str, PathBuf)]) -> Result<Res
         }
     }
     simulations.extend(all.extract_if(.., |one| one.home.ends_with(PURE)));
+    simulations.iter_mut().for_each(|one| one.has_low_priority = true);
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let simulated = scope.spawn(|| run_each(simulations.into_iter(), settings, processors));
@@ -139,9 +142,13 @@ fn run_each(
 }
 
 impl Executable {
+    fn new(program: PathBuf, home: PathBuf) -> Executable {
+        Executable { program, words: &[], home, has_low_priority: false }
+    }
+
     fn command(&self, settings: &[(&str, PathBuf)], processors: usize) -> Command {
         let mut test = Command::new(&self.program);
-        if self.words == SIMULATIONS || self.home.ends_with(PURE) {
+        if self.has_low_priority {
             test = Command::new("nice");
             test.args(["-n", "19"]).arg(&self.program);
         }
@@ -205,7 +212,7 @@ mod tests {
                 "profile":{{"opt_level":"0","test":{test}}},"executable":{executable}}}"#
             )
         };
-        let found = Executable { program: "/t/a-1".into(), words: &[], home: "/w/crates/a".into() };
+        let found = Executable::new("/t/a-1".into(), "/w/crates/a".into());
         assert_eq!(executable(&line(true, r#""/t/a-1""#)), Some(found));
         assert_eq!(executable(&line(false, r#""/t/a""#)), None, "a program");
         assert_eq!(executable(&line(true, "null")), None, "a library");
@@ -221,7 +228,7 @@ mod tests {
         // A file that this process writes cannot be executed while a child of another test has it open.
         let write = "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod +x \"$0\"";
         shell::output(Command::new("sh").args(["-c", write]).arg(&program).arg(script)).unwrap();
-        let one = Executable { program, words: &[], home: home.clone() };
+        let one = Executable::new(program, home.clone());
         let tally = run(vec![one], &[]).unwrap().tally;
         let calls = std::fs::read_to_string(home.join("calls")).unwrap_or_default();
         std::fs::remove_dir_all(root).unwrap();
@@ -263,7 +270,7 @@ mod tests {
     #[test]
     fn an_executable_that_ends_without_a_result_has_failed() {
         let run = |program: &str| {
-            let one = Executable { program: program.into(), words: &[], home: "/".into() };
+            let one = Executable::new(program.into(), "/".into());
             run(vec![one], &[]).map(|results| results.tally.failed)
         };
         assert_eq!(run("/bin/true").expect("it runs"), 0);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, present};
 use serde_json::{Value, json};
@@ -167,6 +168,30 @@ fn a_stream_ends_with_its_token() -> Result<()> {
         "{name} {data}"
     );
     ensure!(events.next().is_err());
+    Ok(())
+}
+
+#[test]
+fn a_stream_that_began_before_acls_ends_with_its_rights() -> Result<()> {
+    let launch = Launch::durable();
+    let (server, file) = (launch.start()?, launch.dir().join("management.token"));
+    let mut events = Events::open(&server, "kv/a", None)?;
+    events.data()?;
+    let cli = Cli::of(server.http);
+    cli.output(&["operator", "secure", "-token-out", &file.display().to_string()])?;
+    let token = std::fs::read_to_string(file)?;
+    let timeouts = || {
+        let metrics = server.client().get(&format!("/metrics?token={}", token.trim()))?;
+        let metrics = metrics.expect_status(200)?.text();
+        anyhow::Ok(metrics.lines().find(|line| line.contains("\"timed_out\"")).map(str::to_owned))
+    };
+    server.client().put_ok("/v1/kv/a", "x")?;
+    ensure!(events.data()?[0]["Value"] == "eA==");
+    let before = timeouts()?;
+    cli.output(&["acl", "policy", "delete", "-name=before-acls", "-token", token.trim()])?;
+    let (name, data) = events.next()?;
+    ensure!(name == "end" && data["Status"] == 403, "{name} {data}");
+    ensure!(timeouts()? == before, "the stream went on until its next heartbeat");
     Ok(())
 }
 

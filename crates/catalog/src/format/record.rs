@@ -56,10 +56,12 @@ macro_rules! define {
             record: wire::Record,
             owners: &mut Owners,
         ) -> Result<Before, Fault> {
-            match table.0 {
+            let mut row = match table.0 {
                 $($number => read(record, owners).map(|(key, row)| Before::$name(key, row)),)*
                 _ => Err(damaged("a row in a table without rows")),
-            }
+            }?;
+            correct_key(&mut row);
+            Ok(row)
         }
     };
 }
@@ -79,6 +81,25 @@ fn read<K: Key, R: Stored>(
     let key = record.key.ok_or_else(|| damaged("a row without key"))?;
     let row = record.claim.map(|claim| R::read(claim, record.stamp, owners)).transpose()?;
     Ok((K::read(Tenant(record.tenant), &key)?, row))
+}
+
+/// Instances and checks are sorted by the names in the row, but indexed by their key. So where a record has a key with
+/// other names, those of the row count.
+fn correct_key(row: &mut Before) {
+    let names = match row {
+        Before::Instance(key, Some(row)) => {
+            [(&mut key.node, row.node.as_str()), (&mut key.id, row.id.as_str())]
+        }
+        Before::Check(key, Some(row)) => {
+            [(&mut key.node, row.node.as_str()), (&mut key.id, row.id.as_str())]
+        }
+        _ => return,
+    };
+    for (key, name) in names {
+        if !Folded::same(key.as_str(), name) {
+            *key = Folded::new(name);
+        }
+    }
 }
 
 /// The record of a row of the history, which has only the digest of a value.

@@ -32,6 +32,19 @@ pub fn table(snapshot: &[u8], number: u8) -> Vec<u8> {
     payload
 }
 
+/// Passes the table and the payload of each frame to `edit`, and corrects the checksums.
+pub fn edited(mut snapshot: Vec<u8>, mut edit: impl FnMut(u8, &mut [u8])) -> Vec<u8> {
+    let mut at = 12;
+    while let [table, a, b, c, d, ..] = snapshot[at..] {
+        let end = at + 9 + u32::from_le_bytes([a, b, c, d]) as usize;
+        edit(table, &mut snapshot[at + 9..end]);
+        let sum = crc32fast::hash(&[&snapshot[at..at + 5], &snapshot[at + 9..end]].concat());
+        snapshot[at + 5..at + 9].copy_from_slice(&sum.to_le_bytes());
+        at = end;
+    }
+    snapshot
+}
+
 fn small_view() -> View {
     apply(&View::default(), log(3, 60).0).view
 }
@@ -136,21 +149,12 @@ fn no_records_make_the_loader_panic() {
     let good = save(&apply(&View::default(), log(6, 200).0).view);
     let mut dice = Dice::new(2);
     for _ in 0..2_000 {
-        let mut bad = good.clone();
-        let mut at = 12;
-        while at < bad.len() {
-            let length = u32::from_le_bytes(bad[at + 1..at + 5].try_into().expect("four bytes"));
-            let end = at + 9 + length as usize;
+        let bad = edited(good.clone(), |_, payload| {
             if dice.one_in(4) {
-                let byte = at + 9 + dice.below(length as usize);
-                bad[byte] = dice.below(256) as u8;
+                let at = dice.below(payload.len());
+                payload[at] = dice.below(256) as u8;
             }
-            let mut crc = crc32fast::Hasher::new();
-            crc.update(&bad[at..at + 5]);
-            crc.update(&bad[at + 9..end]);
-            bad[at + 5..at + 9].copy_from_slice(&crc.finalize().to_le_bytes());
-            at = end;
-        }
+        });
         if let Ok(state) = load(&bad) {
             let _ = state.as_of(state.window().oldest);
         }

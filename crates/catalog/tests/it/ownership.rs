@@ -1,6 +1,6 @@
 //! Tests law 1: which rows an entry may write or remove, and how a reconciler corrects its own.
 
-use crate::bytes::save;
+use crate::bytes::{edited, load, save};
 use crate::logs::{Dice, NODES, Writer};
 use catalog::{
     Applied, CheckKey, Claim, Command, Conflict, Difference, Entry, InstanceKey, NodeKey, Outcome,
@@ -274,4 +274,20 @@ fn a_reconciler_without_changes_proposes_nothing() {
     carry_out(&mut view, &owner, &found);
     let left = view.counts().filter(|(table, _)| ["instances", "checks"].contains(table));
     assert_eq!(left.map(|(_, count)| count).collect::<Vec<_>>(), [0, 0]);
+}
+
+#[test]
+fn a_row_in_a_snapshot_is_counted_on_the_node_that_it_names() {
+    let view = owned_by(SOURCE);
+    // The tables of instances and of checks, where each record begins with its key.
+    for number in [4, 6] {
+        let snapshot = edited(save(&view), |table, payload| {
+            if table == number {
+                let at = payload.windows(2).position(|name| name == b"n1").expect("it has a key");
+                payload[at + 1] = b'2';
+            }
+        });
+        assert_ne!(snapshot, save(&view));
+        assert!(load(&snapshot).expect("it is whole") == *view.state(), "table {number}");
+    }
 }

@@ -6,7 +6,7 @@
 use crate::access::Tokens;
 use crate::config::cloud_map::{self, CloudMap};
 use crate::config::mesos_dns::{self, MesosDns};
-use crate::config::{Inputs, Loaded, Own, changed};
+use crate::config::{Fingerprint, Inputs, Loaded, Own, changed};
 use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::watches;
@@ -165,17 +165,17 @@ impl Process {
         self.leaving.cancelled().await;
     }
 
-    /// Reloads the configuration whenever one of its files changes; never returns.
+    /// Reloads the configuration whenever its files differ from those that were applied; never returns.
     ///
     /// The files are polled every second. The kernel's notifications would miss links that are replaced, and changes on
     /// some network file systems. A changed file is read when it was unchanged between two polls, so that it is
     /// complete.
-    pub async fn follow_files(&self) {
+    pub async fn follow_files(&self, applied: Fingerprint) {
         let look = || {
             let inputs = self.inputs.clone();
             async move { tokio::task::spawn_blocking(move || inputs.fingerprint()).await.ok() }
         };
-        let mut applied = look().await;
+        let mut applied = Some(applied);
         let mut last = applied.clone();
         loop {
             tokio::time::sleep(WATCH).await;

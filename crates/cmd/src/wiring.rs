@@ -122,8 +122,8 @@ async fn run_until_stopped(
     };
     let _pid = pid::File::write(config.pid_file.as_deref())?;
     if config.auto_reload {
-        let process = Arc::clone(&process);
-        tokio::spawn(async move { process.follow_files().await });
+        let (process, files) = (Arc::clone(&process), loaded.files.clone());
+        tokio::spawn(async move { process.follow_files(files).await });
     }
     announce(&config, &running.bound, &invoked_as);
     process.manager.ready();

@@ -71,7 +71,8 @@ pub struct Inputs {
     pub only_checked: bool,
 }
 
-/// The state of each file: size, inode and modification time; `None` if the file cannot be accessed.
+/// The state of each file: size, inode and modification time; `None` if the file cannot be accessed, or is a
+/// pipe, which cannot be read again.
 pub type Fingerprint = Vec<(PathBuf, Option<(u64, u64, i64, i64)>)>;
 
 /// The merged contents of all files and flags.
@@ -132,6 +133,7 @@ pub(super) struct Definitions {
 impl Inputs {
     /// Reads all files and resolves them with the flags. An error lists everything that is wrong, one a line.
     pub fn load(&self) -> anyhow::Result<Loaded> {
+        let files = self.fingerprint();
         let mut all = self.gather();
         let (access, wrong) = super::acl::resolve(&all.guards, &mut all.warnings);
         all.complaints.extend(wrong.into_iter().chain(refusals(&all.guards)));
@@ -188,7 +190,7 @@ impl Inputs {
             typed.extend(fixed);
         }
         let definitions = all.definitions;
-        let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, definitions };
+        let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, files, definitions };
         all.warnings.extend(loaded.undiscoverable());
         if self.only_checked {
             all.warnings.extend(loaded.absent_services());
@@ -319,9 +321,8 @@ impl Inputs {
             Err(_) => vec![path.clone()],
         };
         let seen = |file: PathBuf| {
-            let found = std::fs::metadata(&file);
-            let found = found.map(|is| (is.len(), is.ino(), is.mtime(), is.mtime_nsec()));
-            (file, found.ok())
+            let found = std::fs::metadata(&file).ok().filter(std::fs::Metadata::is_file);
+            (file, found.map(|is| (is.len(), is.ino(), is.mtime(), is.mtime_nsec())))
         };
         self.paths.iter().flat_map(listed).map(seen).collect()
     }

@@ -3,6 +3,7 @@
 use super::Config;
 use super::blocks::Own;
 use super::definitions::{Defined, Definition};
+use super::inputs::Fingerprint;
 use anyhow::anyhow;
 use model::{Check, Folded, Instance};
 use seams::RegisterError;
@@ -22,6 +23,8 @@ pub struct Loaded {
     pub warnings: Vec<String>,
     /// All settings as they were written, to compare them after a reload.
     pub typed: serde_json::Value,
+    /// The state of the files before they were read, so that every later change is noticed.
+    pub files: Fingerprint,
     /// The definitions, each with its file.
     pub(super) definitions: Vec<(String, Definition)>,
 }

@@ -40,7 +40,7 @@ pub mod watches;
 
 pub use acl::AccessControl;
 pub use blocks::Own;
-pub use inputs::{Format, Inputs};
+pub use inputs::{Fingerprint, Format, Inputs};
 pub use listed::read as read_definitions;
 pub use loaded::{Loaded, changed};
 pub use log::LogTo;

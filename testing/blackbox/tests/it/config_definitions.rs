@@ -3,7 +3,9 @@
 use anyhow::{Result, ensure};
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
+use nix::fcntl::{OFlag, open};
 use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -178,6 +180,24 @@ fn changed_files_are_reloaded_automatically() -> Result<()> {
     becomes(&server, &["new", "web-1"], &["alive passing"])?;
     files.remove("web.hcl");
     becomes(&server, &["new"], &[])
+}
+
+#[test]
+fn a_file_that_is_written_during_the_start_is_loaded_automatically() -> Result<()> {
+    let files = Files::of(Launch::dev().args(&["-auto-reload-config"]));
+    // The agent waits at the pipe, after it has listed the directory.
+    let pipe = files.directory.join("web.hcl");
+    nix::unistd::mkfifo(&pipe, Mode::S_IRWXU)?;
+    std::thread::scope(|scope| {
+        let starting = scope.spawn(|| files.launch.start());
+        let flags = OFlag::O_WRONLY | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+        let writer = until("a reader", SOON, || Ok(open(&pipe, flags, Mode::empty())?))?;
+        files.remove("web.hcl");
+        files.write("web.hcl", WEB);
+        drop(writer);
+        let server = starting.join().expect("the start does not panic")?;
+        becomes(&server, &["web-1"], &["alive passing"])
+    })
 }
 
 #[test]

@@ -21,14 +21,15 @@ use memory::Held;
 use model::Text;
 use plan::{Plan, may_choose_ports, plan};
 use seams::Complaint;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The most labels without effect that are reported, because each message suggests a similar name.
 const MOST_IGNORED: usize = 100;
 
-/// How often what apps have lost is distributed again at once; the rest follows with the next view.
-const MOST_ROUNDS: usize = 3;
+/// How often the distribution is repeated for apps that cannot move; the rest follows with the next view.
+const MOST_ROUNDS: usize = 16;
 
 /// The routes of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -58,16 +59,19 @@ struct Used {
 
 /// Determines the routes of apps. Same apps and memory, same routes.
 pub fn routes(apps: &[App], options: &Options, memory: &Memory) -> Routed {
-    let mut routed = distribute(apps, options, memory);
+    let (mut memory, mut staying) = (Cow::Borrowed(memory), BTreeSet::new());
+    let mut routed = distribute(apps, options, &memory, &staying);
     for _ in 0..MOST_ROUNDS {
-        // An app that is no longer published has kept others from what it had.
-        let Some(memory) = memory.without(&routed.left_out) else { break };
-        let next = distribute(apps, options, &memory);
-        let is_same = next.left_out == routed.left_out;
-        routed = next;
-        if is_same {
-            break;
+        // An app that cannot move may have lost what its last good definition needs, so it now keeps all that it has.
+        let known = staying.len();
+        let has_any = |app: &&Text| !memory.held(app).claims.is_empty();
+        staying.extend(routed.left_out.iter().filter(has_any).cloned());
+        if staying.len() == known {
+            // What such an app does not use after all is free for others.
+            let Some(next) = memory.with_held(&staying, &routed) else { break };
+            memory = Cow::Owned(next);
         }
+        routed = distribute(apps, options, &memory, &staying);
     }
     routed
 }
@@ -109,14 +113,20 @@ impl Routed {
     }
 }
 
-fn distribute(apps: &[App], options: &Options, memory: &Memory) -> Routed {
+/// The apps in `staying` also keep what only their last good definition claims.
+fn distribute(
+    apps: &[App],
+    options: &Options,
+    memory: &Memory,
+    staying: &BTreeSet<Text>,
+) -> Routed {
     let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
     let mut router = Router { options, memory, complaints: Vec::new(), left_out: BTreeSet::new() };
     let is_own = |app: &&App| is_router(&app.id, options);
     let mut listed: Vec<&App> = apps.iter().chain(&absent).filter(|app| !is_own(app)).collect();
     listed.sort_by(|one, other| one.id.cmp(&other.id));
     let plans: Vec<Plan<'_>> = listed.into_iter().filter_map(|app| router.plan(app)).collect();
-    let mut given = router.distribute(plans);
+    let mut given = router.distribute(plans, staying);
     given.sort_unstable_by(|(one, _), (other, _)| one.app.id.cmp(&other.app.id));
     router.finish(given)
 }
@@ -189,14 +199,17 @@ impl Router<'_> {
     }
 
     /// Gives apps what they claim; returns those that get all of it.
-    fn distribute<'a>(&mut self, plans: Vec<Plan<'a>>) -> Vec<Given<'a>> {
+    fn distribute<'a>(&mut self, plans: Vec<Plan<'a>>, staying: &BTreeSet<Text>) -> Vec<Given<'a>> {
         let mut holders = Holders::new(self.options, plans.len());
         let mut pairs: Vec<Given<'a>> = Vec::with_capacity(plans.len());
         for plan in plans {
             let claims = claims_of(&plan, self.options);
-            let held = self.memory.held(&plan.app.id);
-            for (claim, _) in claims.iter().filter(|(claim, _)| held.claims.contains(claim)) {
-                holders.give(&plan.app.id, claim);
+            let (app, held) = (&plan.app.id, &self.memory.held(&plan.app.id).claims);
+            if staying.contains(app) {
+                held.iter().for_each(|claim| holders.give(app, claim));
+            } else {
+                let kept = claims.iter().filter(|(claim, _)| held.contains(claim));
+                kept.for_each(|(claim, _)| holders.give(app, claim));
             }
             pairs.push((plan, claims));
         }

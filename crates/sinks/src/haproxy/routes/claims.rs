@@ -95,24 +95,17 @@ impl Holders {
 
     /// Whether nobody has this port at an address that overlaps.
     pub fn is_free(&self, port: u16, address: &str) -> bool {
-        self.holder_of_port(port, address).is_none()
+        self.holders_of_port(port, address).next().is_none()
     }
 
-    fn holder_of_port(&self, port: u16, address: &str) -> Option<&Holder> {
-        let holders = self.ports.get(&port)?;
-        holders.iter().find(|(other, _)| overlaps(address, other)).map(|(_, holder)| holder)
-    }
-
-    fn holder(&self, claim: &Claim) -> Option<Holder> {
-        match claim {
-            Claim::Port(port, address) => self.holder_of_port(*port, address).cloned(),
-            other => self.others.get(other).cloned().map(Holder::App),
-        }
+    fn holders_of_port(&self, port: u16, address: &str) -> impl Iterator<Item = &Holder> {
+        let holders = self.ports.get(&port).into_iter().flatten();
+        holders.filter(|(other, _)| overlaps(address, other)).map(|(_, holder)| holder)
     }
 
     /// Gives an app what it claims, unless someone else has it.
     pub fn give(&mut self, app: &Text, claim: &Claim) {
-        if self.holder(claim).is_some() {
+        if self.other_holder(app, claim).is_some() {
             return;
         }
         match claim {
@@ -149,7 +142,13 @@ impl Holders {
     }
 
     fn other_holder(&self, app: &Text, claim: &Claim) -> Option<Holder> {
-        self.holder(claim).filter(|holder| *holder != Holder::App(app.clone()))
+        let is_other = |holder: &Holder| !matches!(holder, Holder::App(own) if own == app);
+        match claim {
+            Claim::Port(port, address) => {
+                self.holders_of_port(*port, address).find(|holder| is_other(holder)).cloned()
+            }
+            other => self.others.get(other).cloned().map(Holder::App).filter(is_other),
+        }
     }
 
     fn is_shared(&self, claim: &Claim, holder: &Holder) -> bool {

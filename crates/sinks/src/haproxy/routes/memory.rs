@@ -113,16 +113,18 @@ impl Memory {
         self.apps.values_mut().for_each(|app| app.refused.clear());
     }
 
-    /// The memory without what these apps have; `None` if they have nothing.
-    pub(super) fn without(&self, apps: &BTreeSet<Text>) -> Option<Memory> {
-        let has_any = |app: &&Text| !self.held(app).claims.is_empty();
-        let mut losing = apps.iter().filter(has_any).peekable();
-        losing.peek()?;
-        let mut memory = self.clone();
-        for app in losing {
-            memory.apps.entry(app.clone()).and_modify(|app| app.held = Arc::default());
+    /// The memory in which these apps have what they have in the routes; `None` if that is no change.
+    pub(super) fn with_held(&self, apps: &BTreeSet<Text>, routed: &Routed) -> Option<Memory> {
+        let mut memory = None;
+        for app in apps {
+            let at = routed.used.binary_search_by(|used| used.app.cmp(app));
+            let held = at.map(|at| Arc::clone(&routed.used[at].held)).unwrap_or_default();
+            if *held != *self.held(app) {
+                let memory = memory.get_or_insert_with(|| self.clone());
+                memory.apps.entry(app.clone()).or_default().held = held;
+            }
         }
-        Some(memory)
+        memory
     }
 
     /// Why a definition of an app was refused.

@@ -222,6 +222,18 @@ fn one_app_gets_a_port_or_host_that_several_want() {
 }
 
 #[test]
+fn an_app_that_cannot_move_keeps_its_port_from_one_that_wants_it() {
+    let before = [("/a", 10000), ("/b", 10001), ("/c", 10002)];
+    let known = memory(&before.map(|(id, port)| app(id, "1", &[port], NONE)));
+    // `/a` wants the port of `/b`, which wants that of `/c`, which stays.
+    let apps = [("/a", "2", 10001), ("/b", "3", 10002), ("/c", "1", 10002), ("/new", "0", 10000)];
+    let apps = apps.map(|(id, version, port)| app(id, version, &[port], NONE));
+    let routed = routes(&apps, &options(), &known);
+    assert_eq!(backends(&routed), ["a_10000", "b_10001", "c_10002"]);
+    assert_eq!(routed.left_out, ["/new".into()].into());
+}
+
+#[test]
 fn ports_at_different_addresses_do_not_conflict() {
     let at = |id: &str, address: &str| app(id, "1", &[10000], &[("HAPROXY_0_BIND_ADDR", address)]);
     let count = |one: &str, other: &str| {

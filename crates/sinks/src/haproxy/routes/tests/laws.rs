@@ -74,6 +74,9 @@ proptest! {
             let is_reported = details(&routed).iter().any(|detail| detail.starts_with(&name));
             prop_assert!(is_published || is_reported, "{}", app.id);
         }
+        // No change of a definition, its own or another's, takes a published app away.
+        let is_lost = |app: &&Text| memory.good(app).is_some();
+        prop_assert_eq!(routed.left_out.iter().find(is_lost), None);
         // What is accepted stays.
         memory.accept(&routed);
         prop_assert_eq!(&routes(&apps, &options(), &memory).routes, &routed.routes);

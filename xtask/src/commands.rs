@@ -20,9 +20,13 @@ pub fn check() -> Result<()> {
     tidy::check_all()?;
     linters::check(false)?;
     run(cargo(&CLIPPY).args(["--", "-D", "warnings"]))?;
-    let mut doc =
-        cargo(&["doc", "--workspace", "--features=ecs", "--no-deps", "--document-private-items"]);
-    run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
+    // With `--examples` the dependencies have the features of the tests, as for clippy, and are not checked again. The
+    // program `fakes` has the name of its library, so their pages would collide.
+    [&["--lib"][..], &["--bins", "--exclude=fakes"]].into_iter().try_for_each(|targets| {
+        let mut doc = cargo(&["doc", "--workspace", "--features=ecs", "--examples", "--no-deps"]);
+        doc.arg("--document-private-items").args(targets);
+        run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
+    })
 }
 
 /// Fixes what programs can fix; tidy's complaints have to be fixed by hand.

@@ -9,21 +9,23 @@
 //! without need.
 
 use catalog::{Touched, Watch};
-use model::Tenant;
-use std::hash::{BuildHasher, Hash, RandomState};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Number of slots for keys. With a hundred changes per second of a few keys each, a cached result
 /// is discarded because of another key about every twenty seconds.
 const SLOTS: usize = 8192;
 
-/// Number of slots for whole tables. Every write marks some, so they are separate from those for keys.
-const TABLES: usize = 64;
+/// Number of slots for whole tables. Every write marks some, so each table has its own, for all tenants together.
+const TABLES: usize = 13;
+
+/// The slot of all KV prefixes among those for tables.
+const PREFIXES: usize = 0;
 
 /// The marks of one catalog.
 pub struct Marks {
     keys: Box<[AtomicU64]>,
-    tables: Box<[AtomicU64]>,
+    tables: [AtomicU64; TABLES],
     hasher: RandomState,
     /// Number of published views that changed something.
     shown: AtomicU64,
@@ -35,7 +37,7 @@ impl Default for Marks {
     fn default() -> Marks {
         Marks {
             keys: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
-            tables: (0..TABLES).map(|_| AtomicU64::new(0)).collect(),
+            tables: Default::default(),
             hasher: RandomState::new(),
             shown: AtomicU64::new(0),
             replaced: AtomicU64::new(0),
@@ -55,8 +57,8 @@ impl Marks {
         }
         for watch in touched.keys() {
             self.slot(watch).store(number, Ordering::SeqCst);
-            if let Watch::Kv(row) = watch {
-                self.prefixes(row.tenant).store(number, Ordering::SeqCst);
+            if let Watch::Kv(_) = watch {
+                self.tables[PREFIXES].store(number, Ordering::SeqCst);
             }
         }
         show();
@@ -81,38 +83,27 @@ impl Marks {
     }
 
     fn slot(&self, watch: &Watch) -> &AtomicU64 {
-        match watch {
-            Watch::KvPrefix(row) => self.prefixes(row.tenant),
+        let table = match watch {
             Watch::Node(_) | Watch::Service(_) | Watch::Kv(_) | Watch::Rights(_) => {
-                at(&self.keys, self.hash(watch))
+                let hash = usize::try_from(self.hasher.hash_one(watch)).unwrap_or_default();
+                return &self.keys[hash % SLOTS];
             }
-            Watch::Nodes(_)
-            | Watch::Services(_)
-            | Watch::Checks(_)
-            | Watch::Sessions(_)
-            | Watch::Acl(_)
-            | Watch::Authority
-            | Watch::Queries(_)
-            | Watch::ConfigEntries(_)
-            | Watch::Everything
-            | Watch::Coordinates(_)
-            | Watch::Namespaces(_)
-            | Watch::CloudMapServices(_) => at(&self.tables, self.hash(watch)),
-        }
+            Watch::KvPrefix(_) => PREFIXES,
+            Watch::Nodes(_) => 1,
+            Watch::Services(_) => 2,
+            Watch::Checks(_) => 3,
+            Watch::Sessions(_) => 4,
+            Watch::Acl(_) => 5,
+            Watch::Authority => 6,
+            Watch::Queries(_) => 7,
+            Watch::ConfigEntries(_) => 8,
+            Watch::Everything => 9,
+            Watch::Coordinates(_) => 10,
+            Watch::Namespaces(_) => 11,
+            Watch::CloudMapServices(_) => 12,
+        };
+        &self.tables[table]
     }
-
-    /// All KV prefixes of a tenant share one mark.
-    fn prefixes(&self, tenant: Tenant) -> &AtomicU64 {
-        at(&self.tables, self.hash(&tenant))
-    }
-
-    fn hash(&self, key: &impl Hash) -> usize {
-        usize::try_from(self.hasher.hash_one(key)).unwrap_or_default()
-    }
-}
-
-fn at(slots: &[AtomicU64], hash: usize) -> &AtomicU64 {
-    &slots[hash % slots.len()]
 }
 
 #[cfg(test)]
@@ -120,6 +111,7 @@ mod tests {
     use super::*;
     use crate::fakes::touched_by_put;
     use catalog::KvRowKey;
+    use model::Tenant;
 
     fn row(key: &str) -> KvRowKey {
         KvRowKey::new(Tenant::DEFAULT, key.as_bytes())
@@ -143,5 +135,26 @@ mod tests {
         check(&touched_by_put("a/b"), Watch::Sessions(Tenant::DEFAULT), true);
         check(&Touched::everything(), Watch::Sessions(Tenant::DEFAULT), false);
         check(&Touched::default(), Watch::Kv(row("a/b")), true);
+    }
+
+    #[test]
+    fn each_table_has_its_own_slot() {
+        let of_tenant = [
+            Watch::Nodes,
+            Watch::Services,
+            Watch::Checks,
+            Watch::Sessions,
+            Watch::Acl,
+            Watch::Queries,
+            Watch::ConfigEntries,
+            Watch::Coordinates,
+            Watch::Namespaces,
+            Watch::CloudMapServices,
+        ];
+        let others = [Watch::Authority, Watch::Everything, Watch::KvPrefix(row(""))];
+        let marks = Marks::default();
+        for watch in of_tenant.map(|table| table(Tenant::DEFAULT)).iter().chain(&others) {
+            assert_eq!(marks.slot(watch).swap(1, Ordering::SeqCst), 0, "{watch:?}");
+        }
     }
 }

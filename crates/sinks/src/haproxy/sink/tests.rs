@@ -37,12 +37,13 @@ impl Router {
         self.sink = open("edge", &self.block.settings, &Tools::default());
     }
 
-    /// Applies the view until HAProxy matches it.
+    /// Applies the view until HAProxy matches it and its start has ended. Before that, its process id can be that of the
+    /// process that puts it in the background.
     async fn apply(&mut self, view: &Arc<View>) -> Applied {
         let until = tokio::time::Instant::now() + LIMIT;
         loop {
             let applied = self.sink.apply(view).await;
-            if applied.is_complete {
+            if applied.is_complete && self.status("is_reloading").await == false {
                 return applied;
             }
             let changed = tokio::time::timeout_at(until, self.sink.changed()).await;

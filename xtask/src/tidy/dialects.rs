@@ -95,7 +95,7 @@ impl<'ast> Visit<'ast> for Seen {
     }
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
-        let name = item.trait_.as_ref().and_then(|(_, path, _)| path.segments.last());
+        let name = item.trait_.as_ref().and_then(|(path, _)| path.segments.last());
         self.implements_dialect |= name.is_some_and(|name| name.ident == "Dialect");
         visit::visit_item_impl(self, item);
     }

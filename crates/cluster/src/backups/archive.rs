@@ -119,7 +119,8 @@ pub(super) fn write(view: &View, provenance: Provenance, out: &mut dyn Write) ->
 }
 
 fn sum_lines(meta: &[u8], state: Sha256) -> [String; 2] {
-    [format!("{:x}  {META}", Sha256::digest(meta)), format!("{:x}  {STATE}", state.finalize())]
+    let sums = [(Sha256::digest(meta), META), (state.finalize(), STATE)];
+    sums.map(|(sum, file)| format!("{}  {file}", hex::encode(sum)))
 }
 
 /// Reads a whole archive, and verifies its sums and each row. Needs memory for one row at a time.

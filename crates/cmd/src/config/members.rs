@@ -137,7 +137,9 @@ pub fn key(text: &str) -> anyhow::Result<gossip::Key> {
     let bytes = STANDARD.decode(text).map_err(|error| {
         // Go reports the first invalid byte, or where a group of four is incomplete.
         let at = match error {
-            DecodeError::InvalidByte(at, _) | DecodeError::InvalidLastSymbol(at, _) => at,
+            DecodeError::InvalidByte(at, _) | DecodeError::InvalidLastSymbol { offset: at, .. } => {
+                at
+            }
             _ => text.len() - text.len() % 4,
         };
         anyhow!("encrypt has invalid key: illegal base64 data at input byte {at}")

@@ -126,10 +126,8 @@ impl Host for Reading {
                     &self.file(path.as_ref()).map_err(|error| format!("{path}: {error}"))?,
                 ),
             },
-            "sha1sum" => format!("{:x}", sha1::Sha1::digest(given.bytes(0)?)).into(),
-            "sha256sum" | "sha256Hex" => {
-                format!("{:x}", sha2::Sha256::digest(given.bytes(0)?)).into()
-            }
+            "sha1sum" => hex::encode(sha1::Sha1::digest(given.bytes(0)?)).into(),
+            "sha256sum" | "sha256Hex" => hex::encode(sha2::Sha256::digest(given.bytes(0)?)).into(),
             "hmacSHA256Hex" => hmac(given.bytes(0)?, given.bytes(1)?).into(),
             "MergeAppsByLabel" => super::marathon::nixy::apps(self, Some(given.text(1)?)),
             _ => return consul::call(self, name, given),
@@ -149,10 +147,7 @@ fn hmac(message: &[u8], key: &[u8]) -> String {
     let keyed = |pad: u8| {
         sha2::Sha256::new_with_prefix(key.iter().map(|byte| byte ^ pad).collect::<Vec<_>>())
     };
-    format!(
-        "{:x}",
-        keyed(0x5c).chain_update(keyed(0x36).chain_update(message).finalize()).finalize()
-    )
+    hex::encode(keyed(0x5c).chain_update(keyed(0x36).chain_update(message).finalize()).finalize())
 }
 
 /// The time, in nanoseconds since 1970.

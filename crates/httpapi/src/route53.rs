@@ -38,11 +38,12 @@ use catalog::acl::{Access, Resource};
 use http::{HeaderValue, StatusCode};
 use input::Input;
 use jiff::Timestamp;
+use lang::xml::Element;
 use model::Owner;
 use net::http::Request;
 use seams::Consistency;
 use std::future::{Ready, ready};
-use xml::{Document, Element};
+use xml::Document;
 
 /// The API.
 pub struct Route53 {
@@ -172,10 +173,10 @@ pub fn parse_all(bytes: &[u8]) {
         let own = element.children.is_empty().then_some(element.text.as_str());
         own.into_iter().chain(element.children.iter().flat_map(texts)).collect()
     }
-    if let Some(root) = Element::parse(bytes).ok().filter(|root| !root.children.is_empty()) {
+    if let Some(root) = xml::parse(bytes).ok().filter(|root| !root.children.is_empty()) {
         let written =
             Document::write("Root", |out| root.children.iter().for_each(|it| write(out, it)));
-        let again = Element::parse(&written).expect("a written document is well-formed");
+        let again = xml::parse(&written).expect("a written document is well-formed");
         assert_eq!(texts(&again), texts(&root));
     }
     let text = String::from_utf8_lossy(bytes);

@@ -1,5 +1,5 @@
 //! Parsers for small languages, compatible with Go and Consul: durations, booleans, numbers, JSON,
-//! HCL, filter expressions, text templates and the templates of prepared queries.
+//! HCL, XML, filter expressions, text templates and the templates of prepared queries.
 //!
 //! Clients match on Consul's error texts, which are those of Go's standard library. So these
 //! parsers accept the same input and return the same errors. They contain no code of Go.
@@ -18,5 +18,6 @@ pub mod template;
 pub mod text;
 pub mod tree;
 pub mod url;
+pub mod xml;
 
 pub use quote::{quote, quote_char};

@@ -2,13 +2,14 @@
 
 use super::error::{invalid, no_such_zone};
 use super::paths;
-use super::xml::{Document, Element};
+use super::xml::{self, Document};
 use crate::aws::Settings;
 use crate::call::Call;
 use crate::problem::Problem;
 use bytes::Bytes;
 use catalog::cloud_map::Directory;
 use catalog::{Authorizer, View};
+use lang::xml::Element;
 use model::cloud_map::{HostedZone, Namespace, Service};
 use model::{Instance, Row};
 use std::sync::Arc;
@@ -81,7 +82,7 @@ impl Input {
     /// The body, whose root element must be the operation's name with `Request`.
     pub fn document(&self) -> Result<Element, Problem> {
         let malformed = |why: String| invalid(format!("Invalid XML; {why}"));
-        let root = Element::parse(&self.body).map_err(malformed)?;
+        let root = xml::parse(&self.body).map_err(malformed)?;
         let expected = format!("{}Request", self.call.endpoint.pattern);
         match root.name == expected {
             true => Ok(root),

@@ -2,10 +2,11 @@
 
 use super::error::invalid;
 use super::input::Input;
-use super::xml::{Document, Element};
+use super::xml::Document;
 use super::{Output, changes, health, paths};
 use crate::problem::Problem;
 use catalog::cloud_map::{Change, Tagged};
+use lang::xml::Element;
 use model::Text;
 use model::cloud_map::Tags;
 

@@ -16,7 +16,6 @@ mod limiter;
 mod others;
 mod sdk;
 mod signed;
-mod xml;
 
 pub use others::Message;
 pub use sdk::{SERVICES_PER_CALL, TASKS_PER_CALL};
@@ -27,6 +26,7 @@ use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
 use aws_sdk_ecs::config::{IdentityCache, StalledStreamProtectionConfig};
 use credentials::CredentialCache;
+use lang::xml;
 use limiter::Limiter;
 use model::Text;
 use seams::Complaint;
@@ -40,6 +40,8 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Longer than the 20 seconds for which SQS delays an empty response.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(30);
 const LARGEST_RESPONSE: usize = 32 << 20;
+/// EC2's responses have about 10 levels, and about 200 elements for each machine.
+const XML_LIMITS: xml::Limits = xml::Limits { depth: 32, elements: 2_000_000 };
 /// The most characters of an error's message that are shown.
 const SHOWN_MESSAGE: usize = 400;
 

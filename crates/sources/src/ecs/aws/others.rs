@@ -2,9 +2,9 @@
 
 use super::limiter::Bucket;
 use super::signed::{Api, Call, Protocol};
-use super::xml::Element;
-use super::{Aws, AwsError};
+use super::{Aws, AwsError, XML_LIMITS};
 use crate::ecs::documents::{Addresses, Target, last_segment};
+use lang::xml::Element;
 use model::Text;
 use model::cloud_map::{NamespaceKind, RecordType};
 use seams::NamedService;
@@ -206,7 +206,7 @@ fn object(call: &'static str, body: &[u8]) -> Result<Value, AwsError> {
 }
 
 /// The root of a response, which must have this child.
-fn xml<'x>(call: &'static str, body: &'x [u8], child: &str) -> Result<Element<'x>, AwsError> {
-    let root = Element::parse(body).filter(|root| !root.all(child).is_empty());
+fn xml(call: &'static str, body: &[u8], child: &str) -> Result<Element, AwsError> {
+    let root = Element::parse(body, XML_LIMITS).ok().filter(|root| !root.all(child).is_empty());
     root.ok_or_else(|| AwsError::incomplete(call, format!("the response is no XML with {child}")))
 }

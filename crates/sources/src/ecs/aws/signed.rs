@@ -4,10 +4,9 @@
 //! (`HTTPS_PROXY`) and keep their connections.
 
 use super::limiter::Bucket;
-use super::xml::Element;
 use super::{
     ATTEMPT_LIMIT, ATTEMPTS, Aws, AwsError, CONNECT_LIMIT, FIRST_BACKOFF, Failure,
-    LARGEST_RESPONSE, chain,
+    LARGEST_RESPONSE, XML_LIMITS, chain,
 };
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
@@ -22,6 +21,7 @@ use aws_smithy_types::body::SdkBody;
 use aws_types::service_config::ServiceConfigKey;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
+use lang::xml::Element;
 use serde_json::Value;
 use std::time::SystemTime;
 use url::form_urlencoded::Serializer;
@@ -124,7 +124,7 @@ impl Call {
                 (code.unwrap_or_default().to_owned(), message.unwrap_or_default().to_owned())
             }
             Protocol::Query(_) => {
-                let root = Element::parse(body).unwrap_or_default();
+                let root = Element::parse(body, XML_LIMITS).unwrap_or_default();
                 let errors = [root.all("Errors/Error"), root.all("Error")].concat();
                 let text = |name| errors.first().map_or("", |error| error.text(name)).to_owned();
                 (text("Code"), text("Message"))

@@ -70,7 +70,41 @@ fn an_error_has_its_line_and_a_hint() {
     fails("{{ break }}", "outside of `range`");
     fails("{{ eq 1 `1` }}", "incompatible types");
     fails("{{ divide 0 1 }}", "division by zero");
-    fails("{{ parseYAML `a: *b` }}", "anchors");
+    fails("{{ parseYAML `a: *b` }}", "unknown anchor");
+}
+
+#[test]
+fn yaml_is_read_as_go_reads_it() {
+    let template = |yaml: &str| format!("{{{{ parseYAML {} | toJSON }}}}", crate::quote(yaml));
+    let reads = |yaml, json| check(&template(yaml), json);
+    reads("# nothing", "null");
+    reads("a:\nb: ''\nc: off\nd: 0x1_0", r#"{"a":null,"b":"","c":false,"d":16}"#);
+    reads("\u{feff}a: 1\r\nb: |\r\n  x\r\n", r#"{"a":1,"b":"x\n"}"#);
+    reads("a: [1,\n  2]\nb: one\n  two", r#"{"a":[1,2],"b":"one two"}"#);
+    reads("---\na: 1\n---\nb: 2", r#"{"a":1}"#);
+    reads("a: 1\na: 2", r#"{"a":2}"#);
+    reads("[!!str 1, !!int '2', !own 3, !!binary aGk=]", r#"["1",2,"3","hi"]"#);
+    reads("- &a {k: 1, l: 1}\n- {<<: *a, l: 2}", r#"[{"k":1,"l":1},{"k":1,"l":2}]"#);
+    reads("<<: [{k: 1}, {k: 2}]", r#"{"k":1}"#);
+    fails(&template("a: 1\nb: !!int x"), "line 2 of the YAML: the value is no !!int");
+    fails(&template("<<: 1"), "needs a map");
+    fails(&template("[a]: 1"), "a key must be");
+    fails(&template("&a [*a]"), "levels");
+    let doubled = (0..40).map(|nth| format!("- &a{} [*a{nth}, *a{nth}]\n", nth + 1));
+    fails(&template(&format!("- &a0 x\n{}", doubled.collect::<String>())), "steps");
+}
+
+#[test]
+fn invalid_yaml_with_an_obvious_meaning_is_read() {
+    let template = |yaml: &str| format!("{{{{ parseYAML {} }}}}", crate::quote(yaml));
+    for value in ["@x", "%x", "`x`", "-", "- b", "?", ",", "]x", "}"] {
+        check(&template(&format!("é: é\r\nü: {value}\n")), &format!("map[é:é ü:{value}]"));
+    }
+    check(&template("@a: [-, @b]"), "map[@a:[- @b]]");
+    check(&template("- 'a'# c\n- [b]# c"), "[a [b]]");
+    check(&template(r#"a: "\u00e9\ud83d\ude00\ud83d\ude00""#), "map[a:é😀😀]");
+    fails(&template("a: 1\n- b"), "line 2 of the YAML");
+    fails(&template("a: [1"), "of the YAML");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Values as YAML, in the style of `gopkg.in/yaml.v2`. Unlike it, long strings are not folded.
 
 mod read;
+mod syntax;
 
 pub(super) use read::parse;
 

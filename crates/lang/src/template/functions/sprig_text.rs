@@ -3,9 +3,9 @@
 //! Source: sprig 3, "Sprig Function Documentation".
 
 use super::sprig::texts;
-use super::text::{self, document, join, json, matches, replace, replace_matches, split};
+use super::text::{self, from_json, join, json, matches, replace, replace_matches, split};
 use super::{ANY, Arguments, Function, Made};
-use crate::template::{Execution, Value, encode, print};
+use crate::template::{Execution, Value, print};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
@@ -83,7 +83,7 @@ pub static FUNCTIONS: &[Function] = &[
     Function::new("toJson", 1, 1, |run, given| json(run, &given.0[0], false, true)),
     Function::new("toPrettyJson", 1, 1, |run, given| json(run, &given.0[0], true, true)),
     Function::new("toRawJson", 1, 1, |run, given| json(run, &given.0[0], false, false)),
-    Function::new("fromJson", 1, 1, |run, given| document(run, given, encode::parse_json)),
+    Function::new("fromJson", 1, 1, from_json),
     Function::new("regexMatch", 2, 2, |run, given| Ok((!found(run, given, 1)?.is_empty()).into())),
     Function::new("regexFind", 2, 2, |run, given| {
         Ok(found(run, given, 1)?.pop().unwrap_or("".into()))

@@ -33,7 +33,7 @@ pub static FUNCTIONS: &[Function] = &[
     }),
     Function::new("parseInt", 1, 1, |_, given| parsed(given, crate::number::parse_int)),
     Function::new("parseUint", 1, 1, |_, given| parsed(given, crate::number::parse_uint)),
-    Function::new("parseJSON", 1, 1, |run, given| document(run, given, encode::parse_json)),
+    Function::new("parseJSON", 1, 1, from_json),
     Function::new("parseYAML", 1, 1, |run, given| document(run, given, yaml::parse)),
     Function::new("regexMatch", 2, 2, |run, given| {
         Ok((!matches(run, given.text(0)?, given.text(1)?, 1)?.is_empty()).into())
@@ -90,13 +90,21 @@ fn parsed<T: Default + Into<Value>, E: ToString>(
 }
 
 /// An empty string is an empty map.
-pub fn document(run: &mut Execution<'_>, given: Arguments<'_>, parse: fn(&str) -> Made) -> Made {
+fn document(
+    run: &mut Execution<'_>,
+    given: Arguments<'_>,
+    parse: fn(&mut Execution<'_>, &str) -> Made,
+) -> Made {
     let text = given.text(0)?;
     let elements = text.bytes().filter(|byte| b",:[{-\n".contains(byte)).count();
     run.spend(elements)?;
     run.reserve_elements(elements)?;
     run.reserve(text.len())?;
-    if text.is_empty() { Ok(empty_map()) } else { parse(text) }
+    if text.is_empty() { Ok(empty_map()) } else { parse(run, text) }
+}
+
+pub fn from_json(run: &mut Execution<'_>, given: Arguments<'_>) -> Made {
+    document(run, given, |_, text| encode::parse_json(text))
 }
 
 pub fn empty_map() -> Value {

@@ -1,16 +1,10 @@
 //! A certificate, with the fields that are needed to sign with it and to list it (RFC 5280, 4.1).
 
-use crate::Error;
-use crate::der::{self, Element};
+use crate::{Error, pem};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::time::Duration;
-
-const SUBJECT_KEY_IDENTIFIER: &[u8] = &[0x55, 0x1d, 0x0e];
-const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
-const VERSION_TAG: u8 = 0xa0;
-const EXTENSIONS_TAG: u8 = 0xa3;
-const DER_TRUE: &[u8] = &[0x01, 0x01, 0xff];
+use x509_parser::extensions::ParsedExtension;
 
 /// A certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,38 +31,26 @@ impl Certificate {
     }
 
     pub(crate) fn from_der(bytes: &[u8]) -> Option<Certificate> {
-        let fields = Element::first(bytes)?.children()?.first()?.children()?;
-        let has_version = fields.first()?.tag == VERSION_TAG;
-        let [serial, _, _, validity, subject, public_key, rest @ ..] =
-            &fields[usize::from(has_version)..]
-        else {
-            return None;
-        };
-        let [not_before, not_after] = validity.children()?[..] else { return None };
-        let extensions = match rest.iter().find(|field| field.tag == EXTENSIONS_TAG) {
-            Some(field) => Element::first(field.content)?.children()?,
-            None => Vec::new(),
-        };
-        let extension = |id: &[u8]| {
-            let mut all = extensions.iter().filter_map(|extension| extension.children());
-            let parts = all.find(|parts| parts.first().is_some_and(|oid| oid.content == id))?;
-            Some(Element::first(parts.last()?.content)?.content)
-        };
+        let (_, read) = x509_parser::parse_x509_certificate(bytes).ok()?;
+        let key_id = read.iter_extensions().find_map(|it| match it.parsed_extension() {
+            ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0),
+            _ => None,
+        });
         Some(Certificate {
             der: bytes.to_vec(),
-            subject: subject.whole.to_vec(),
-            public_key: public_key.whole.to_vec(),
-            is_authority: extension(BASIC_CONSTRAINTS).is_some_and(|it| it.starts_with(DER_TRUE)),
-            serial: serial.content.iter().copied().skip_while(|&byte| byte == 0).collect(),
-            key_id: extension(SUBJECT_KEY_IDENTIFIER).unwrap_or_default().to_vec(),
-            not_before: seconds(not_before.content)?,
-            not_after: seconds(not_after.content)?,
+            subject: read.subject().as_raw().to_vec(),
+            public_key: read.public_key().raw.to_vec(),
+            is_authority: read.is_ca(),
+            serial: read.raw_serial().iter().copied().skip_while(|&byte| byte == 0).collect(),
+            key_id: key_id.unwrap_or_default().to_vec(),
+            not_before: read.validity().not_before.timestamp(),
+            not_after: read.validity().not_after.timestamp(),
         })
     }
 
     /// The certificate as PEM.
     pub fn pem(&self) -> String {
-        der::pem("CERTIFICATE", &self.der)
+        pem("CERTIFICATE", &self.der)
     }
 
     /// The SHA-1 of the certificate, by which Consul identifies roots.
@@ -108,21 +90,4 @@ impl Certificate {
         let path = own.verify_for_usage(algorithms, &anchors, &between, now, usage, None, None);
         path.map(drop).map_err(rejected)
     }
-}
-
-/// Reads `YYMMDDHHMMSSZ` or `YYYYMMDDHHMMSSZ` (RFC 5280, 4.1.2.5).
-fn seconds(text: &[u8]) -> Option<i64> {
-    let digits = text.strip_suffix(b"Z").filter(|it| it.iter().all(u8::is_ascii_digit))?;
-    let pairs = digits.chunks_exact(2).map(|pair| (pair[0] - b'0') * 10 + (pair[1] - b'0'));
-    let pairs: Vec<u8> = pairs.collect();
-    let (year, [month, day, hour, minute, second]) = pairs.split_last_chunk()?;
-    let year = match *year {
-        [year @ ..50] => 2000 + i32::from(year),
-        [year] => 1900 + i32::from(year),
-        [century, year] => i32::from(century) * 100 + i32::from(year),
-        _ => return None,
-    };
-    let first = rcgen::date_time_ymd(year, 1, 1).replace_month((*month).try_into().ok()?).ok()?;
-    let midnight = first.replace_day(*day).ok()?.unix_timestamp();
-    Some(midnight + i64::from(*hour) * 3600 + i64::from(*minute) * 60 + i64::from(*second))
 }

@@ -3,7 +3,6 @@
 //! rcgen writes the certificate. It cannot represent every name of an issuer (two `OU`, for example), and clients
 //! compare that name byte for byte, so the issuer's own bytes replace it before the certificate is signed.
 
-use crate::der::{self, Element};
 use crate::{Certificate, Error, Key, PublicKey};
 use rcgen::string::Ia5String;
 use rcgen::{
@@ -128,22 +127,33 @@ impl Issuer {
         }
         let issuer = rcgen::Issuer::new(own, &self.key.0);
         let draft = parameters.signed_by(subject, &issuer).map_err(signing)?;
-        let parts = Element::first(draft.der()).and_then(Element::children);
-        let Some([body, algorithm, _]) = parts.as_deref() else {
+        let [body, algorithm, _] = &split_sequence(draft.der())?[..] else {
             return Err(Error::NotACertificate);
         };
-        let fields = body.children().ok_or(Error::NotACertificate)?;
-        let mut fields: Vec<&[u8]> = fields.iter().map(|field| field.whole).collect();
-        fields[ISSUER_FIELD] = &self.certificate.subject;
+        let mut fields = split_sequence(body)?;
+        fields[ISSUER_FIELD].clone_from(&self.certificate.subject);
         if let Some(other) = named_as {
-            fields[ISSUER_FIELD + 2] = &other.subject;
+            fields[ISSUER_FIELD + 2].clone_from(&other.subject);
         }
-        let body = der::encode(der::SEQUENCE, &fields);
+        let body = sequence(&fields);
         let signature = self.key.0.sign(&body).map_err(signing)?;
-        let signature = der::encode(der::BIT_STRING, &[&[0], &signature]);
-        let whole = der::encode(der::SEQUENCE, &[&body, algorithm.whole, &signature]);
+        let signature =
+            yasna::construct_der(|out| out.write_bitvec_bytes(&signature, 8 * signature.len()));
+        let whole = sequence(&[body, algorithm.clone(), signature]);
         Certificate::from_der(&whole).ok_or(Error::NotACertificate)
     }
+}
+
+/// The elements of a sequence, each in DER.
+fn split_sequence(der: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
+    let elements = yasna::parse_der(der, |all| all.collect_sequence_of(|one| one.read_der()));
+    elements.map_err(|_| Error::NotACertificate)
+}
+
+fn sequence(elements: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|out| {
+        out.write_sequence(|out| elements.iter().for_each(|one| out.next().write_der(one)));
+    })
 }
 
 fn signing(error: rcgen::Error) -> Error {

@@ -1,12 +1,13 @@
 //! Private and public keys. `Debug` never prints a private key.
 
-use crate::Error;
-use crate::der::{self, Element};
+use crate::{Error, pem};
 use aws_lc_rs::encoding::{AsDer, EcPrivateKeyRfc5915Der};
 use aws_lc_rs::signature::{self, EcdsaKeyPair};
 use rcgen::{KeyPair, PublicKeyData, RsaKeySize, SignatureAlgorithm};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
+use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
+use x509_parser::public_key::RSAPublicKey;
 
 /// The kinds of keys that can be generated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,10 +62,10 @@ impl Key {
             .ok()
             .and_then(|pair| AsDer::<EcPrivateKeyRfc5915Der>::as_der(&pair.private_key()).ok());
         match (sec1, PrivateKeyDer::try_from(stored)) {
-            (Some(sec1), _) => der::pem("EC PRIVATE KEY", sec1.as_ref()),
-            (None, Ok(PrivateKeyDer::Sec1(_))) => der::pem("EC PRIVATE KEY", stored),
-            (None, Ok(PrivateKeyDer::Pkcs1(_))) => der::pem("RSA PRIVATE KEY", stored),
-            (None, _) => der::pem("PRIVATE KEY", stored),
+            (Some(sec1), _) => pem("EC PRIVATE KEY", sec1.as_ref()),
+            (None, Ok(PrivateKeyDer::Sec1(_))) => pem("EC PRIVATE KEY", stored),
+            (None, Ok(PrivateKeyDer::Pkcs1(_))) => pem("RSA PRIVATE KEY", stored),
+            (None, _) => pem("PRIVATE KEY", stored),
         }
     }
 
@@ -84,8 +85,8 @@ pub struct PublicKey {
 impl PublicKey {
     /// Reads a `SubjectPublicKeyInfo` (RFC 5280, 4.1).
     pub fn from_der(info: &[u8]) -> Result<PublicKey, Error> {
-        let parts = Element::first(info).and_then(Element::children).ok_or(Error::NotAKey)?;
-        let bits = parts.get(1).and_then(|bits| bits.content.get(1..)).ok_or(Error::NotAKey)?;
+        let (_, read) = SubjectPublicKeyInfo::from_der(info).map_err(|_| Error::NotAKey)?;
+        let bits = read.subject_public_key.data;
         let algorithms = [
             &rcgen::PKCS_ECDSA_P256_SHA256,
             &rcgen::PKCS_ECDSA_P384_SHA384,
@@ -105,8 +106,7 @@ impl PublicKey {
 
     /// Whether it is an RSA key, and the bits of its modulus or curve.
     pub fn size(&self) -> (bool, u32) {
-        let modulus =
-            || Element::first(Element::first(&self.bits)?.content).map(|it| it.content.len());
+        let modulus = || RSAPublicKey::from_der(&self.bits).map(|(_, key)| key.modulus.len());
         match self.algorithm {
             it if it == &rcgen::PKCS_ECDSA_P384_SHA384 => (false, 384),
             it if it == &rcgen::PKCS_ECDSA_P521_SHA512 => (false, 521),

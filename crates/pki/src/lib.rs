@@ -6,9 +6,11 @@
 //! Decision 0029.
 
 mod certificate;
-mod der;
 mod issue;
 mod key;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 
 pub use certificate::Certificate;
 pub use issue::{Issuer, Purpose, Terms, random_serial};
@@ -46,6 +48,12 @@ pub enum Error {
 /// Bytes in hexadecimal with colons between them, as Consul prints serial numbers and the ids of keys.
 pub fn colon_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
+}
+
+/// A PEM block that ends with a newline.
+fn pem(label: &str, der: &[u8]) -> String {
+    let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
+    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
 
 #[cfg(test)]

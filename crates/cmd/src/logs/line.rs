@@ -99,7 +99,7 @@ impl<'l> Line<'l> {
     /// A line with the present time. Its module is the crate that logs it.
     pub fn now(level: Level, target: &'l str, mut fields: Fields) -> Line<'l> {
         let module = match target.split("::").next().unwrap_or_default() {
-            "rutter" => "process",
+            env!("CARGO_CRATE_NAME") => "process",
             krate => krate,
         };
         let message = Cow::Owned(std::mem::take(&mut fields.message));

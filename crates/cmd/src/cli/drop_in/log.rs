@@ -44,7 +44,8 @@ pub fn level(name: &str) -> Result<LevelFilter, String> {
 impl Log {
     /// Starts logging; called once in a process.
     pub fn start(self, level: LevelFilter) {
-        let ours = Targets::new().with_target("rutter", level).with_target("sinks", level);
+        let ours =
+            Targets::new().with_target(env!("CARGO_CRATE_NAME"), level).with_target("sinks", level);
         tracing_subscriber::registry().with(self.with_filter(ours)).init();
     }
 

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/agent/src/probe/tls").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/src/probe/tls").join(name)
 }
 
 /// Starts a server that responds to each request with `true`; `requires_certificate` makes it require a client certificate.

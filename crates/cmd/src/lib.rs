@@ -1,4 +1,4 @@
-//! The binary `rutter`; under the name `consul` it behaves the same.
+//! The command line and the configuration of `rutter`, and the start of all its parts.
 //!
 //! | to find | look in |
 //! |---|---|
@@ -34,12 +34,4 @@ mod tls;
 mod watches;
 mod wiring;
 
-use std::process::ExitCode;
-
-#[global_allocator]
-static ALLOCATOR: net::Allocator = net::Allocator;
-
-fn main() -> ExitCode {
-    let words: Vec<std::ffi::OsString> = std::env::args_os().collect();
-    cli::run(words)
-}
+pub use cli::run;

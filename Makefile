@@ -1,27 +1,27 @@
-# On a fresh Debian machine with a Rust toolchain, `make dev` and `make test` install what they need.
+# `make dev` and `make test` need cargo and a C compiler, and install nothing.
 # The other targets are those of `cargo xtask`.
-
-# The programs that the tests call, each with its Debian package.
-TOOLS = dig=bind9-dnsutils curl=curl python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go cc=gcc c++=g++ ip=iproute2 nft=nftables
-# Programs that find services through rutter. `uwsgi_python3` is the command that uWSGI's Python plugin installs.
-TOOLS += haproxy=haproxy dnsmasq=dnsmasq-base named=bind9 unbound=unbound uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3
-TOOLS += nginx=nginx redis-server=redis-server wrk=wrk setcap=libcap2-bin sysctl=procps
-TOOLS += javac=default-jdk-headless mvn=maven pg_ctlcluster=postgresql prometheus=prometheus dh=debhelper openssl=openssl
-# The browser for the web page.
-TOOLS += chromium=chromium
-# For container images. Docker itself is only unpacked, into target/clients.
-TOOLS += strip=binutils /usr/bin/python3=python3
 
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev test check fix fuzz fuzzer budgets bench soak dist package image ci cargo packages tools
+.PHONY: dev program test test-full check fix fuzz fuzzer budgets bench soak dist package image ci cargo tools
 
-dev: cargo
-	@exec cargo run --bin rutter -- dev
+TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 
-test: cargo packages
-	@cargo xtask test
+dev: program
+	@exec "$(TARGET)/debug/rutter" dev
+
+# Only builds what `make dev` runs and `make test` tests.
+program: cargo
+	@cargo build-as-tested --no-default-features
+
+# `make test CRATE=dns` runs the tests of one crate.
+test: cargo
+	@cargo xtask test $(CRATE)
+
+# The tests that `make test` leaves out. Lists what it will install, and prompts unless `CI` is set.
+test-full: cargo
+	@cargo xtask test --full $(CRATE)
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
 check fix bench soak dist: cargo
@@ -50,24 +50,24 @@ package: cargo
 # `make image IMAGE=NAME` names the container image; `BINARY=FILE` takes a program that is built already.
 image: $(if $(BINARY),,cargo)
 	@$(if $(BINARY),,cargo xtask dist)
-	@packaging/image/root "$(or $(BINARY),$(or $(CARGO_TARGET_DIR),target)/dist/rutter)"
+	@packaging/image/root "$(or $(BINARY),$(TARGET)/dist/rutter)"
 	docker build --tag "$(or $(IMAGE),rutter)" .
 
 ci:
 	@.ci/run
 
-# Without cargo nothing can be built: print how to install it, and stop.
+# Without cargo and a C compiler nothing can be built: print how to install them, and stop.
 cargo:
 	@command -v cargo >/dev/null 2>&1 || { \
 	  echo "cargo is missing; this installs it:"; \
 	  echo "  curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y"; \
 	  exit 1; }
-	@command -v cc >/dev/null 2>&1 || .ci/need cc=gcc
+	@command -v cc >/dev/null 2>&1 || { \
+	  echo "a C compiler is missing; on Debian this installs it:"; \
+	  echo "  sudo apt-get install build-essential"; \
+	  exit 1; }
 
 # What `.ci/run` needs before it runs steps side by side: two installations cannot run at the same time.
-tools: cargo packages
-	@.ci/need valgrind=valgrind
-	@cargo build --quiet --package xtask
-
-packages:
-	@.ci/need $(TOOLS)
+tools: cargo
+	@cargo xtask install
+	@.ci/need valgrind=valgrind shellcheck=shellcheck

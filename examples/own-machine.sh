@@ -7,7 +7,7 @@
 if [ "${1-}" != inside ]; then
     root=$(cd ../.. && pwd)
     if [ -z "${RUTTER_BIN-}" ] || [ -z "${FAKES_BIN-}" ]; then
-        (cd "$root" && cargo build --quiet --package rutter --package fakes --bins --features "${FEATURES-}")
+        (cd "$root" && cargo build-as-tested --quiet --no-default-features --bin=fakes --features "${FEATURES-}")
     fi
     built=${CARGO_TARGET_DIR:-$root/target}/debug
     export RUTTER_BIN="${RUTTER_BIN:-$built/rutter}" FAKES_BIN="${FAKES_BIN:-$built/fakes}"

@@ -13,7 +13,14 @@ const RUNS: [(u32, u32); 3] = [(128, 600), (1000, 60), (3000, 10)];
 pub fn run() -> Result<()> {
     for (members, seconds) in RUNS {
         let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["test", "-q", "-p", "gossip", "--lib", "sim::thousands", "--", "--nocapture"]);
+        cargo.args([
+            "test",
+            "--quiet",
+            "--config=../.config/full-tier.toml",
+            "--package=gossip",
+            "--lib",
+        ]);
+        cargo.args(["--", "sim::thousands", "--include-ignored", "--nocapture"]);
         cargo.env("RUTTER_GOSSIP_MEMBERS", members.to_string());
         cargo.env("RUTTER_GOSSIP_SECONDS", seconds.to_string());
         let status = cargo.current_dir(env!("CARGO_MANIFEST_DIR")).status().context("cargo")?;

@@ -128,6 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn only_indexes_are_replaced() {
         let body = br#"[{"a":12,"CreateIndex":34,"ModifyIndex":5}]"#;
         let shown = without_indexes(body).expect("text");

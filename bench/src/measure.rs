@@ -175,12 +175,14 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn a_spread_is_median_low_and_high() {
         assert_eq!(Spread::of([3.0, 1.0, 2.0]).show(1), "2.0 (1.0 to 3.0)");
         assert_eq!(Spread::of([4.0, 1.0]).show(1), "2.5 (1.0 to 4.0)");
     }
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn our_own_process_has_memory_and_time() {
         let pid = std::process::id();
         assert!(resident_bytes(pid).expect("read") > 0.0);

@@ -83,6 +83,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn counters_are_added_up_by_their_labels() {
         let scrape = scrape(
             "# HELP q_total x\nq_total{path=\"hot\",over=\"udp\"} 5\nq_total{path=\"slow\",over=\"udp\"} 2\n\
@@ -94,6 +95,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn a_histogram_is_compared_with_an_earlier_scrape() {
         let at = |small: u64, large: u64, all: u64| {
             scrape(&format!(

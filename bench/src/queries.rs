@@ -148,6 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn the_mix_is_seventy_twenty_ten() {
         let questions = Queries::mixed(10_000, 100, service_name);
         let kind = |packet: &[u8]| packet[packet.len() - 14];
@@ -163,6 +164,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: the benchmarks"]
     fn a_server_that_rejects_everything_is_not_plausible() {
         let mut tally = Tally::default();
         (0..9).for_each(|_| tally.count(&[0, 0, 0, 0, 0, 1, 0, 3, 0, 0, 0, 0], &(3..=3)));

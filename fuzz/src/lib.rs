@@ -1,7 +1,7 @@
 //! Fuzz targets for everything that parses bytes from outside.
 //!
 //! A target is a function of bytes that panics if a rule is violated. The fuzzer (`main.rs`, with instrumentation and
-//! libFuzzer, by `cargo xtask fuzz`) searches for such bytes. `cargo test -p fuzz` runs the same functions with the
+//! libFuzzer, by `cargo xtask fuzz`) searches for such bytes. `make test-full` runs the same functions with the
 //! committed inputs in `fuzz/corpus/TARGET`, without the fuzzer.
 //!
 //! | target | bytes | rules |

@@ -54,7 +54,7 @@ pub fn budgets(update: bool) -> Result<()> {
 }
 
 fn build() -> Result<PathBuf> {
-    shell::run(&mut cargo(&["build", "--release", "--package", "budgets"]))?;
+    shell::run(cargo(crate::fuzz::RELEASE_BUILD).arg("--bin=budgets"))?;
     Ok(shell::target_directory()?.join("release/budgets"))
 }
 

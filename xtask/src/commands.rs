@@ -6,24 +6,26 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::shell::{cargo, run, target_directory};
-use crate::{linters, suite, tidy};
+use crate::{dependencies, linters, suite, tidy};
 
 /// The programs that the benchmarks call, each with its Debian package.
 const PEERS: &[&str] =
     &["knotd=knot", "etcd=etcd-server", "nginx=nginx-light", "haproxy=haproxy", "wrk=wrk"];
 
-const CLIPPY: [&str; 4] = ["clippy", "--workspace", "--features=ecs", "--all-targets"];
+const CLIPPY: [&str; 3] = ["clippy", "--workspace", "--all-targets"];
 
 /// Runs all checks, the fastest first.
 pub fn check() -> Result<()> {
     run(&mut cargo(&["fmt", "--all", "--", "--check"]))?;
     tidy::check_all()?;
+    dependencies::one_build()?;
+    dependencies::deny()?;
     linters::check(false)?;
     run(cargo(&CLIPPY).args(["--", "-D", "warnings"]))?;
     // With `--examples` the dependencies have the features of the tests, as for clippy, and are not checked again. The
     // program `fakes` has the name of its library, so their pages would collide.
     [&["--lib"][..], &["--bins", "--exclude=fakes"]].into_iter().try_for_each(|targets| {
-        let mut doc = cargo(&["doc", "--workspace", "--features=ecs", "--examples", "--no-deps"]);
+        let mut doc = cargo(&["doc", "--workspace", "--examples", "--no-deps"]);
         doc.arg("--document-private-items").args(targets);
         run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
     })
@@ -37,18 +39,10 @@ pub fn fix() -> Result<()> {
     tidy::check_all()
 }
 
-/// Runs the tests that compare with committed files, or rewrites these files.
-pub fn golden(update: bool, krate: Option<&str>) -> Result<()> {
-    let mut test = suite::cargo_test(krate);
-    if update {
-        test.env("UPDATE_GOLDEN", "1");
-    }
-    run(&mut test)
-}
-
 /// Runs the simulation of a server with its log disk and crashes, once for each seed.
 pub fn sim(seeds: u32) -> Result<()> {
-    let mut test = cargo(&["test", "--package", "consensus", "--", "sim", "--nocapture"]);
+    let mut test = cargo(&["test", suite::OPTIMISED, "--package", "consensus", "--lib"]);
+    test.args(["--", "sim", "--include-ignored", "--nocapture"]);
     run(test.env("RUTTER_SIM_SEEDS", seeds.to_string()))
 }
 
@@ -57,8 +51,7 @@ pub fn bench(names: &[String], program: Option<PathBuf>) -> Result<()> {
     run(Command::new(".ci/need").args(PEERS))?;
     let mut build = cargo(&["build", "--release", "--package", "bench"]);
     if program.is_none() {
-        let has_ecs = names.is_empty() || names.iter().any(|name| name == "ecs");
-        build.args(["--package", "rutter"]).args(has_ecs.then_some("--features=rutter/ecs"));
+        build.args(["--package", "rutter"]);
     }
     run(&mut build)?;
     let built = target_directory()?.join("release");
@@ -68,7 +61,13 @@ pub fn bench(names: &[String], program: Option<PathBuf>) -> Result<()> {
 
 /// Runs one server on this machine, with a sample service, until Ctrl-C.
 pub fn dev(arguments: &[String]) -> Result<()> {
-    run(cargo(&["run", "--bin", "rutter", "--", "dev"]).args(arguments))
+    run(Command::new(build_for_development()?).arg("dev").args(arguments))
+}
+
+/// Builds the program as `make dev` does, and returns its path.
+pub fn build_for_development() -> Result<PathBuf> {
+    run(&mut cargo(&["build-as-tested", "--no-default-features"]))?;
+    Ok(target_directory()?.join("debug/rutter"))
 }
 
 /// Continuous integration is a script, so that it also runs where cargo is not installed yet.

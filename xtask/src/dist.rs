@@ -40,8 +40,7 @@ pub fn build() -> Result<PathBuf> {
 /// Builds the program in this directory with one flag for all crates, and others for the last step.
 fn compile(directory: &Path, flag: &str, linking: &[&str]) -> Result<PathBuf> {
     let host = print("host-tuple")?;
-    let mut build =
-        cargo(&["rustc", "--locked", "--profile=dist", "--features=ecs", "--bin=rutter"]);
+    let mut build = cargo(&["rustc", "--locked", "--profile=dist", "--bin=rutter"]);
     // With a target, the flag does not apply to build scripts and macros.
     build.args(["--target", &host]).arg("--target-dir").arg(directory).arg("--").args(linking);
     // Unlike `RUSTFLAGS`, this is not split at the spaces of a path.
@@ -55,7 +54,7 @@ fn profile_merger() -> Result<PathBuf> {
     if !merger.is_file() {
         let added = run(Command::new("rustup").args(["component", "add", "llvm-tools"]));
         added.context(
-            "this build needs rustup's component llvm-tools; `cargo build --profile=dist --features=ecs` builds a \
+            "this build needs rustup's component llvm-tools; `cargo build --profile=dist` builds a \
              slower program without it",
         )?;
     }

@@ -18,6 +18,10 @@ pub const SECONDS: u64 = 20;
 /// The limits for one input: seconds, and MB for the whole process. The targets themselves have far lower limits.
 const LIMITS: &[&str] = &["-timeout=30", "-rss_limit_mb=1024"];
 
+/// Selects the fuzzer and the budgets together, so that their libraries have the same features and are built once.
+pub const RELEASE_BUILD: &[&str] =
+    &["build", "--release", "--package=fuzz", "--package=budgets", "--features=fuzzer"];
+
 /// How the targets are run.
 #[derive(clap::Args)]
 pub struct Length {
@@ -92,7 +96,8 @@ impl Fuzzer {
         // Cargo distinguishes the two builds by the name of the script.
         let script = if is_optimised { "fuzz/instrument" } else { "fuzz/instrument-unoptimised" };
         let instrument = std::env::current_dir()?.join(script);
-        let mut build = cargo(&["build", "--release", "--package", "fuzz", "--features", "fuzzer"]);
+        let mut build = cargo(RELEASE_BUILD);
+        build.arg("--bin=fuzz");
         shell::run(build.env("RUSTC_WORKSPACE_WRAPPER", instrument))?;
         let target = shell::target_directory()?;
         let (program, home) = (target.join("release/fuzz"), target.join("fuzz"));

@@ -55,7 +55,7 @@ pub fn check(fix: bool) -> Result<()> {
     if can_check(&NODE)? {
         check_java_script(&files(Language::JavaScript), &root.join(NODE.name), fix)?;
     }
-    let shellcheck = shell::missing_tools(&["shellcheck"]).is_empty();
+    let shellcheck = shell::find("shellcheck").is_some();
     ensure!(shellcheck || !required, "shellcheck is not installed");
     warn_unless(shellcheck, "shell");
     if shellcheck {

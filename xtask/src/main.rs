@@ -1,15 +1,13 @@
-//! The project's own commands: check, fix, tidy, lint, test, golden, sim, fuzz, budgets, soak, bench, dist, package,
-//! dev, ci.
+//! The project's own commands, which `cargo xtask --help` lists.
 //!
 //! Most commands only run cargo with the right arguments. [`tidy`] has the project's own rules, which no compiler
 //! checks.
 
 mod budgets;
-mod clients;
 mod commands;
+mod dependencies;
 mod dist;
-mod executables;
-mod failures;
+mod full_tier;
 mod fuzz;
 mod linters;
 mod metadata;
@@ -19,6 +17,7 @@ mod shell;
 mod soak;
 mod suite;
 mod tidy;
+mod tools;
 
 use std::process::ExitCode;
 
@@ -34,7 +33,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run all checks: format, tidy, linters, clippy and rustdoc; warnings are errors; writes nothing
+    /// Run all checks: format, tidy, libraries, linters, clippy and rustdoc; warnings are errors; writes nothing
     Check,
     /// Run the same checks and fix what can be fixed
     Fix,
@@ -42,18 +41,17 @@ enum Command {
     Tidy,
     /// Check the Python, JavaScript and shell files only
     Lint,
-    /// Run all tests or those of one crate; the last line is `N passed, N failed, N skipped`
-    Test {
-        /// The crate whose tests to run
-        krate: Option<String>,
-    },
+    /// Run one tier of the tests; the last line is `N passed, N failed, N skipped`
+    Test(suite::Suite),
+    /// Only install what the full tier of the tests needs; prompts unless `CI` is set
+    Install,
     /// Compare test results with committed files
     Golden {
         /// Rewrite the files instead of comparing
         #[arg(long)]
         update: bool,
-        /// The crate whose files to compare
-        krate: Option<String>,
+        #[command(flatten)]
+        suite: suite::Suite,
     },
     /// Run the consensus simulation: a server and its disk in one thread, once for each seed
     Sim {
@@ -86,7 +84,7 @@ enum Command {
         #[arg(long)]
         update: bool,
     },
-    /// Run the tests of endurance: kills on disks that lose what was not synced, and long simulations
+    /// Run the tests of endurance: kills on disks that lose what was not synced, long simulations, and an upgrade
     Soak(soak::Soak),
     /// Run benchmarks next to a peer, which is installed
     Bench {
@@ -131,8 +129,11 @@ fn run(command: Command) -> Result<()> {
         Command::Fix => commands::fix(),
         Command::Tidy => tidy::check_all(),
         Command::Lint => linters::check(false),
-        Command::Test { krate } => suite::test(krate.as_deref()),
-        Command::Golden { update, krate } => commands::golden(update, krate.as_deref()),
+        Command::Test(suite) => suite.run(&[]),
+        Command::Install => full_tier::install(),
+        Command::Golden { update, suite } => {
+            suite.run(update.then_some(("UPDATE_GOLDEN", "1")).as_slice())
+        }
         Command::Sim { seeds } => commands::sim(seeds),
         Command::Fuzz { target, length, input, collect, build, unoptimised } => {
             let fuzzer = fuzz::Fuzzer::build(!unoptimised)?;

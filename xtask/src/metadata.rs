@@ -43,6 +43,8 @@ pub struct Target {
     /// `lib`, `bin`, `test` and others.
     pub kind: Vec<String>,
     pub src_path: PathBuf,
+    /// Whether `cargo test` builds it.
+    pub test: bool,
 }
 
 impl Metadata {

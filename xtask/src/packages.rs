@@ -54,6 +54,11 @@ pub fn install(set: &Set, pinned_in: &Path, root: &Path, required: bool) -> Resu
     Ok(false)
 }
 
+/// Whether a set is in `root`, in the pinned versions.
+pub fn is_installed(set: &Set, pinned_in: &Path, root: &Path) -> bool {
+    installed(&pinned_in.join(set.name), &root.join(set.name), set.pins)
+}
+
 /// The file that marks a complete installation; it contains the pinned versions.
 const READY: &str = "ready";
 

@@ -7,34 +7,6 @@ use anyhow::{Context, Result, bail};
 
 use crate::metadata::Metadata;
 
-/// The programs that the tests call; the Makefile has the Debian package of each.
-pub const TOOLS: &[&str] = &[
-    "dig",
-    "curl",
-    "python3",
-    "pip3",
-    "node",
-    "npm",
-    "javac",
-    "mvn",
-    "go",
-    "cc",
-    "c++",
-    "ip",
-    "haproxy",
-    "dnsmasq",
-    "named",
-    "unbound",
-    "uwsgi",
-    "uwsgi_python3",
-    "nginx",
-    "redis-server",
-    "wrk",
-    "pg_ctlcluster",
-    "prometheus",
-    "dh",
-];
-
 /// Changes to the workspace's root directory.
 pub fn enter_the_workspace() -> Result<()> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -81,13 +53,20 @@ pub fn target_directory() -> Result<PathBuf> {
     Ok(Metadata::load()?.target_directory)
 }
 
-/// The tools that are in no directory of `PATH` nor in `/usr/sbin`.
-pub fn missing_tools<'a>(tools: &[&'a str]) -> Vec<&'a str> {
+/// Finds a program in `PATH` or in `/usr/sbin`.
+pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut directories: Vec<PathBuf> = std::env::split_paths(&path).collect();
-    directories.push("/usr/sbin".into());
-    let held = |tool: &str| directories.iter().any(|directory| directory.join(tool).is_file());
-    tools.iter().copied().filter(|tool| !held(tool)).collect()
+    let directories = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
+    directories.map(|directory| directory.join(program)).find(|file| file.is_file())
+}
+
+/// Whether this is continuous integration, which sets `CI`.
+pub fn is_ci() -> bool {
+    is_set(std::env::var("CI").ok().as_deref())
+}
+
+fn is_set(variable: Option<&str>) -> bool {
+    variable.is_some_and(|value| !matches!(value, "" | "0" | "false"))
 }
 
 /// Whether no test may be skipped (`REQUIRE_ALL=1`).
@@ -106,7 +85,7 @@ fn is_required(require_all: Option<&str>, ci: Option<&str>) -> bool {
     match require_all {
         Some("1") => true,
         Some("0") => false,
-        _ => ci.is_some_and(|value| !matches!(value, "" | "0" | "false")),
+        _ => is_set(ci),
     }
 }
 

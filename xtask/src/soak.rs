@@ -95,5 +95,15 @@ impl Soak {
 
 /// The command that runs a crate's tests with this name.
 fn test(krate: &str, name: &str) -> Command {
-    cargo(&["test", "--quiet", "--profile=soak", "--package", krate, "--", name, "--nocapture"])
+    cargo(&[
+        "test",
+        "--quiet",
+        "--profile=soak",
+        "--package",
+        krate,
+        "--",
+        name,
+        "--include-ignored",
+        "--nocapture",
+    ])
 }

@@ -50,7 +50,7 @@ pub const PLUG: Plug = Plug {
 };
 
 const NOT_BUILT: &str = "this program was built without the client of ECS; \
-    install the Debian package, or build it with `cargo build --release --features ecs`";
+    `cargo install --locked --path .` builds it in, and so does `cargo build --features ecs`";
 
 fn check(settings: &Settings) -> Vec<String> {
     let (_, mut wrong) = Config::read(settings);

@@ -15,6 +15,7 @@ fn names(directory: &Path) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "full tier: the fuzz targets"]
 fn no_committed_input_is_a_finding() {
     for (name, target) in fuzz::TARGETS {
         let directory = corpus().join(name);
@@ -28,12 +29,14 @@ fn no_committed_input_is_a_finding() {
 }
 
 #[test]
+#[ignore = "full tier: the fuzz targets"]
 fn every_directory_of_inputs_belongs_to_a_target() {
     let targets = fuzz::TARGETS.iter().map(|(name, _)| (*name).to_owned()).collect();
     assert_eq!(names(&corpus()), targets);
 }
 
 #[test]
+#[ignore = "full tier: the fuzz targets"]
 fn a_target_that_uses_too_much_memory_is_a_finding() {
     fn greedy(bytes: &[u8]) {
         drop(std::hint::black_box(Vec::<u8>::with_capacity(bytes.len() + (32 << 20))));

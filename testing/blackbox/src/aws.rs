@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::binary::workspace;
 use crate::http::{Http, Response};
 use crate::server::{Launch, Server};
-use crate::tools::{clients, installed, present, printed, run};
+use crate::tools::{clients, installed, printed, require, run};
 
 /// The access key of the real clients.
 pub const ACCESS_KEY: &str = "AKIDEXAMPLE";
@@ -50,10 +50,10 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// The clients for an endpoint; `None` (a skipped test) if they are not installed.
-    pub fn of(test: &str, endpoint: SocketAddr) -> Option<Clients> {
-        let packages = present(test, &["python3"]).then(|| installed(test, "aws"))??;
-        Some(Clients { packages, endpoint })
+    /// The clients for an endpoint. Without them the test is skipped.
+    pub fn of(endpoint: SocketAddr) -> Clients {
+        require(&["python3"]);
+        Clients { packages: installed("aws"), endpoint }
     }
 
     /// A program with the environment of a client.

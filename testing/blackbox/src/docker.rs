@@ -37,10 +37,12 @@ cp "$(command -v busybox)" busybox/bin
 for name in $(busybox --list | grep -vx busybox); do ln busybox/bin/busybox "busybox/bin/$name"; done
 tar -C busybox -c . | docker import - busybox"#;
 
-/// Whether a daemon can run here. If not, the calling test is skipped.
-pub fn is_available(test: &str) -> bool {
-    let is_skipped = !nix::unistd::geteuid().is_root() && skip(test, "Docker's daemon needs root");
-    !is_skipped && installed(test, "docker").is_some()
+/// Skips the calling test unless a daemon can run here.
+pub fn require_docker() {
+    installed("docker");
+    if !nix::unistd::geteuid().is_root() {
+        skip("Docker's daemon needs root");
+    }
 }
 
 /// Waits for something that a daemon or a container takes part in.

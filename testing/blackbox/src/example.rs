@@ -6,24 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::binary::{rutter, workspace};
+use crate::binary::{fakes, rutter, workspace};
 use crate::manual::{Example, Page, fits};
 use crate::server::{Launch, Process};
-use crate::tools::{present, skip};
+use crate::tools::{require, skip};
 
 /// How long a script may take on a busy machine.
 pub const PLAY: Duration = Duration::from_secs(120);
-
-/// The program `fakes`: the one that was built with `rutter`, or else one that is built now.
-fn fakes() -> Result<PathBuf> {
-    let built = rutter().with_file_name("fakes");
-    if !built.exists() || std::env::var_os("RUTTER_BIN").is_none() {
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["build", "--quiet", "--package", "fakes", "--bins"]).current_dir(workspace());
-        ensure!(cargo.status()?.success(), "fakes does not build");
-    }
-    Ok(built)
-}
 
 /// A script that runs. Its files are in a directory of the test.
 pub struct Play {
@@ -38,30 +27,26 @@ impl Play {
     /// Starts a script, if these programs are installed and network namespaces are allowed here. `prepare` adds what else
     /// it needs, such as a variable.
     pub fn start(
-        test: &str,
         script: &str,
         tools: &[&str],
         prepare: impl FnOnce(Launch) -> Launch,
-    ) -> Result<Option<Play>> {
-        if !present(test, tools) {
-            return Ok(None);
-        }
+    ) -> Result<Play> {
+        require(tools);
         let network = Command::new("unshare")
             .args(["--net", "--mount", "--pid", "--fork", "true"])
             .output()?;
         if !network.status.success() {
-            skip(test, "no private network");
-            return Ok(None);
+            skip("no private network");
         }
         let script = workspace().join(script);
         let launch = Launch::bare(&[])
             .program(&script)
             .env("RUTTER_BIN", rutter())
-            .env("FAKES_BIN", fakes()?);
+            .env("FAKES_BIN", fakes());
         let temporary = launch.dir().join("tmp");
         std::fs::create_dir(&temporary)?;
         let launch = prepare(launch.env("TMPDIR", temporary));
-        Ok(Some(Play { process: launch.spawn()?, launch, script }))
+        Ok(Play { process: launch.spawn()?, launch, script })
     }
 
     /// Waits for its end and returns its output. It must succeed, print each command of its README, and leave no file.

@@ -2,75 +2,57 @@
 //!
 //! Modules, compiled packages and programs are all stored there, so a second run reuses them.
 
-use std::collections::BTreeMap;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 
 use crate::binary::workspace;
-use crate::tools::{present, printed, skip};
+use crate::tools::{printed, require, skip};
 
-/// The programs built since this process started, by name; `None` if their modules could not be fetched.
-static BUILT: Mutex<BTreeMap<String, Result<Option<PathBuf>, String>>> =
-    Mutex::new(BTreeMap::new());
+/// Without optimisation and debug information: the programs run for seconds, and their build takes minutes.
+const SHORT_BUILD: &str = "'-gcflags=all=-N -l -dwarf=false' -ldflags=-w";
 
-/// The program of `testing/clients/go/NAME`, or `None` (a skipped test) without `go` or the modules.
-pub fn program(test: &str, name: &str) -> Result<Option<PathBuf>> {
-    once(test, name, || {
-        let from = workspace().join("testing/clients/go").join(name);
-        if let Err(unreachable) = printed(go(&["mod", "download"], &from)) {
-            eprintln!("{unreachable:#}");
-            return Ok(None);
-        }
-        let program = root().join("bin").join(name);
-        let mut build = go(&["build", "-o"], &from);
-        build.arg(&program).arg(".");
-        printed(build)?;
-        Ok(Some(program))
-    })
+/// The program of `testing/clients/go/NAME`. Without `go` or the modules the test is skipped.
+pub fn program(name: &str) -> Result<PathBuf> {
+    let _lock = lock()?;
+    let from = workspace().join("testing/clients/go").join(name);
+    fetch(go(&["mod", "download"], &from));
+    let program = root().join("bin").join(name);
+    let mut build = go(&["build", "-o"], &from);
+    build.arg(&program).arg(".");
+    printed(build)?;
+    Ok(program)
 }
 
-/// A program installed by `go install PACKAGE@VERSION`, or `None` (a skipped test) if it cannot be installed.
-pub fn installed(test: &str, package: &str, version: &str) -> Result<Option<PathBuf>> {
+/// A program installed by `go install PACKAGE@VERSION`. If that is impossible, the test is skipped.
+pub fn installed(package: &str, version: &str) -> Result<PathBuf> {
+    let _lock = lock()?;
     let name = package.rsplit('/').next().unwrap_or(package);
-    once(test, &format!("{name}-{version}"), || {
-        let into = root().join("bin").join(format!("{name}-{version}"));
-        let program = into.join(name);
-        if !program.is_file() {
-            let mut install = go(&["install"], &root());
-            install.arg(format!("{package}@{version}")).env("GOBIN", into);
-            if let Err(unreachable) = printed(install) {
-                eprintln!("{unreachable:#}");
-                return Ok(None);
-            }
-        }
-        Ok(Some(program))
-    })
-}
-
-/// Builds one program at a time and each program once: a second test that needs it waits for the result.
-fn once(
-    test: &str,
-    name: &str,
-    build: impl FnOnce() -> Result<Option<PathBuf>>,
-) -> Result<Option<PathBuf>> {
-    if !present(test, &["go"]) {
-        return Ok(None);
-    }
-    let mut built = BUILT.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
-    let result = built.entry(name.to_owned()).or_insert_with(|| {
-        std::fs::create_dir_all(root()).map_err(|error| error.to_string())?;
-        build().map_err(|error| format!("{error:#}"))
-    });
-    let result = result.clone();
-    drop(built); // a skip panics if skipping is not allowed
-    let program = result.map_err(|error| anyhow!("{name}: {error}"))?;
-    if program.is_none() {
-        skip(test, &format!("the Go modules of {name} cannot be fetched"));
+    let into = root().join("bin").join(format!("{name}-{version}"));
+    let program = into.join(name);
+    if !program.is_file() {
+        let mut install = go(&["install"], &root());
+        install.arg(format!("{package}@{version}")).env("GOBIN", into);
+        fetch(install);
     }
     Ok(program)
+}
+
+fn fetch(go: Command) {
+    if let Err(error) = printed(go) {
+        skip(format!("the Go modules cannot be fetched: {error:#}"));
+    }
+}
+
+/// One test builds at a time, so that a second one finds the program instead of building it too.
+fn lock() -> Result<File> {
+    require(&["go"]);
+    std::fs::create_dir_all(root())?;
+    let file = File::create(root().join("lock"))?;
+    file.lock()?;
+    Ok(file)
 }
 
 /// The directory of all Go files: `target/go`.
@@ -84,7 +66,7 @@ fn root() -> PathBuf {
 fn go(words: &[&str], from: &Path) -> Command {
     let mut go = Command::new("go");
     go.args(words).current_dir(from).env("GOPATH", root()).env("GOCACHE", root().join("cache"));
-    go.env("GOFLAGS", "-p=2 -modcacherw -buildvcs=false -mod=readonly");
+    go.env("GOFLAGS", format!("-p=2 -modcacherw -buildvcs=false -mod=readonly {SHORT_BUILD}"));
     go.env("GOWORK", "off").env("CGO_ENABLED", "0").env_remove("GOBIN").env_remove("GOMODCACHE");
     go
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::binary::workspace;
 
-const BEGIN: &str = "<!-- made from the code: cargo xtask golden --update blackbox -->\n";
+const BEGIN: &str = "<!-- made from the code: cargo xtask golden --update --full blackbox -->\n";
 const END: &str = "<!-- end -->\n";
 
 /// Compares the text between the markers of a page in `docs/manual` with `made`.
@@ -18,7 +18,7 @@ pub fn table(page: &str, made: &str) -> Result<()> {
     }
     ensure!(
         is == made,
-        "docs/manual/{page} differs; `cargo xtask golden --update blackbox`:\n{made}"
+        "docs/manual/{page} differs; `cargo xtask golden --update --full blackbox`:\n{made}"
     );
     Ok(())
 }

@@ -164,6 +164,18 @@ fn is_open(stream: &BufReader<TcpStream>) -> bool {
 
 /// Reads one response from a stream.
 pub fn read_response(stream: &mut impl BufRead) -> Result<Response> {
+    let mut response = read_head(stream)?;
+    if response.header("transfer-encoding").is_some() {
+        read_chunks(stream, &mut response.body)?;
+    } else if let Some(length) = response.header("content-length") {
+        response.body = vec![0; length.parse()?];
+        stream.read_exact(&mut response.body)?;
+    }
+    Ok(response)
+}
+
+/// Reads a response up to its body.
+pub(crate) fn read_head(stream: &mut impl BufRead) -> Result<Response> {
     let mut line = String::new();
     stream.read_line(&mut line)?;
     let status = line.split(' ').nth(1).and_then(|s| s.parse().ok());
@@ -176,14 +188,7 @@ pub fn read_response(stream: &mut impl BufRead) -> Result<Response> {
         headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
     }
     ensure!(line == "\r\n", "headers end with {line:?}");
-    let mut response = Response { status, headers, body: Vec::new() };
-    if response.header("transfer-encoding").is_some() {
-        read_chunks(stream, &mut response.body)?;
-    } else if let Some(length) = response.header("content-length") {
-        response.body = vec![0; length.parse()?];
-        stream.read_exact(&mut response.body)?;
-    }
-    Ok(response)
+    Ok(Response { status, headers, body: Vec::new() })
 }
 
 fn read_chunks(stream: &mut impl BufRead, body: &mut Vec<u8>) -> Result<()> {

@@ -10,7 +10,7 @@ use anyhow::{Result, bail};
 use tempfile::TempDir;
 
 use crate::binary::{rutter, workspace};
-use crate::tools::{present, skip};
+use crate::tools::{require, skip};
 
 /// Set inside, where the test itself runs.
 const INSIDE: &str = "RUTTER_OWN_MACHINE";
@@ -53,18 +53,15 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
     }
     let name = std::any::type_name::<S>().trim_end_matches("::{{closure}}");
     let test = name.split_once("::").map_or(name, |(_crate, test)| test);
-    if !present(test, &[&["ip", "unshare", "setpriv"], programs].concat()) {
-        return Ok(());
-    }
+    require(&[&["ip", "unshare", "setpriv"], programs].concat());
     if !namespaces().arg("true").output()?.status.success() {
-        skip(test, "no private network");
-        return Ok(());
+        skip("no private network");
     }
     let files = TempDir::with_prefix("rutter-machine-")?;
     let certificate = workspace().join("crates/agent/src/probe/tls");
     let mut machine = namespaces();
     machine.args(["sh", "-c", MACHINE, "sh"]).arg(certificate).arg(std::env::current_exe()?);
-    machine.args(["--exact", test, "--nocapture"]);
+    machine.args(["--include-ignored", "--exact", test, "--nocapture"]);
     machine.env(INSIDE, "1").env("RUTTER_BIN", rutter()).env("TMPDIR", files.path());
     let ended = machine.env_remove("XDG_RUNTIME_DIR").output()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -104,6 +101,7 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
+    #[ignore = "full tier: other programs"]
     fn fixed_ports_are_free_on_a_machine_of_its_own() -> Result<()> {
         on_own_machine(&[], || {
             let _shared = TcpListener::bind("192.168.59.1:80")?;
@@ -114,14 +112,14 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "full tier: other programs"]
     fn a_failure_on_a_machine_of_its_own_is_a_failure_of_the_test() {
         let inside = is_inside();
         let ended = on_own_machine(&[], || bail!("with this reason"));
         if inside {
             ended.unwrap();
         } else {
-            // Skipped tests succeed.
-            let Err(error) = ended.map_err(|error| error.to_string()) else { return };
+            let error = ended.unwrap_err().to_string();
             assert!(
                 error.contains("with this reason") && !error.contains("test result"),
                 "{error}"

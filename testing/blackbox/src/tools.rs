@@ -1,33 +1,13 @@
 //! Runs `curl` and `dig`, and skips tests whose programs are not installed.
 
-use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
+pub use testkit::{find, require, skip};
 
 use crate::binary::workspace;
-
-/// Whether all these programs are installed. If not, the calling test is skipped: a line in the file `RUTTER_SKIP_LOG`,
-/// or a failure with `REQUIRE_ALL=1`.
-pub fn present(test: &str, programs: &[&str]) -> bool {
-    let missing: Vec<_> = programs.iter().filter(|p| !is_installed(p)).copied().collect();
-    missing.is_empty() || !skip(test, &format!("{} not installed", missing.join(", ")))
-}
-
-/// Records that a test could not run, with the reason; returns true. Panics with `REQUIRE_ALL=1`.
-pub fn skip(test: &str, why: &str) -> bool {
-    let line = format!("SKIPPED: {test}: {why}");
-    assert!(std::env::var("REQUIRE_ALL").as_deref() != Ok("1"), "{line}");
-    eprintln!("{line}");
-    if let Some(path) = std::env::var_os("RUTTER_SKIP_LOG") {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(path);
-        let written = log.and_then(|mut log| writeln!(log, "{line}"));
-        written.expect("the file of RUTTER_SKIP_LOG can be written");
-    }
-    true
-}
 
 /// The directory for the clients of one kind.
 pub fn clients(kind: &str) -> PathBuf {
@@ -35,23 +15,11 @@ pub fn clients(kind: &str) -> PathBuf {
     root.unwrap_or_else(|| workspace().join("target/clients")).join(kind)
 }
 
-/// The directory into which `cargo xtask test` installed the clients of one kind, or `None` (a skipped test).
-pub fn installed(test: &str, kind: &str) -> Option<PathBuf> {
+/// The directory into which `make test-full` installed the clients of one kind. Without them the test is skipped.
+pub fn installed(kind: &str) -> PathBuf {
     let dir = clients(kind);
-    let missing = !dir.join("ready").is_file();
-    let why = format!("no clients in target/clients/{kind}; `cargo xtask test blackbox` installs");
-    if missing && skip(test, &why) { None } else { Some(dir) }
-}
-
-fn is_installed(program: &str) -> bool {
-    find(program).is_some()
-}
-
-/// Finds a program in `PATH` or in `/usr/sbin`, which a user's `PATH` often lacks.
-pub fn find(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let dirs = std::env::split_paths(&path).chain(["/usr/sbin".into(), "/sbin".into()]);
-    dirs.map(|dir| dir.join(program)).find(|path| path.is_file())
+    require(&[&dir.join("ready").to_string_lossy()]);
+    dir
 }
 
 /// The output of a program, which must end with status 0.
@@ -73,6 +41,7 @@ pub fn run(words: &[&str]) -> Result<String> {
 
 /// The body that `curl` received, and the status code.
 pub fn curl(server: SocketAddr, path: &str, args: &[&str]) -> Result<(String, u16)> {
+    require(&["curl"]);
     let mut command = Command::new("curl");
     command.args(["--silent", "--show-error", "--max-time", "20", "--write-out", "\n%{http_code}"]);
     command.args(args).arg(format!("http://{server}{path}"));
@@ -109,6 +78,7 @@ impl Dug {
 
 /// Runs `dig`; `words` are the name, the type and options of its command line.
 pub fn dig(server: SocketAddr, words: &str) -> Result<Dug> {
+    require(&["dig"]);
     let mut command = Command::new("dig");
     command.arg(format!("@{}", server.ip())).arg("-p").arg(server.port().to_string());
     command.args(["+tries=1", "+time=5", "+nocookie"]).args(words.split_whitespace());

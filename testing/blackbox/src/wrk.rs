@@ -101,13 +101,12 @@ mod tests {
     use super::*;
     use crate::addresses::ClosedPort;
     use crate::nginx::nginx;
-    use crate::tools::present;
+    use crate::tools::require;
 
     #[test]
+    #[ignore = "full tier: other programs"]
     fn clients_are_counted_until_their_end() -> Result<()> {
-        if !present("clients_are_counted_until_their_end", &["nginx", "wrk"]) {
-            return Ok(());
-        }
+        require(&["nginx", "wrk"]);
         let addr = ClosedPort::take()?.addr;
         let _nginx = nginx(&[addr])?;
         for headers in [&[][..], &["Connection: close"]] {

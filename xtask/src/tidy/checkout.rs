@@ -7,8 +7,12 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use super::{Complaint, modules};
+use crate::dependencies::ONE_BUILD;
 use crate::metadata::{Dependency, Metadata, Package};
 use crate::shell;
+
+/// The crates that each crate may have as dev-dependencies.
+const FOR_ALL_TESTS: [&str; 2] = [ONE_BUILD, "testkit"];
 
 /// Everything that the rules check; paths are relative to the root, with `/`.
 #[derive(Default)]
@@ -26,7 +30,7 @@ pub(super) struct Crate {
     pub name: String,
     /// Its directory; empty for the package in the root.
     pub directory: String,
-    /// The workspace's crates on which it depends in any way.
+    /// The workspace's crates on which it depends, except for those that all tests may use.
     pub ours: Vec<String>,
     /// The other projects' crates on which its library or program depends.
     pub foreign: Vec<String>,
@@ -100,7 +104,11 @@ impl Crate {
         Self {
             name: package.name.clone(),
             directory,
-            ours: ours.iter().map(|dependency| dependency.name.clone()).collect(),
+            ours: ours
+                .iter()
+                .filter(|it| is_shipped(it) || !FOR_ALL_TESTS.contains(&it.name.as_str()))
+                .map(|dependency| dependency.name.clone())
+                .collect(),
             foreign: foreign
                 .iter()
                 .copied()

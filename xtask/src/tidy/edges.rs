@@ -48,7 +48,9 @@ pub(super) fn edges_match_the_table(checkout: &Checkout) -> Vec<Complaint> {
             continue;
         };
         let MayUse::Only(allowed) = may_use else { continue };
-        for used in krate.ours.iter().filter(|used| !allowed.contains(*used)) {
+        for used in
+            krate.ours.iter().filter(|used| **used != krate.name && !allowed.contains(*used))
+        {
             let message = format!(
                 "{} may not use {used} ({MAP}:{line}); a new edge needs a decision record",
                 krate.name

@@ -14,6 +14,7 @@ mod links;
 mod modules;
 mod protocols;
 mod purity;
+mod tiers;
 mod walk;
 mod wording;
 mod words;
@@ -81,6 +82,7 @@ fn all_rules(checkout: &Checkout) -> Vec<Complaint> {
         links::links_are_valid,
         links::decisions_in_the_index,
         walk::walks_name_definitions,
+        tiers::each_test_has_a_tier,
         protocols::rows_have_a_test,
     ];
     rules.iter().flat_map(|rule| rule(checkout)).collect()

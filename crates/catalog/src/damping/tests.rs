@@ -396,6 +396,7 @@ fn the_check_is_written_at_most_once_a_second() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_number_of_tracked_instances_is_bounded() {
     let mut world = World::new(Settings { failures: 1, ..ON }, "");
     let ids: Vec<String> = (0..=MOST_TRACKED).map(|number| number.to_string()).collect();

@@ -67,6 +67,7 @@ fn decoded_entries_have_the_same_effect_and_servers_the_same_digest() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_past_state_is_restored_exactly() {
     let mut compared = 0;
     for seed in 0..SEEDS {

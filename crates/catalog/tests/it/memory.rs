@@ -68,6 +68,7 @@ fn large_view() -> View {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_snapshot_of_100_000_instances_needs_little_additional_memory() {
     let before = live();
     let view = large_view();

@@ -119,6 +119,7 @@ fn fresh(server: &View, interests: &Interests) -> Replica {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
     let (mut continued, mut repeated) = (0, 0);
     for seed in 0..SEEDS {

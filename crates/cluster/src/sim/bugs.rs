@@ -1,7 +1,7 @@
 //! Whether the simulation finds faults: a recorded seed for each planted one, or a search for such seeds.
 //!
 //! A change of the servers or of the simulation changes what happens with a seed. If a recorded one no longer finds
-//! its fault, `RUTTER_SEARCH=1 cargo test -p cluster sim::bugs -- --nocapture` prints new rows for [`recorded`].
+//! its fault, `cargo xtask soak faults` prints new rows for [`recorded`].
 
 use super::world::run_seed;
 use consensus::planted::Bug;
@@ -36,6 +36,7 @@ fn violation(bug: Bug, seed: u64) -> Option<String> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn the_simulation_finds_each_planted_fault() {
     let is_missed = |bug: &Bug| {
         let (seed, found) = (recorded(*bug), Mutex::new(BTreeMap::new()));

@@ -118,6 +118,7 @@ async fn churn(size: Size, mut random: Random, violations: Violations) -> [Peaks
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn memory_and_disk_stay_flat_under_churn() {
     let size = match number("RUTTER_CHURN_HOURS") {
         Some(hours) => Size {

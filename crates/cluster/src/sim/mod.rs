@@ -4,6 +4,7 @@
 //! simulated machines of its own crate. Clients write and read all the time, and the invariants are
 //! checked meanwhile and at the end.
 //!
+//! `cargo test -p cluster whole_servers -- --ignored --nocapture` runs it.
 //! `RUTTER_CLUSTER_SEEDS=n` sets the number of seeds; `RUTTER_CLUSTER_SEED=s` runs a single one, with
 //! `RUTTER_PLANTED=bug` in a program with this fault, and `RUTTER_SIM_EVENTS=1` prints what happens.
 //!

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The number of seeds in `make test`.
+/// The number of seeds in `make test-full`.
 const SEEDS: u64 = 300;
 
 /// The longest run, in virtual time.
@@ -126,7 +126,16 @@ pub(super) fn run_seed(seed: u64, bug: Option<Bug>) -> Result<Counts, String> {
     }
 }
 
+/// With seeds that the full tier does not run.
 #[test]
+fn a_few_seeds_keep_all_invariants() {
+    for seed in SEEDS..SEEDS + 3 {
+        assert_eq!(run_seed(seed, None).err(), None, "RUTTER_CLUSTER_SEED={seed}");
+    }
+}
+
+#[test]
+#[ignore = "full tier: slow"]
 fn whole_servers_keep_all_invariants() {
     if let Some(seed) = number("RUTTER_CLUSTER_SEED") {
         let bug = std::env::var("RUTTER_PLANTED").ok();
@@ -166,6 +175,7 @@ fn whole_servers_keep_all_invariants() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_seed_always_has_the_same_result() {
     in_parallel(0..number("RUTTER_CLUSTER_SEEDS").unwrap_or(SEEDS) / 30, |seed| {
         let [first, second] = [(); 2].map(|()| format!("{:?}", run_seed(seed, None)));

@@ -20,7 +20,7 @@ use crate::error::{ProposeError, ReadError};
 use crate::handle::Consensus;
 use crate::options::{Limits, Options, Timing};
 
-/// The number of seeds in `make test`.
+/// The number of seeds in `make test-full`.
 const SEEDS: u64 = 60;
 
 /// Statistics over all seeds, so that a change that no longer covers a case is noticed.
@@ -169,7 +169,15 @@ fn run_seed(seed: u64) -> Counts {
     run(&mut random, Duration::from_secs(600), world).expect("a cluster settles in ten minutes")
 }
 
+/// With seeds that the full tier does not run.
 #[test]
+fn a_few_clusters_lose_nothing_and_agree() {
+    let acknowledged = (SEEDS..SEEDS + 3).map(|seed| run_seed(seed).acknowledged);
+    assert!(acknowledged.max() > Some(0));
+}
+
+#[test]
+#[ignore = "full tier: slow"]
 fn three_servers_lose_nothing_and_agree() {
     if let Some(seed) = number("RUTTER_CLUSTER_SEED") {
         println!("{:#?}", run_seed(seed));

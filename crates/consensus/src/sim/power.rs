@@ -98,7 +98,19 @@ fn run_aimed(operation: &'static str, tally: &mut Tally) {
     tally.acknowledged += model.acknowledged();
 }
 
+/// The number of seeds in `make test-full`.
+const SEEDS: u64 = 200;
+
+/// With seeds that the full tier does not run.
 #[test]
+fn a_few_power_failures_lose_nothing() {
+    let mut tally = Tally::default();
+    (SEEDS..SEEDS + 5).for_each(|seed| run_seed(seed, &mut tally));
+    assert!(tally.acknowledged > 0);
+}
+
+#[test]
+#[ignore = "full tier: slow"]
 fn no_acknowledged_command_is_lost_in_a_power_failure() {
     let mut tally = Tally::default();
     if let Some(seed) = number("RUTTER_SIM_SEED") {
@@ -107,7 +119,7 @@ fn no_acknowledged_command_is_lost_in_a_power_failure() {
         return;
     }
     RARE.into_iter().for_each(|operation| run_aimed(operation, &mut tally));
-    let seeds = number("RUTTER_SIM_SEEDS").unwrap_or(200);
+    let seeds = number("RUTTER_SIM_SEEDS").unwrap_or(SEEDS);
     let shared = Mutex::new(tally);
     in_parallel(0..seeds, |seed| {
         let mut tally = Tally::default();
@@ -117,7 +129,7 @@ fn no_acknowledged_command_is_lost_in_a_power_failure() {
     });
     let tally = shared.into_inner().unwrap();
     println!("{tally:#?}");
-    if seeds < 200 {
+    if seeds < SEEDS {
         return;
     }
     let anywhere = ["write log", "sync log", "create identity", "rename identity"];

@@ -15,23 +15,19 @@ use crate::machine::{limits, set, start};
 struct Small(tempfile::TempDir);
 
 impl Small {
-    /// Mounts a tmpfs of this size. Returns `None` and records a skipped test if that is not
-    /// permitted.
-    fn mount(size: &str) -> Option<Small> {
+    /// Mounts a tmpfs of this size, or skips the test if that is not permitted.
+    fn mount(size: &str) -> Small {
+        testkit::require(&["mount"]);
         let at = tempfile::tempdir().unwrap();
         let size = format!("size={size}");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &size, "none"])
             .arg(at.path())
             .status();
-        if mounted.is_ok_and(|status| status.success()) {
-            return Some(Small(at));
+        if !mounted.is_ok_and(|status| status.success()) {
+            testkit::skip("a small file system cannot be mounted");
         }
-        if let Some(log) = std::env::var_os("RUTTER_SKIP_LOG") {
-            let mut log = File::options().append(true).create(true).open(log).unwrap();
-            writeln!(log, "SKIPPED: a small file system cannot be mounted").unwrap();
-        }
-        None
+        Small(at)
     }
 
     fn data(&self) -> PathBuf {
@@ -78,8 +74,9 @@ async fn until_answered(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier: other programs"]
 async fn a_nearly_full_disk_rejects_writes_until_space_is_free() {
-    let Some(disk) = Small::mount("8m") else { return };
+    let disk = Small::mount("8m");
     let limits = Limits { disk_reserve_bytes: 2 << 20, ..limits() };
     let (server, view) = start(Some(&disk.data()), limits).await.unwrap();
     set(&server, "a", "1").await;
@@ -96,8 +93,9 @@ async fn a_nearly_full_disk_rejects_writes_until_space_is_free() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier: other programs"]
 async fn a_snapshot_that_would_fill_the_disk_is_aborted_and_writes_continue() {
-    let Some(disk) = Small::mount("24m") else { return };
+    let disk = Small::mount("24m");
     let limits = Limits { disk_reserve_bytes: 8 << 20, snapshot_log_bytes: 4000, ..limits() };
     let (server, view) = start(Some(&disk.data()), limits).await.unwrap();
     set(&server, "snapshot", "has no end").await;
@@ -160,7 +158,7 @@ fn check_holds(view: &crate::machine::View, last: u64) {
 }
 
 async fn a_log_that_met_a_full_disk(reserve: u64) {
-    let Some(disk) = Small::mount("4m") else { return };
+    let disk = Small::mount("4m");
     let limits = Limits { disk_reserve_bytes: reserve, chunk_bytes: 64 << 10, ..limits() };
     let (server, _) = start(Some(&disk.data()), limits.clone()).await.unwrap();
     let held_back = disk.data().join("reserve");
@@ -179,11 +177,13 @@ async fn a_log_that_met_a_full_disk(reserve: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier: other programs"]
 async fn a_log_on_a_full_disk_ends_the_process_and_loses_nothing() {
     a_log_that_met_a_full_disk(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "full tier: other programs"]
 async fn the_reserve_file_is_removed_when_the_disk_is_full() {
     a_log_that_met_a_full_disk(160 << 10).await;
 }

@@ -2,7 +2,6 @@
 
 use crate::cloud_map;
 use crate::mesos;
-use crate::message::{packet, query};
 use crate::schemes::ids;
 use crate::world::World;
 use catalog::Touched;
@@ -11,6 +10,7 @@ use seams::{Projection, Reader};
 use serde_json::json;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use testkit::dns::{packet, query};
 
 struct Counting;
 
@@ -225,6 +225,7 @@ fn bytes_of_an_instance(instances: u32, line: impl Fn(u32) -> String) -> i64 {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn an_instance_and_its_address_need_few_bytes() {
     let address =
         |number: u32| format!("10.{}.{}.{}", number >> 16, number >> 8 & 255, number & 255);

@@ -1,12 +1,12 @@
 //! Responses that prefer an availability zone, and their explanations, against a model of random, changing catalogs.
 
-use crate::message::{qtype, query, read};
 use crate::why::Random;
 use crate::world::World;
 use catalog::why::{Cause, Nearness};
 use dns::{Channel, Config, Live, Outcome, Prefer, Responder};
 use seams::{NameQuestion, Names, Reader};
 use std::collections::BTreeSet;
+use testkit::dns::{qtype, query, read};
 
 /// An instance of `web`. Its port is its number.
 #[derive(Debug, Clone, Copy)]

@@ -1,6 +1,5 @@
 //! A table that was updated step by step answers like one that was built from the final catalog.
 
-use crate::message::{query, read};
 use crate::schemes::{Spaces, ids};
 use crate::world::World;
 use catalog::{Acl, Touched};
@@ -9,6 +8,7 @@ use proptest::prelude::*;
 use seams::{Projection, Reader};
 use serde_json::Value;
 use std::sync::Arc;
+use testkit::dns::{query, read};
 
 /// A response over TCP, with its records sorted: all that the table has for a name.
 fn answer(responder: &mut Responder, name: &str, qtype: &str) -> Value {

@@ -2,7 +2,6 @@
 
 pub mod lines;
 
-use crate::message::{qtype, query, read};
 use crate::sockets::{LIMIT, framed, own, serve, take};
 use crate::world::World;
 use catalog::why::Absence;
@@ -15,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
+use testkit::dns::{qtype, query, read};
 
 /// The schemes with `vpc-a` as 127.0.1.0/24, `vpc-b` as 127.0.2.0/24 and `vpc-wide` as 127.0.0.0/16, and with the
 /// changes that a list of words names.

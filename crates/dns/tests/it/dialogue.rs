@@ -5,7 +5,6 @@
 //! matter, and empty sections may be omitted.
 
 use crate::mesos;
-use crate::message::{packet, read};
 use crate::schemes;
 use crate::world::World;
 use dns::{Channel, Config, Outcome, Responder};
@@ -13,6 +12,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::dns::{packet, read};
 
 #[test]
 fn names_that_contain_an_address_return_it() {

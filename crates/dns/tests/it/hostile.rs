@@ -1,12 +1,12 @@
 //! Malformed and random packets get no malformed response, and no response is larger than the client accepts.
 
 use crate::mesos;
-use crate::message::{packet, query, read};
 use crate::world::World;
 use dns::{Channel, Config, Outcome, Responder, Why};
 use domain::base::Message;
 use proptest::prelude::*;
 use serde_json::json;
+use testkit::dns::{packet, query, read};
 
 fn world() -> World {
     let schemes = vec![mesos::scheme("true")];

@@ -7,7 +7,6 @@ mod cloud_map;
 mod dialogue;
 mod hostile;
 mod mesos;
-mod message;
 mod odd_names;
 mod reasons;
 mod recursors;

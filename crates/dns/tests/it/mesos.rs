@@ -4,7 +4,6 @@
 
 pub mod cluster;
 
-use crate::message::{packet, query, read};
 use crate::world::{World, name_question};
 use catalog::why::{Cause, Causes};
 use catalog::{Command, NodeKey};
@@ -16,6 +15,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::dns::{packet, query, read};
 
 /// A record as the expected ones are written: its name, type and data.
 type Line = (String, String, String);

@@ -1,10 +1,10 @@
 //! Names and addresses that the catalog accepts but DNS cannot represent do not break responses.
 
-use crate::message::{query, read};
 use crate::schemes::ids;
 use crate::world::World;
 use dns::{Channel, Config, Outcome, Responder};
 use serde_json::Value;
+use testkit::dns::{query, read};
 
 fn answer(world: &World, name: &str, qtype: &str) -> Value {
     answer_to(world, name, &query(name, qtype))

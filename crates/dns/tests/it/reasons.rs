@@ -6,7 +6,6 @@
 mod additional;
 
 use self::additional::{lacks_addresses, lacks_texts, share_addresses};
-use crate::message::{packet, qtype, read};
 use crate::why::{Random, STATUSES, details, undo};
 use crate::world::{World, check};
 use catalog::Command;
@@ -16,6 +15,7 @@ use model::{Instance, InstanceId, Node, NodeName, Phase, Text, TextMap};
 use seams::{NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::dns::{packet, qtype, read};
 
 /// The number of catalogs, and of queries for each.
 const SEEDS: u64 = 100;
@@ -455,6 +455,7 @@ impl Fixture {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn exactly_the_empty_and_incomplete_responses_have_a_reason_and_why_gives_the_same() {
     let mut reached: BTreeMap<String, usize> = BTreeMap::new();
     for seed in 1..=SEEDS {

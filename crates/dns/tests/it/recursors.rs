@@ -1,6 +1,5 @@
 //! Names outside our zones, with recursors on loopback that do what each test wants.
 
-use crate::message::{packet, query, read};
 use crate::sockets::{LIMIT, Running, framed, own, serve, small_world, take};
 use dns::{Config, Limits, Recursors};
 use serde_json::{Value, json};
@@ -10,6 +9,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use testkit::dns::{packet, query, read};
 
 /// How long a recursor may be silent in these tests.
 const TIMEOUT: Duration = Duration::from_millis(200);

@@ -1,6 +1,5 @@
 //! Naming schemes for zones other than Consul's. `tests/golden/schemes.txt` has dialogues with them.
 
-use crate::message::{query, read};
 use crate::sockets::{framed, own, serve, take};
 use crate::world::{World, name_question};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, ServiceKey, Touched, View, Watch};
@@ -14,6 +13,7 @@ use seams::Names;
 use serde_json::json;
 use std::io::Write;
 use std::sync::Arc;
+use testkit::dns::{query, read};
 
 /// Names instances by their ids, and nodes by their racks.
 ///
@@ -188,7 +188,7 @@ fn a_response_in_another_zone_is_explained_by_its_instances() {
     let world = World::new(Config { schemes, ..Config::default() });
     let live = Live::over(&world.config, &world.table).expect("a domain");
     let check = |name: &str, qtype: &str, code: &str, expected: &[(&str, &str)]| {
-        let qtype = crate::message::qtype(qtype);
+        let qtype = testkit::dns::qtype(qtype);
         let question = name_question(name, qtype);
         let view = world.catalog.access().reader.view();
         let explained = live.explain(&view, &question).expect("a name");

@@ -1,6 +1,5 @@
 //! Tests with real sockets: a shared port, a port in use, shutdown, and the slow path.
 
-use crate::message::{packet, query, read};
 use crate::world::World;
 use catalog::Interest;
 use dns::{
@@ -13,6 +12,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use testkit::dns::{packet, query, read};
 use tokio::runtime::Runtime;
 
 pub const LIMIT: Duration = Duration::from_secs(20);

@@ -2,7 +2,6 @@
 //!
 //! Registrations are written directly to a catalog; the black-box test replays the same stories over HTTP.
 
-use crate::message::{packet, read};
 use crate::world::World;
 use dns::{Channel, Config, Outcome, Responder, Soa};
 use serde_json::{Value, json};
@@ -10,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use testkit::dns::{packet, read};
 
 /// Known differences: the story, its steps, and the reason.
 const DIFFERENT: &[(&str, &[u64], &str)] = &[

@@ -1,6 +1,5 @@
 //! TCP: many queries on one connection, slow and half-closed clients, the largest responses.
 
-use crate::message::{packet, query, read};
 use crate::sockets::{LIMIT, Running, framed, own, serve, small_world, take};
 use crate::world::World;
 use dns::{Config, Count, DetourReason, Limits, Path, Transport};
@@ -8,6 +7,7 @@ use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
+use testkit::dns::{packet, query, read};
 
 fn running(config: Config) -> Running {
     let world = small_world(config);

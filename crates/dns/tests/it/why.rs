@@ -1,6 +1,5 @@
 //! Explanations match responses: explains queries to random catalogs, then removes the causes that were found.
 
-use crate::message::{packet, read};
 use crate::world::{World, check};
 use catalog::Command;
 use catalog::why::{Absence, Cause, Family};
@@ -9,6 +8,7 @@ use model::{Check, Instance, NamedPort, Node, Phase, Status, Text};
 use seams::{Meaning, NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::dns::{packet, read};
 
 /// Reproducible random numbers.
 pub struct Random(pub u64);
@@ -125,7 +125,7 @@ impl Fixture {
     fn explain_on(&self, on: Option<&str>) -> NameAnswer {
         let question = NameQuestion {
             name: self.name,
-            qtype: crate::message::qtype(self.qtype),
+            qtype: testkit::dns::qtype(self.qtype),
             edns: Some(65_000),
             tcp: true,
             passing: false,
@@ -340,7 +340,7 @@ fn rows_that_are_not_held_are_unreachable_and_not_missing() {
         ("a..service.consul", None),
     ] {
         let passing = false;
-        let qtype = crate::message::qtype("SRV");
+        let qtype = testkit::dns::qtype("SRV");
         let question =
             NameQuestion { name, qtype, edns: None, tcp: false, passing, on: None, client: None };
         let returned = live.explain(&view, &question);
@@ -375,13 +375,13 @@ fn a_names_meaning_matches_its_response() {
         ("..", None),
     ] {
         for qtype in ["SRV", "A"] {
-            let meaning = live.meaning(name, crate::message::qtype(qtype));
+            let meaning = live.meaning(name, testkit::dns::qtype(qtype));
             assert_eq!(meaning, expected, "{name} {qtype}");
         }
     }
     // Only SRV queries may omit the label `service`.
     for (qtype, expected) in [("SRV", service("web", "", None)), ("A", Meaning::Other)] {
-        let meaning = live.meaning("_web._tcp.consul", crate::message::qtype(qtype));
+        let meaning = live.meaning("_web._tcp.consul", testkit::dns::qtype(qtype));
         assert_eq!(meaning, Some(expected), "{qtype}");
     }
     for (name, tag, expected) in [

@@ -8,9 +8,13 @@ use blackbox::web::Web;
 use serde_json::{Value, json};
 
 dev_and_durable! {
+    #[ignore = "full tier: other programs"]
     a_registered_service_is_found_while_it_is_healthy
+    #[ignore = "full tier: other programs"]
     a_ttl_check_that_is_not_renewed_turns_critical
+    #[ignore = "full tier: other programs"]
     registering_again_keeps_the_status_of_its_check
+    #[ignore = "full tier: other programs"]
     the_agent_rejects_with_consuls_messages
 }
 

@@ -133,6 +133,7 @@ fn output_can_be_discarded() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_script_that_times_out_is_killed_with_its_children() -> Result<()> {
     let launch = with_scripts();
     let server = launch.start()?;
@@ -146,6 +147,7 @@ fn a_script_that_times_out_is_killed_with_its_children() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn children_of_a_script_are_killed_when_it_ends() -> Result<()> {
     let launch = with_scripts();
     let server = launch.start()?;
@@ -158,6 +160,7 @@ fn children_of_a_script_are_killed_when_it_ends() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn no_script_outlives_the_agent() -> Result<()> {
     for ends_in_order in [true, false] {
         let launch = with_scripts();

@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 
 dev_and_durable! {
+    #[ignore = "full tier: other programs"]
     an_instance_in_maintenance_is_not_found
     a_blocking_query_returns_a_changed_definition
 }
@@ -58,6 +59,7 @@ fn a_blocking_query_returns_a_changed_definition(server: &Server) -> Result<()> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn maintenance_outlives_a_restart() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;

@@ -17,6 +17,7 @@ dev_and_durable! {
     a_query_may_wait_for_something_that_does_not_exist
     a_query_for_an_empty_prefix_is_woken_by_neighbouring_keys
     a_query_that_times_out_returns_the_same_result_and_index
+    #[ignore = "full tier: slow"]
     a_repeated_query_sees_the_last_write_and_no_index_decreases
 }
 

@@ -5,9 +5,12 @@ use blackbox::server::Server;
 use serde_json::{Value, json};
 
 dev_and_durable! {
+    #[ignore = "full tier: other programs"]
     an_external_node_is_registered_and_deregistered
+    #[ignore = "full tier: other programs"]
     a_critical_check_of_the_node_withholds_its_services
     a_rejected_registration_changes_nothing
+    #[ignore = "full tier: other programs"]
     names_are_found_in_any_case
 }
 

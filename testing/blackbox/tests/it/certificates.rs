@@ -10,7 +10,7 @@ use blackbox::commands::Cli;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
-use blackbox::tools::{present, run};
+use blackbox::tools::{require, run};
 use serde_json::{Value, json};
 
 const ROOTS: &str = "/v1/connect/ca/roots";
@@ -76,13 +76,9 @@ fn key_files(directory: &Path) -> Result<Vec<PathBuf>> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_client_agent_gets_certificates_across_a_rotation_and_no_key_of_a_root() -> Result<()> {
-    if !present(
-        "a_client_agent_gets_certificates_across_a_rotation_and_no_key_of_a_root",
-        &["openssl"],
-    ) {
-        return Ok(());
-    }
+    require(&["openssl"]);
     let launch = Launch::durable().args(&["-hcl", ENABLED]);
     let (server, data) = (launch.start()?, launch.dir().join("data"));
     ensure!(!data.join("ca").exists(), "the authority is created at its first use");
@@ -134,10 +130,9 @@ fn certificates_are_renewed_and_a_former_root_is_removed() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_given_key_is_not_shown_and_its_loss_is_healed() -> Result<()> {
-    if !present("a_given_key_is_not_shown_and_its_loss_is_healed", &["openssl"]) {
-        return Ok(());
-    }
+    require(&["openssl"]);
     let launch = Launch::durable().args(&["-hcl", ENABLED, "-log-level", "trace"]);
     let (server, data) = (launch.start()?, launch.dir().join("data"));
     ensure!(
@@ -191,6 +186,7 @@ fn a_given_key_is_not_shown_and_its_loss_is_healed() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_server_without_the_key_gets_it_and_signs_without_the_others() -> Result<()> {
     on_own_machine(&["openssl", "ip"], || {
         Cluster::with_hosts(3, |cluster| {

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
-use blackbox::tools::present;
+use blackbox::tools::require;
 
 /// Runs a command in a directory, and checks whether it succeeds and that its output has these parts.
 fn check(directory: &Path, line: &str, succeeds: bool, parts: &[&str]) -> Result<()> {
@@ -24,10 +24,9 @@ fn check(directory: &Path, line: &str, succeeds: bool, parts: &[&str]) -> Result
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn created_certificates_have_consuls_names() -> Result<()> {
-    if !present("created_certificates_have_consuls_names", &["openssl"]) {
-        return Ok(());
-    }
+    require(&["openssl"]);
     let directory = tempfile::tempdir()?;
     let works = |line: &str, parts: &[&str]| check(directory.path(), line, true, parts);
     let fails = |line: &str, part: &str| check(directory.path(), line, false, &[part]);

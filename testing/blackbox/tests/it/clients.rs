@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::three_on_loopback;
 use blackbox::server::Launch;
-use blackbox::tools::{installed, present, printed};
+use blackbox::tools::{installed, printed, require};
 
 /// Runs a program against a server in memory, one that does not lead, and a server and its two client agents. It must reach its last line.
 fn walk(program: impl Fn() -> Command) -> Result<()> {
@@ -23,12 +23,10 @@ fn walk(program: impl Fn() -> Command) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn py_consul_uses_the_whole_api() -> Result<()> {
-    let test = "py_consul_uses_the_whole_api";
-    if !present(test, &["python3"]) {
-        return Ok(());
-    }
-    let Some(packages) = installed(test, "python") else { return Ok(()) };
+    require(&["python3"]);
+    let packages = installed("python");
     walk(|| {
         let mut python = Command::new("python3");
         python.arg("-B").arg(workspace().join("testing/clients/python/walk.py"));
@@ -38,12 +36,10 @@ fn py_consul_uses_the_whole_api() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_npm_package_consul_uses_the_whole_api() -> Result<()> {
-    let test = "the_npm_package_consul_uses_the_whole_api";
-    if !present(test, &["node"]) {
-        return Ok(());
-    }
-    let Some(packages) = installed(test, "node") else { return Ok(()) };
+    require(&["node"]);
+    let packages = installed("node");
     walk(|| {
         let mut node = Command::new("node");
         node.arg(workspace().join("testing/clients/node/walk.js"));

@@ -25,9 +25,6 @@ fn launch(clock: &WallClock) -> Result<Launch> {
 
 #[test]
 fn the_clock_of_a_process_is_changed() -> Result<()> {
-    if !tools::present("the_clock_of_a_process_is_changed", &["cc", "date"]) {
-        return Ok(());
-    }
     let clock = WallClock::new()?;
     let seconds = || -> Result<i64> {
         let mut date = Command::new("date");
@@ -118,10 +115,8 @@ fn let_it_beat(beats: &AtomicU64) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_clock_that_jumps_a_day_expires_nothing_early() -> Result<()> {
-    if !tools::present("a_clock_that_jumps_a_day_expires_nothing_early", &["cc"]) {
-        return Ok(());
-    }
     let clock = WallClock::new()?;
     let launch = launch(&clock)?;
     let mut server = launch.start()?;

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::aws::{Clients, CloudMap, endpoint, records, text, with_cloud_map};
 use blackbox::server::{Launch, Server};
-use blackbox::tools::present;
+use blackbox::tools::require;
 use serde_json::{Value, json};
 
 /// Options of `dig` for a client in the VPC `vpc-1`, and for one outside of it.
@@ -29,10 +29,11 @@ fn rutter(server: &Server, command: &str, words: &[&str]) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c1_c2_dns_and_the_api_return_the_same_instances() -> Result<()> {
     let server = with_cloud_map(Launch::dev(), "").start()?;
-    let clients = Clients::of("c1", endpoint(&server)?);
-    let Some(clients) = clients.filter(|_| present("c1", &["dig"])) else { return Ok(()) };
+    let clients = Clients::of(endpoint(&server)?);
+    require(&["dig"]);
     let mut map = CloudMap::of(&server)?;
     let namespace = map.namespace("PrivateDns", "tutorial")?;
     let mut more = records(&["A"]);
@@ -57,10 +58,9 @@ fn c1_c2_dns_and_the_api_return_the_same_instances() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c3_c4_services_have_addresses_or_ports_or_both() -> Result<()> {
-    if !present("c3", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     // A development agent needs no block.
     let server = Launch::dev().start()?;
     let mut map = CloudMap::new(server.http);
@@ -98,10 +98,9 @@ fn c3_c4_services_have_addresses_or_ports_or_both() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c13_c14_a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -> Result<()> {
-    if !present("c13", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let server = with_cloud_map(Launch::dev(), r#"vpcs { "vpc-1" = ["127.0.1.0/24"] }"#).start()?;
     let mut map = CloudMap::of(&server)?;
     web(&mut map, "PrivateDns", "tutorial", 1)?;
@@ -124,10 +123,9 @@ fn c13_c14_a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c20_an_alias_has_the_addresses_of_its_load_balancer() -> Result<()> {
-    if !present("c20", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     // Another server stands for AWS's name servers, which have the load balancer.
     let outside = Launch::dev().start()?;
     let balancer = web(&mut CloudMap::new(outside.http), "PublicDns", "elb.test", 7)?;
@@ -155,10 +153,9 @@ fn c20_an_alias_has_the_addresses_of_its_load_balancer() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_reload_applies_new_networks_and_a_removed_block_opens_no_zone() -> Result<()> {
-    if !present("cloud_map_reload", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let block =
         |network: &str| json!({ "cloud_map": { "port": 0, "vpcs": { "vpc-1": [network] } } });
     let launch = Launch::dev().config(&block("127.0.1.0/24"));
@@ -178,10 +175,9 @@ fn a_reload_applies_new_networks_and_a_removed_block_opens_no_zone() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_drained_instance_leaves_its_name_and_why_says_so() -> Result<()> {
-    if !present("cloud_map_drain", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let server = Launch::dev().start()?;
     let mut map = CloudMap::new(server.http);
     let namespace = map.namespace("PrivateDns", "tutorial")?;

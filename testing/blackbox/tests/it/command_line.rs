@@ -78,6 +78,7 @@ fn a_second_process_on_the_same_ports_is_refused() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_single_server_starts_while_another_process_has_the_port_for_gossip() -> Result<()> {
     on_own_machine(&[], || {
         let agent = |server: &str| {
@@ -110,6 +111,7 @@ fn a_second_process_on_the_same_data_directory_is_refused() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn all_data_survives_a_restart_on_other_ports() -> Result<()> {
     let web = Web::start()?;
     let launch = Launch::durable();
@@ -149,6 +151,7 @@ fn all_data_survives_a_restart_on_other_ports() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_binary_accepts_the_same_arguments_as_consul() -> Result<()> {
     let words: [&[&str]; 3] = [&["agent", "-dev"], &["agent", "--dev"], &["agent", "-dev=true"]];
     for words in words {
@@ -182,6 +185,7 @@ fn the_binary_accepts_the_same_arguments_as_consul() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn flags_override_a_configuration_file() -> Result<()> {
     let config = json!({
         "node_name": "from-file", "datacenter": "west", "node_id": "11111111-1111-1111-1111-111111111111",

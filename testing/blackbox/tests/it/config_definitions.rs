@@ -71,6 +71,7 @@ fn becomes(server: &Server, services: &[&str], checks: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn services_defined_in_files_are_registered_at_the_start() -> Result<()> {
     let files = Files::of(Launch::dev());
     files.write("web.hcl", WEB);
@@ -201,6 +202,7 @@ fn a_file_that_is_written_during_the_start_is_loaded_automatically() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_reload_changes_dns_settings() -> Result<()> {
     let files = Files::of(Launch::dev());
     files.write("web.hcl", WEB);

@@ -32,16 +32,16 @@ struct Template {
 }
 
 impl Template {
-    /// Starts it; `None` (a skipped test) if it cannot be installed.
-    fn start(test: &str, server: &Server, text: &str, words: &[&str]) -> Result<Option<Template>> {
-        let Some(program) = golang::installed(test, PACKAGE, VERSION)? else { return Ok(None) };
+    /// Starts it; the test is skipped if it cannot be installed.
+    fn start(server: &Server, text: &str, words: &[&str]) -> Result<Template> {
+        let program = golang::installed(PACKAGE, VERSION)?;
         let address = server.http.to_string();
         let launch = Launch::bare(&["-consul-addr", &address, "-log-level=info"]).program(&program);
         let (read, written) = (launch.dir().join("in.tpl"), launch.dir().join("out"));
         std::fs::write(&read, text)?;
         let pair = format!("{}:{}", read.display(), written.display());
         let process = launch.args(&["-template", &pair]).args(words).spawn()?;
-        Ok(Some(Template { process, written }))
+        Ok(Template { process, written })
     }
 
     fn comes_to(&self, what: &str, expected: &str) -> Result<()> {
@@ -107,9 +107,9 @@ fn register(http: &mut Http, number: usize) -> Result<()> {
     http.put_ok("/v1/agent/service/register", instance(number).to_string()).map(drop)
 }
 
-fn follow(test: &str, launch: Launch) -> Result<()> {
+fn follow(launch: Launch) -> Result<()> {
     let server = launch.start()?;
-    let Some(template) = Template::start(test, &server, TEMPLATE, &[])? else { return Ok(()) };
+    let template = Template::start(&server, TEMPLATE, &[])?;
     let mut http = server.client();
     let mut state = State::default();
     template.comes_to("nothing registered", &state.file())?;
@@ -148,25 +148,24 @@ fn follow(test: &str, launch: Launch) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_template_follows_an_agent_in_memory() -> Result<()> {
-    follow("a_template_follows_an_agent_in_memory", Launch::dev())
+    follow(Launch::dev())
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_template_follows_a_durable_server_and_its_agents() -> Result<()> {
-    let test = "a_template_follows_a_durable_server";
-    (0..3).try_for_each(|place| follow(test, Launch::in_trio(place)))
+    (0..3).try_for_each(|place| follow(Launch::in_trio(place)))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_template_waits_for_its_key_and_is_written_once() -> Result<()> {
-    let test = "a_template_waits_for_its_key_and_is_written_once";
     let server = Launch::dev().start()?;
     let text =
         "{{ key \"needed\" }}\n{{ with node }}{{ .Node.Node }} {{ len .Services }}{{ end }}\n";
-    let Some(mut template) = Template::start(test, &server, text, &["-once"])? else {
-        return Ok(());
-    };
+    let mut template = Template::start(&server, text, &["-once"])?;
     let mut http = server.client();
     until("it runs", SOON, || {
         let output = template.process.output();
@@ -181,12 +180,12 @@ fn a_template_waits_for_its_key_and_is_written_once() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn with_deduplication_one_process_queries_and_both_write() -> Result<()> {
-    let test = "with_deduplication_one_process_queries_and_both_write";
     let server = Launch::dev().start()?;
     let text = "{{ range service \"web\" }}{{ .ID }}\n{{ end }}end\n";
-    let Some(first) = Template::start(test, &server, text, &["-dedup"])? else { return Ok(()) };
-    let Some(second) = Template::start(test, &server, text, &["-dedup"])? else { return Ok(()) };
+    let first = Template::start(&server, text, &["-dedup"])?;
+    let second = Template::start(&server, text, &["-dedup"])?;
     let mut http = server.client();
     for (number, expected) in [(1, "web-1\nend\n"), (2, "web-1\nweb-2\nend\n")] {
         register(&mut http, number)?;
@@ -198,11 +197,11 @@ fn with_deduplication_one_process_queries_and_both_write() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_certificate_and_the_roots_follow_a_rotation() -> Result<()> {
-    let test = "a_certificate_and_the_roots_follow_a_rotation";
     let server = Launch::dev().start()?;
     let text = "{{ range caRoots }}{{ .RootCertPEM }}{{ end }}{{ with caLeaf \"web\" }}{{ .CertPEM }}{{ end }}";
-    let Some(template) = Template::start(test, &server, text, &[])? else { return Ok(()) };
+    let template = Template::start(&server, text, &[])?;
     let mut http = server.client();
     for config in [json!({}), json!({ "Rotate": true })] {
         http.put_ok("/v1/connect/ca/configuration", json!({ "Config": config }).to_string())?;

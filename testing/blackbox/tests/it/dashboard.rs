@@ -11,7 +11,7 @@ use blackbox::addresses::own_loopback;
 use blackbox::binary::workspace;
 use blackbox::http::Http;
 use blackbox::server::Server;
-use blackbox::tools::{dig, present};
+use blackbox::tools::{dig, require};
 use blackbox::wait::until;
 use serde_json::Value;
 
@@ -87,6 +87,7 @@ fn labels_by_metric(text: &str) -> BTreeMap<&str, BTreeSet<&str>> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_dashboard_uses_existing_metrics_and_labels() -> Result<()> {
     let server = super::metrics::busy()?;
     disturb(&server)?;
@@ -110,6 +111,7 @@ fn the_dashboard_uses_existing_metrics_and_labels() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_alert_fires_for_its_fault_and_uses_existing_metrics() -> Result<()> {
     let directory = workspace().join("examples/grafana");
     let manual = std::fs::read_to_string(workspace().join("docs/manual/metrics.md"))?;
@@ -117,9 +119,7 @@ fn each_alert_fires_for_its_fault_and_uses_existing_metrics() -> Result<()> {
     for name in rules.keys() {
         ensure!(manual.contains(&format!("`{name}`")), "docs/manual/metrics.md has no {name}");
     }
-    if !present("each_alert_fires_for_its_fault_and_uses_existing_metrics", &["promtool"]) {
-        return Ok(());
-    }
+    require(&["promtool"]);
     let mut promtool = Command::new("promtool");
     promtool.args(["test", "rules", "alerts-test.yml"]).current_dir(directory);
     blackbox::tools::printed(promtool).map(drop)
@@ -180,11 +180,10 @@ impl Drop for Prometheus {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn prometheus_has_data_for_every_panel() -> Result<()> {
     let tools = ["prometheus", "dig"];
-    if !present("prometheus_has_data_for_every_panel", &tools) {
-        return Ok(());
-    }
+    require(&tools);
     let server = super::metrics::busy()?;
     let directory = tempfile::tempdir()?;
     let prometheus = Prometheus::start(directory.path(), server.http)?;

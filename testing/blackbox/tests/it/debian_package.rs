@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{rutter, workspace};
 use blackbox::netns::Host;
-use blackbox::tools::{present, printed, skip};
+use blackbox::tools::{printed, require, skip};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
@@ -152,14 +152,11 @@ fn later(package: &Path, directory: &Path) -> Result<PathBuf> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_package_is_installed_run_upgraded_with_its_data_removed_and_purged() -> Result<()> {
-    let test = "the_package_is_installed_run_upgraded_with_its_data_removed_and_purged";
-    if !present(test, &["dh", "dpkg-buildpackage", "adduser", "unshare", "ip", "curl", "dig"]) {
-        return Ok(());
-    }
+    require(&["dh", "dpkg-buildpackage", "adduser", "unshare", "ip", "curl", "dig"]);
     if !geteuid().is_root() {
-        skip(test, "only root installs packages");
-        return Ok(());
+        skip("only root installs packages");
     }
     let machine = Machine::new()?;
     let package = package()?;

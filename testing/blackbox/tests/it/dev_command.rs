@@ -24,10 +24,9 @@ fn to_paste(output: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_printed_commands_work_as_soon_as_they_are_printed() -> Result<()> {
-    if !tools::present("the_printed_commands_work_as_soon_as_they_are_printed", &["curl", "dig"]) {
-        return Ok(());
-    }
+    tools::require(&["curl", "dig"]);
     let began = Instant::now();
     let server = dev(&[]).listen()?;
     let listening = began.elapsed();
@@ -59,6 +58,7 @@ fn the_printed_commands_work_as_soon_as_they_are_printed() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_sample_is_a_real_service_with_a_real_check() -> Result<()> {
     let server = dev(&[]).start()?;
     let rows = until("hello to be passing", SOON, || {
@@ -96,10 +96,9 @@ fn run_all(lines: &[String]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn three_servers_go_on_when_the_leader_is_killed() -> Result<()> {
-    if !tools::present("three_servers_go_on_when_the_leader_is_killed", &["curl", "dig"]) {
-        return Ok(());
-    }
+    tools::require(&["curl", "dig"]);
     let temporary = tempfile::tempdir()?;
     let launch = dev(&["-servers=3"]).env("TMPDIR", temporary.path());
     let mut dev = launch.spawn()?;
@@ -128,10 +127,9 @@ fn three_servers_go_on_when_the_leader_is_killed() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn two_datacenters_answer_for_each_other() -> Result<()> {
-    if !tools::present("two_datacenters_answer_for_each_other", &["curl", "dig"]) {
-        return Ok(());
-    }
+    tools::require(&["curl", "dig"]);
     let mut dev = dev(&["-datacenters=2"]).spawn()?;
     let output = dev.wait_for_output(&["kill -9 "]).map(|_| dev.output())?;
     let commands = output

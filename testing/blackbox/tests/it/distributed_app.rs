@@ -9,12 +9,11 @@ use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::netns::{Host, Network};
 use blackbox::server::{Launch, Process};
-use blackbox::tools::{find, present, printed, skip};
+use blackbox::tools::{find, printed, require, skip};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-const TEST: &str = "elements_under_uwsgi_register_themselves_and_the_client_finds_them";
 const TOOLS: &[&str] =
     &["uwsgi", "uwsgi_python3", "python3", "getent", "curl", "ip", "unshare", "nsenter"];
 const REGISTERED: &str = "[consul] service distributed_app registered successfully\n";
@@ -74,15 +73,13 @@ fn passing(host: &Host, count: usize) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn elements_under_uwsgi_register_themselves_and_the_client_finds_them() -> Result<()> {
-    if !present(TEST, TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let (_network, [host1, host2, host3]) = match hosts() {
         Ok(made) => made,
         Err(error) => {
-            skip(TEST, &format!("no private network: {error:#}"));
-            return Ok(());
+            skip(format!("no private network: {error:#}"));
         }
     };
     host3.resolv_conf("nameserver 10.0.77.22\nsearch service.consul\n")?;

@@ -5,7 +5,9 @@ use blackbox::server::{Launch, Server};
 use serde_json::json;
 
 dev_and_durable! {
+    #[ignore = "full tier: other programs"]
     every_form_of_name_is_answered
+    #[ignore = "full tier: other programs"]
     a_large_service_is_cut_to_the_clients_size
 }
 
@@ -155,6 +157,7 @@ fn a_large_service_is_cut_to_the_clients_size(server: &Server) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn settings_change_the_responses() -> Result<()> {
     let config = json!({
         "domain": "corp.example", "alt_domain": "alt.test", "datacenter": "dc-x",

@@ -40,6 +40,7 @@ fn serves(server: &Server, expected: usize) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_drained_instance_is_withheld_until_its_draining_ends() -> Result<()> {
     let (server, cli, directory) = start("0s")?;
     for (served, node) in [(2, "n1"), (1, "ip-10-0-0-5"), (0, "n2")] {
@@ -73,6 +74,7 @@ fn a_drained_instance_is_withheld_until_its_draining_ends() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn draining_waits_for_clients_that_keep_dns_responses() -> Result<()> {
     let (server, cli, _) = start("1h")?;
     let ran = cli.run(&["drain", "web@n1", "-wait", "-timeout=100ms"])?;
@@ -89,6 +91,7 @@ fn draining_waits_for_clients_that_keep_dns_responses() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_unknown_name_is_reported_with_the_most_similar_one() -> Result<()> {
     let (server, cli, _) = start("0s")?;
     cli.fails(
@@ -108,6 +111,7 @@ fn an_unknown_name_is_reported_with_the_most_similar_one() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn convergence_is_reported_for_an_index_that_exists() -> Result<()> {
     let (server, cli, _) = start("0s")?;
     let output = cli.output(&["converge"])?;

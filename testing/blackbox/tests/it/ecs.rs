@@ -119,6 +119,7 @@ fn more_calls(ecs: &Ecs, operation: &str, count: usize) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
     let ecs = web(1)?;
     {
@@ -187,6 +188,7 @@ fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t3_a_task_is_served_from_when_it_runs_until_ecs_decides_to_stop_it() -> Result<()> {
     let ecs = web(3)?;
     ecs.account().change("t3", "lastStatus", "PENDING");
@@ -200,6 +202,7 @@ fn t3_a_task_is_served_from_when_it_runs_until_ecs_decides_to_stop_it() -> Resul
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t4_c18_unhealthy_tasks_are_served_only_if_all_are_unhealthy() -> Result<()> {
     let ecs = web(3)?;
     let server = start(&ecs, "")?;
@@ -215,6 +218,7 @@ fn t4_c18_unhealthy_tasks_are_served_only_if_all_are_unhealthy() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_task_with_a_health_check_is_served_after_its_first_result() -> Result<()> {
     let ecs = web(2)?;
     let check = json!({ "command": ["CMD", "true"] });

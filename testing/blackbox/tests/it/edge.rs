@@ -19,6 +19,7 @@ use fakes::fixtures;
 use serde_json::json;
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h1_a_container_at_a_known_address_is_an_instance_like_any_other() -> Result<()> {
     on_own_machine(TOOLS, || {
         let _nginx = blackbox::nginx::nginx(&[(ROUTER, 8080).into()])?;
@@ -36,6 +37,7 @@ fn h1_a_container_at_a_known_address_is_an_instance_like_any_other() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h2_h3_only_the_app_with_the_label_is_published_at_its_service_port() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -63,6 +65,7 @@ fn h2_h3_only_the_app_with_the_label_is_published_at_its_service_port() -> Resul
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h4_clients_of_a_moving_app_lose_no_request() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -85,6 +88,7 @@ fn h4_clients_of_a_moving_app_lose_no_request() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h5_an_event_is_enough_to_reach_a_crashed_app_again() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -96,6 +100,7 @@ fn h5_an_event_is_enough_to_reach_a_crashed_app_again() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h6_h7_the_sections_of_an_app_are_those_of_the_tutorial() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -120,6 +125,7 @@ fn h6_h7_the_sections_of_an_app_are_those_of_the_tutorial() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h11_a_reload_by_hand_keeps_connections_and_is_adopted() -> Result<()> {
     on_own_machine(&[TOOLS, &["redis-server"]].concat(), || {
         let tutorial = Tutorial::start("start = false")?;
@@ -181,6 +187,7 @@ fn ping(mut client: BufReader<TcpStream>) -> Result<BufReader<TcpStream>> {
 const THREE_CHECKS: Duration = Duration::from_secs(30);
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h12_without_the_agent_haproxy_leaves_out_a_dead_task() -> Result<()> {
     on_own_machine(TOOLS, || {
         let mut web = ["one", "two"].map(Backend::start).into_iter().collect::<Result<Vec<_>>>()?;

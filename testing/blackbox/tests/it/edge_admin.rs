@@ -50,6 +50,7 @@ const AGENTS: &[(&str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e9_port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
     on_own_machine(&[TOOLS, &["curl"]].concat(), || {
         let tutorial = Tutorial::start("")?;

@@ -40,6 +40,7 @@ fn sections(backend: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e3_only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -118,6 +119,7 @@ fn register(edge: &Edge, id: &str, at: SocketAddr, port: u16) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()> {
     on_own_machine(TOOLS, || {
         let endpoints: Vec<SocketAddr> = (1..=6).map(|n| (NODES[0], 31000 + n).into()).collect();
@@ -150,6 +152,7 @@ fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e5_an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;

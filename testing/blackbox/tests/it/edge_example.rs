@@ -7,11 +7,9 @@ const TOOLS: &[&str] =
     &["curl", "dig", "haproxy", "ip", "nginx", "nsenter", "setpriv", "unshare", "wrk"];
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h4_two_nginx_move_between_ports_and_no_request_fails() -> Result<()> {
-    let test = "h4_two_nginx_move_between_ports_and_no_request_fails";
-    let Some(play) = Play::start(test, "examples/edge/play", TOOLS, |launch| launch)? else {
-        return Ok(());
-    };
+    let play = Play::start("examples/edge/play", TOOLS, |launch| launch)?;
     let output = play.finish(PLAY)?;
     let moves = output.lines().filter(|line| line.starts_with("the ports were "));
     ensure!(moves.count() == 5, "{output}");

@@ -34,6 +34,7 @@ fn file_with(tasks: &[Running]) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e7_without_marathon_the_last_configuration_stays() -> Result<()> {
     on_own_machine(TOOLS, || {
         let mut tutorial = Tutorial::start("")?;
@@ -61,6 +62,7 @@ fn e7_without_marathon_the_last_configuration_stays() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()> {
     on_own_machine(TOOLS, || {
         let mut tutorial = Tutorial::start("")?;
@@ -103,6 +105,7 @@ fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e10_a_haproxy_that_was_killed_is_started_again() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -118,6 +121,7 @@ fn e10_a_haproxy_that_was_killed_is_started_again() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e10_a_haproxy_that_hangs_is_reported_and_updated_afterwards() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -134,6 +138,7 @@ fn e10_a_haproxy_that_hangs_is_reported_and_updated_afterwards() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e10_a_new_program_is_used_from_the_next_reload_on() -> Result<()> {
     on_own_machine(TOOLS, || {
         let program = "/run/haproxy-program";
@@ -155,6 +160,7 @@ fn e10_a_new_program_is_used_from_the_next_reload_on() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e10_without_its_runtime_socket_haproxy_is_reloaded() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;
@@ -168,6 +174,7 @@ fn e10_without_its_runtime_socket_haproxy_is_reloaded() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<()> {
     on_own_machine(&[TOOLS, &["curl"]].concat(), || {
         let tutorial = Tutorial::start("")?;
@@ -193,6 +200,7 @@ fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn e10_in_a_read_only_directory_only_reloads_have_to_wait() -> Result<()> {
     on_own_machine(TOOLS, || {
         let tutorial = Tutorial::start("")?;

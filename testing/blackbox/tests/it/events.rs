@@ -7,7 +7,7 @@ use blackbox::binary::workspace;
 use blackbox::cluster::{eventually, three_on_loopback};
 use blackbox::golang;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{installed, present, printed};
+use blackbox::tools::{installed, printed, require};
 use serde_json::{Value, json};
 
 fn fire(at: &Server, target: &str) -> Result<()> {
@@ -57,16 +57,11 @@ fn an_event_reaches_the_nodes_that_it_is_addressed_to_and_none_that_joins_later(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn clients_get_the_events_and_coordinates_of_other_nodes() -> Result<()> {
-    let test = "clients_get_the_events_and_coordinates_of_other_nodes";
-    let Some(go) = golang::program(test, "api")? else { return Ok(()) };
-    let (Some(packages), Some(modules)) = (installed(test, "python"), installed(test, "node"))
-    else {
-        return Ok(());
-    };
-    if !present(test, &["python3", "node"]) {
-        return Ok(());
-    }
+    let go = golang::program("api")?;
+    let (packages, modules) = (installed("python"), installed("node"));
+    require(&["python3", "node"]);
     let [_leader, one, other] = three_on_loopback()?;
     let clients = workspace().join("testing/clients");
     let [mut go, mut python, mut node] = [go, "python3".into(), "node".into()].map(Command::new);

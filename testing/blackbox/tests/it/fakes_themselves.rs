@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
-use blackbox::tools::{curl, present, printed};
+use blackbox::tools::{curl, printed, require};
 use blackbox::wait::{SOON, until};
 use fakes::{Agent, Cluster, Fault, Marathon, Mesos, fixtures};
 use serde_json::{Value, json};
@@ -32,10 +32,9 @@ fn live(agents: usize) -> Result<(Cluster, Marathon)> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn bodies_arrive_whole_in_pieces_or_go_wrong_on_command() -> Result<()> {
-    if !present("bodies_arrive_whole_in_pieces_or_go_wrong_on_command", &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let expected = fixtures::bytes("marathon/apps.json");
     for seed in 0..3 {
         let marathon = Marathon::recorded(seed)?;
@@ -60,10 +59,9 @@ fn bodies_arrive_whole_in_pieces_or_go_wrong_on_command() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m7_tasks_and_their_ports_are_read_as_json_and_as_text() -> Result<()> {
-    if !present("m7_tasks_and_their_ports_are_read_as_json_and_as_text", &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let marathon = Marathon::recorded(7)?;
     let (json, _) = curl(marathon.http.addr, "/v2/tasks", &["-H", "Accept: application/json"])?;
     ensure!(
@@ -76,11 +74,10 @@ fn m7_tasks_and_their_ports_are_read_as_json_and_as_text() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m6_each_task_has_its_own_port_in_its_environment() -> Result<()> {
     let tools = ["curl", "python3", "setpriv"];
-    if !present("m6_each_task_has_its_own_port_in_its_environment", &tools) {
-        return Ok(());
-    }
+    require(&tools);
     let (cluster, marathon) = live(1)?;
     let app = json!({
         "id": "/shop/web", "instances": 2, "labels": { "tier": "front" },
@@ -120,10 +117,9 @@ fn m6_each_task_has_its_own_port_in_its_environment() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn tasks_end_with_their_cluster() -> Result<()> {
-    if !present("tasks_end_with_their_cluster", &["curl", "redis-server", "setpriv"]) {
-        return Ok(());
-    }
+    require(&["curl", "redis-server", "setpriv"]);
     let (cluster, marathon) = live(1)?;
     let app =
         json!({ "id": "/r", "container": { "docker": { "image": "redis" } }, "instances": 2 });
@@ -145,10 +141,9 @@ fn tasks_end_with_their_cluster() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_master_that_does_not_lead_sends_its_clients_on() -> Result<()> {
-    if !present("a_master_that_does_not_lead_sends_its_clients_on", &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let (first, second) = (Mesos::recorded(1)?, Mesos::recorded(2)?);
     first.follow(&second);
     let url = format!("{}/master/state", first.url());

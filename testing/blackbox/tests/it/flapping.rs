@@ -10,7 +10,7 @@ use blackbox::commands::Cli;
 use blackbox::edge::{Edge, TOOLS};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{installed, present, printed};
+use blackbox::tools::{installed, printed, require};
 use blackbox::traffic::Backend;
 use blackbox::web::Web;
 use serde_json::{Value, json};
@@ -104,6 +104,7 @@ fn has_metric(at: &Server, line: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
     let launch = Launch::durable().config(&block("1h"));
     let server = launch.start()?;
@@ -157,6 +158,7 @@ fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn without_the_block_only_metadata_switches_it_on() -> Result<()> {
     let server = Launch::dev().start()?;
     register(&server, 1, Value::Null)?;
@@ -173,6 +175,7 @@ fn without_the_block_only_metadata_switches_it_on() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias() -> Result<()> {
     let server = Launch::dev().config(&block("1h")).start()?;
     let (cli, mut http) = (Cli::of(server.http), server.client());
@@ -203,6 +206,7 @@ fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn instances_of_the_catalog_and_of_a_source_are_damped() -> Result<()> {
     let (launch, web) = (Launch::dev().config(&block("1h")), Web::start()?);
     let directory = launch.dir().join("services.d");
@@ -247,6 +251,7 @@ fn instances_of_the_catalog_and_of_a_source_are_damped() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_instance_of_cloud_map_is_withheld_from_its_api_and_its_names() -> Result<()> {
     let server = with_cloud_map(Launch::dev().config(&block("1h")), "").start()?;
     let mut api = CloudMap::of(&server)?;
@@ -269,6 +274,7 @@ fn an_instance_of_cloud_map_is_withheld_from_its_api_and_its_names() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_and_templates_leave_it_out() -> Result<()> {
     on_own_machine(TOOLS, || {
         let directory = tempfile::tempdir()?;
@@ -305,10 +311,10 @@ fn haproxy_and_templates_leave_it_out() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn py_consul_sees_two_of_ten_failures() -> Result<()> {
-    let test = "py_consul_sees_two_of_ten_failures";
-    let packages = present(test, &["python3"]).then(|| installed(test, "python")).flatten();
-    let Some(packages) = packages else { return Ok(()) };
+    require(&["python3"]);
+    let packages = installed("python");
     let server = Launch::dev().config(&block("1h")).start()?;
     let mut python = Command::new("python3");
     python.arg("-B").arg(workspace().join("testing/clients/python/flapping.py"));
@@ -320,6 +326,7 @@ fn py_consul_sees_two_of_ten_failures() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn all_nodes_agree_and_a_new_leader_continues() -> Result<()> {
     let [leader, second, third] = three_on_loopback_with(|launch| launch.config(&block("1h")))?;
     let join = ["-node", "c1", "-retry-join", &second.gossip.to_string()];

@@ -11,15 +11,11 @@ use serde_json::{Value, json};
 
 const MIB: u64 = 1 << 20;
 
-fn small(test: &str) -> Result<Option<Tmpfs>> {
-    if !tools::present(test, &["unshare", "nsenter", "dig"]) {
-        return Ok(None);
-    }
+fn small() -> Result<Tmpfs> {
+    tools::require(&["unshare", "nsenter", "dig"]);
     match Tmpfs::mount(48 * MIB) {
-        Ok(small) => Ok(Some(small)),
-        Err(error) => {
-            Ok(tools::skip(test, &format!("no small disk: {error:#}")).then_some(()).and(None))
-        }
+        Ok(small) => Ok(small),
+        Err(error) => tools::skip(format!("no small disk: {error:#}")),
     }
 }
 
@@ -56,10 +52,9 @@ fn present(server: &Server, prefix: &str, count: usize, size: usize) -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn below_the_reserve_writes_are_rejected_and_reads_continue() -> Result<()> {
-    let Some(small) = small("below_the_reserve_writes_are_rejected_and_reads_continue")? else {
-        return Ok(());
-    };
+    let small = small()?;
     let server = launch(&small, 8 * MIB).start()?;
     let mut http = server.client();
     http.put_ok("/v1/agent/service/register", json!({ "Name": "web", "Port": 1 }).to_string())?;
@@ -106,9 +101,9 @@ fn below_the_reserve_writes_are_rejected_and_reads_continue() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_log_on_a_full_disk_ends_the_process_and_loses_nothing() -> Result<()> {
-    let name = "a_log_on_a_full_disk_ends_the_process_and_loses_nothing";
-    let Some(small) = small(name)? else { return Ok(()) };
+    let small = small()?;
     let mut server = launch(&small, 0).start()?;
     small.fill(MIB)?;
     let mut http = server.client().timeout(Duration::from_secs(10));
@@ -132,8 +127,9 @@ fn a_log_on_a_full_disk_ends_the_process_and_loses_nothing() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_small_disk_is_private_and_can_be_filled() -> Result<()> {
-    let Some(small) = small("the_small_disk_is_private_and_can_be_filled")? else { return Ok(()) };
+    let small = small()?;
     ensure!(!small.inside().join("ballast").exists(), "it is visible outside");
     small.fill(3 * MIB)?;
     ensure!(small.free()? <= 3 * MIB && small.free()? > 2 * MIB, "{} free", small.free()?);

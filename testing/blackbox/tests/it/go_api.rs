@@ -9,8 +9,8 @@ use blackbox::server::Launch;
 use blackbox::tools::printed;
 use serde_json::json;
 
-fn walk(test: &str, launch: Launch) -> Result<()> {
-    let Some(program) = golang::program(test, "api")? else { return Ok(()) };
+fn walk(launch: Launch) -> Result<()> {
+    let program = golang::program("api")?;
     let server = launch.config(&json!({ "session_ttl_min": "1s" })).start()?;
     let mut list = Command::new(&program);
     list.arg("list");
@@ -31,17 +31,19 @@ fn walk(test: &str, launch: Launch) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn consuls_go_client_uses_an_agent_in_memory() -> Result<()> {
-    walk("consuls_go_client_uses_an_agent_in_memory", Launch::dev())
+    walk(Launch::dev())
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn consuls_go_client_uses_a_durable_server() -> Result<()> {
-    walk("consuls_go_client_uses_a_durable_server", Launch::in_trio(0))
+    walk(Launch::in_trio(0))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn consuls_go_client_uses_each_client_agent() -> Result<()> {
-    let test = "consuls_go_client_uses_each_client_agent";
-    (1..3).try_for_each(|place| walk(test, Launch::in_trio(place)))
+    (1..3).try_for_each(|place| walk(Launch::in_trio(place)))
 }

@@ -13,7 +13,7 @@ use blackbox::binary::workspace;
 use blackbox::http::Http;
 use blackbox::packet;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{find, present};
+use blackbox::tools::{find, require};
 use blackbox::traffic::{Backend, FOLLOWED, ROUND, Traffic};
 use blackbox::wait::{SOON, until};
 use serde_json::json;
@@ -84,10 +84,9 @@ fn restarted(launch: &Launch, before: (SocketAddr, SocketAddr), instances: u16) 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_follows_srv_records_and_loses_no_request() -> Result<()> {
-    if !present("haproxy_follows_srv_records_and_loses_no_request", &["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"]);
     let ip = own_loopback();
     let launch = Launch::durable().args(&["-client", &ip.to_string()]);
     let server = launch.start()?;

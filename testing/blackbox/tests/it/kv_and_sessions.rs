@@ -9,6 +9,7 @@ use blackbox::wait::{SOON, until};
 use serde_json::json;
 
 dev_and_durable! {
+    #[ignore = "full tier: other programs"]
     keys_are_written_read_listed_and_removed_by_curl
     a_lock_is_held_by_one_session
     destroying_a_session_releases_or_deletes_its_keys

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::rutter;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{curl, present};
+use blackbox::tools::{curl, require};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
@@ -31,10 +31,9 @@ fn as_json(level: &str) -> Result<Server> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn all_lines_of_a_request_have_its_id() -> Result<()> {
-    if !present("all_lines_of_a_request_have_its_id", &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let server = as_json("debug")?;
     for (header, id, method, path, body) in [
         ("X-Request-Id", "from-a-proxy/1", "PUT", "/v1/kv/a", "1"),
@@ -58,10 +57,9 @@ fn all_lines_of_a_request_have_its_id() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_invalid_request_id_is_replaced() -> Result<()> {
-    if !present("an_invalid_request_id_is_replaced", &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let server = Launch::dev().start()?;
     let long = "x".repeat(129);
     for id in ["", "two words", "tab\there", "ünïcode", &long] {

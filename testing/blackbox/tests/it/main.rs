@@ -2,15 +2,15 @@
 
 /// Runs each scenario against an agent in memory and against a durable server.
 macro_rules! dev_and_durable {
-    ($($scenario:ident)*) => {
+    ($($(#[$tier:meta])? $scenario:ident)*) => {
         mod in_memory {
-            $(#[test] fn $scenario() -> anyhow::Result<()> {
-                crate::on_a_server(stringify!($scenario), blackbox::server::Launch::dev(), super::$scenario)
+            $(#[test] $(#[$tier])? fn $scenario() -> anyhow::Result<()> {
+                super::$scenario(&blackbox::server::Launch::dev().start()?)
             })*
         }
         mod on_disk {
-            $(#[test] fn $scenario() -> anyhow::Result<()> {
-                crate::on_a_server(stringify!($scenario), blackbox::server::Launch::durable(), super::$scenario)
+            $(#[test] $(#[$tier])? fn $scenario() -> anyhow::Result<()> {
+                super::$scenario(&blackbox::server::Launch::durable().start()?)
             })*
         }
     };
@@ -104,18 +104,8 @@ mod storm;
 mod streams;
 mod templates;
 mod tls;
+mod tour;
 mod vips;
 mod web_page;
 mod why;
 mod wildcard;
-
-fn on_a_server(
-    name: &str,
-    launch: blackbox::server::Launch,
-    scenario: fn(&blackbox::server::Server) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    if !blackbox::tools::present(name, &["curl", "dig"]) {
-        return Ok(());
-    }
-    scenario(&launch.start()?)
-}

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::manual::Page;
 use blackbox::server::Launch;
-use blackbox::tools::{installed, present, run};
+use blackbox::tools::{installed, require, run};
 
 use Run::{By, Never};
 
@@ -95,12 +95,10 @@ fn listed(name: &str) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn every_example_works_as_printed() -> Result<()> {
-    let tools = ["curl", "dig", "haproxy", "ip", "openssl", "python3", "sh", "timeout", "unshare"];
-    let test = "every_example_works_as_printed";
-    if !present(test, &tools) || installed(test, "aws").is_none() {
-        return Ok(());
-    }
+    require(&["curl", "dig", "haproxy", "ip", "openssl", "python3", "sh", "timeout", "unshare"]);
+    installed("aws");
     let mut wrong = Vec::new();
     for (name, page) in pages()? {
         if page.examples.is_empty() || listed(&name).contains(&ALL) {
@@ -125,6 +123,7 @@ fn every_example_works_as_printed() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn every_configuration_is_valid() -> Result<()> {
     let validate = Launch::bare(&["validate", "."]);
     fs::write(validate.dir().join("agent.hcl"), "data_dir = \"data\"")?;

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 use blackbox::addresses::own_loopback;
 use blackbox::server::{Launch, Server};
 use blackbox::tasks::{Apps, by_http, endpoints, found_everywhere};
-use blackbox::tools::{curl, present};
+use blackbox::tools::{curl, require};
 use blackbox::wait::{SOON, until};
 use fakes::marathon::frame;
 use fakes::{Agent, Mesos};
@@ -78,10 +78,9 @@ fn page(at: SocketAddr) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m1_the_tutorials_definitions_run_and_move() -> Result<()> {
-    if !present("m1_the_tutorials_definitions_run_and_move", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(3, From::Both)?;
     let nginx1 = live.example("nginx1.json")?;
     let check = &nginx1["healthChecks"][0];
@@ -103,10 +102,9 @@ fn m1_the_tutorials_definitions_run_and_move() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m2_each_of_three_instances_is_found_at_its_own_address() -> Result<()> {
-    if !present("m2_each_of_three_instances_is_found_at_its_own_address", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("nginx1.json")?;
     live.put("nginx1", &json!({ "instances": 3 }))?;
@@ -122,10 +120,9 @@ fn m2_each_of_three_instances_is_found_at_its_own_address() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m3_a_new_deployment_has_new_addresses_everywhere() -> Result<()> {
-    if !present("m3_a_new_deployment_has_new_addresses_everywhere", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("nginx1.json")?;
     live.put("nginx1", &json!({ "instances": 2 }))?;
@@ -138,9 +135,7 @@ fn m3_a_new_deployment_has_new_addresses_everywhere() -> Result<()> {
 
 /// Crashes a task three times. It is found at each new address, also after the event streams were cut.
 fn moves_with_events(from: From) -> Result<()> {
-    if !present("moves_with_events", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(3, from)?;
     live.example("nginx1.json")?;
     let mut before = live.new_tasks("/nginx1", 1, &[])?;
@@ -160,20 +155,21 @@ fn moves_with_events(from: From) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m4_marathons_events_bring_the_address_and_a_cut_stream_misses_nothing() -> Result<()> {
     moves_with_events(From::Marathon)
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m4_the_masters_events_bring_the_address_and_a_cut_stream_misses_nothing() -> Result<()> {
     moves_with_events(From::Mesos)
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_silent_stream_is_opened_again_and_misses_nothing() -> Result<()> {
-    if !present("a_silent_stream_is_opened_again_and_misses_nothing", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(3, From::Both)?;
     live.example("nginx1.json")?;
     let first = live.new_tasks("/nginx1", 1, &[])?;
@@ -193,10 +189,9 @@ fn a_silent_stream_is_opened_again_and_misses_nothing() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn m9_when_an_agent_is_lost_its_tasks_appear_elsewhere() -> Result<()> {
-    if !present("m9_when_an_agent_is_lost_its_tasks_appear_elsewhere", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(3, From::Both)?;
     live.example("redis.json")?;
     let serve = "exec python3 -m http.server --bind $HOST $PORT";
@@ -217,10 +212,9 @@ fn m9_when_an_agent_is_lost_its_tasks_appear_elsewhere() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn d6_a_task_that_fails_is_found_on_the_agent_where_it_restarts() -> Result<()> {
-    if !present("d6_a_task_that_fails_is_found_on_the_agent_where_it_restarts", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("redis-tutorial.json")?;
     let first = live.new_tasks("/redis-tutorial", 1, &[])?;
@@ -232,10 +226,9 @@ fn d6_a_task_that_fails_is_found_on_the_agent_where_it_restarts() -> Result<()> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn tasks_of_scaled_and_deleted_apps_are_removed_at_once() -> Result<()> {
-    if !present("tasks_of_scaled_and_deleted_apps_are_removed_at_once", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("nginx1.json")?;
     live.example("redis.json")?;
@@ -256,10 +249,9 @@ fn tasks_of_scaled_and_deleted_apps_are_removed_at_once() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_task_whose_checks_fail_is_left_out_while_another_is_healthy() -> Result<()> {
-    if !present("a_task_whose_checks_fail_is_left_out_while_another_is_healthy", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("nginx1.json")?;
     live.put("nginx1", &json!({ "instances": 2 }))?;

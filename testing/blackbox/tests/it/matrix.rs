@@ -118,10 +118,9 @@ fn run(site: &Site) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn every_way_in_is_found_through_every_way_out() -> Result<()> {
-    if installed("every_way_in_is_found_through_every_way_out", "aws").is_none() {
-        return Ok(());
-    }
+    installed("aws");
     on_own_machine(&["curl", "dig", "haproxy", "nsenter", "python3"], || {
         let mut site = Site::start()?;
         let table = site.prepare().and_then(|()| run(&site)).with_context(|| site.report())?;

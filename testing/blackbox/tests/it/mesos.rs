@@ -10,7 +10,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use blackbox::server::{Launch, Server};
 use blackbox::tasks::{by_http, by_srv};
-use blackbox::tools::{present, printed};
+use blackbox::tools::{printed, require};
 use blackbox::wait::{SOON, until};
 use fakes::{Marathon, Mesos, fixtures};
 use serde_json::{Value, json};
@@ -105,10 +105,9 @@ fn dig(server: &Server, words: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn d1_d2_the_tutorials_answers_match_in_flags_counts_ttl_and_size() -> Result<()> {
-    if !present("d1_d2_the_tutorials_answers_match_in_flags_counts_ttl_and_size", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     // The tutorial's resolver offers recursion, and so does an agent that has a recursor.
     let foreign = Launch::dev().args(&["-domain", "example"]).start()?;
     let (marathon, mesos) = (Marathon::recorded(1)?, Mesos::recorded(2)?);
@@ -171,10 +170,9 @@ fn recorded_names() -> Vec<(String, String, Vec<String>)> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn d3_every_task_has_the_names_that_its_framework_and_agent_give() -> Result<()> {
-    if !present("d3_every_task_has_the_names_that_its_framework_and_agent_give", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let recorded = Recorded::start(3)?;
     for (name, kind, expected) in recorded_names() {
         until(&format!("{kind} of {name}"), SOON, || {
@@ -190,11 +188,9 @@ fn d3_every_task_has_the_names_that_its_framework_and_agent_give() -> Result<()>
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<()> {
-    let test = "recorded_events_lead_to_the_recorded_names_wherever_they_are_cut";
-    if !present(test, &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let golden = fixtures::json("mesos/expected-vips.json");
     let mut names = BTreeMap::<String, Vec<&str>>::new();
     let records = golden["after_stream"]["directory_records"].as_array().into_iter().flatten();
@@ -226,10 +222,9 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() -> Result<()> {
-    if !present("foreign_names_go_to_the_resolver_of_their_zone", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let [one, other] =
         ["one.example", "example"].map(|domain| Launch::dev().args(&["-domain", domain]).start());
     let (one, other) = (one?, other?);
@@ -250,10 +245,9 @@ fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn d5_tasks_of_each_framework_have_an_address_and_a_port() -> Result<()> {
-    if !present("d5_tasks_of_each_framework_have_an_address_and_a_port", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let recorded = Recorded::start(5)?;
     let (server, kafka) = (&recorded.server, "devkafka-prod.eu-1.mesos");
     ensure!(server.dig(&format!("broker-0.{kafka}"))?.data() == ["10.10.0.21"], "broker-0");
@@ -299,10 +293,9 @@ fn m5_service_ports_that_two_apps_claim_are_reported_with_the_later_one() -> Res
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn frameworks_of_one_name_share_it_and_the_active_one_has_the_address() -> Result<()> {
-    if !present("frameworks_of_one_name_share_it_and_the_active_one_has_the_address", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let recorded = Recorded::edited(70, |_, mesos| {
         mesos.edit(|state| {
             let mut old = state["frameworks"][0].clone();
@@ -356,6 +349,7 @@ fn events_are_hints_and_the_list_of_apps_is_the_truth() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn names_contain_the_configured_framework_name_of_marathon() -> Result<()> {
     let marathon = Marathon::recorded(37)?;
     marathon.rename("dev/Marathon_2");

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
 use blackbox::server::Launch;
-use blackbox::tools::{curl, present};
+use blackbox::tools::{curl, require};
 use blackbox::wait::{SOON, until};
 use fakes::{Mesos, fixtures};
 use serde_json::{Value, json};
@@ -56,10 +56,9 @@ fn expected() -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn mesos_dns_clients_find_all_records_of_a_cluster() -> Result<()> {
-    if !present("mesos_dns_clients_find_all_records_of_a_cluster", &["curl", "dig"]) {
-        return Ok(());
-    }
+    require(&["curl", "dig"]);
     let master = Mesos::recorded(3)?;
     let server = Launch::dev().config(&config(&master, json!({ "compat": "all" }))).start()?;
     let api = server.address_of("mesos_dns")?;
@@ -85,11 +84,9 @@ fn mesos_dns_clients_find_all_records_of_a_cluster() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_reload_applies_settings_of_mesos_dns_or_says_that_they_need_a_restart() -> Result<()> {
-    let test = "a_reload_applies_settings_of_mesos_dns_or_says_that_they_need_a_restart";
-    if !present(test, &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let master = Mesos::recorded(4)?;
     let launch = Launch::dev().config(&config(&master, json!({})));
     let server = launch.start()?;

@@ -12,9 +12,9 @@ const TOOLS: &[&str] =
     &["curl", "dig", "ip", "nginx", "nsenter", "python3", "redis-server", "setpriv", "unshare"];
 
 /// Starts the script with the Python packages that are installed for the tests.
-fn play(test: &str) -> Result<Option<Play>> {
-    let Some(packages) = installed(test, "python") else { return Ok(None) };
-    Play::start(test, SCRIPT, TOOLS, |launch| launch.env("PYTHONPATH", packages))
+fn play() -> Result<Play> {
+    let packages = installed("python");
+    Play::start(SCRIPT, TOOLS, |launch| launch.env("PYTHONPATH", packages))
 }
 
 /// The output of one command of the script, with single spaces.
@@ -27,9 +27,9 @@ fn printed(output: &str, line: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() -> Result<()> {
-    let test = "v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths";
-    let Some(play) = play(test)? else { return Ok(()) };
+    let play = play()?;
     let output = play.finish(PLAY)?;
     let dug = printed(&output, "dig redis-tutorial.marathon.mesos")?;
     ensure!(dug.contains("status: NOERROR") && dug.contains(" 60 IN A 10.0.1."), "{dug}");
@@ -55,9 +55,9 @@ fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() ->
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn nothing_is_left_of_a_play_that_is_interrupted() -> Result<()> {
-    let test = "nothing_is_left_of_a_play_that_is_interrupted";
-    let Some(mut play) = play(test)? else { return Ok(()) };
+    let mut play = play()?;
     let marked = |pid: &str| {
         let words = std::fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         let mark = play.launch.dir().display().to_string().into_bytes();

@@ -82,6 +82,7 @@ fn table(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_manual_lists_the_metrics_that_there_are() -> Result<()> {
     let server = busy()?;
     let accept = ["-H", "Accept: application/openmetrics-text;version=1.0.0"];
@@ -97,6 +98,7 @@ fn value(text: &str, sample: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn events_are_counted() -> Result<()> {
     let server = busy()?;
     let text = server.client().get("/v1/agent/metrics?format=prometheus")?.text();
@@ -138,6 +140,7 @@ fn events_are_counted() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn metrics_have_consuls_json_format() -> Result<()> {
     let server = busy()?;
     let json = server.client().get_json("/v1/agent/metrics")?;

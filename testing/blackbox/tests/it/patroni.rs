@@ -4,11 +4,10 @@
 //! The members run `examples/patroni/patroni.yml` with their own names, ports and directories. PostgreSQL does not run
 //! as root, so root starts them as the user `postgres`, with a copy of Patroni that this user can read.
 
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
@@ -17,7 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use blackbox::binary::workspace;
 use blackbox::cluster::three_on_loopback;
 use blackbox::server::{Launch, Process, Server};
-use blackbox::tools::{curl, present, printed, skip};
+use blackbox::tools::{curl, printed, require, skip};
 use blackbox::wait::{SOON, until_at_ease, until_true};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, User, geteuid};
@@ -32,11 +31,11 @@ const LEADER: &str = "master.orders.service.consul";
 const FOLLOWER: &str = "replica.orders.service.consul";
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Result<()> {
-    let test = "patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover";
-    let Some(host) = Host::find(test)? else { return Ok(()) };
+    let host = Host::find()?;
     let data = TempDir::with_prefix("rutter-")?;
-    let ports = [free_port()?.to_string(), free_port()?.to_string()];
+    let ports = [testkit::reserve_port().to_string(), testkit::reserve_port().to_string()];
     let launch = Launch::durable_at(data.path());
     let launch = launch.args(&["-http-port", &ports[0], "-dns-port", &ports[1]]);
     let server = launch.start()?;
@@ -50,9 +49,9 @@ fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Resul
 
 /// On loopback, because a namespace that is made without root has no user for PostgreSQL.
 #[test]
+#[ignore = "full tier: other programs"]
 fn patroni_keeps_its_leader_when_that_of_three_servers_dies() -> Result<()> {
-    let test = "patroni_keeps_its_leader_when_that_of_three_servers_dies";
-    let Some(host) = Host::find(test)? else { return Ok(()) };
+    let host = Host::find()?;
     let [leader, one, _third] = three_on_loopback()?;
     // One member uses a server, and the other a client agent.
     let other =
@@ -357,26 +356,23 @@ struct Host {
 }
 
 impl Host {
-    /// The programs, or `None` (a skipped test) if one is missing.
-    fn find(test: &str) -> Result<Option<Host>> {
-        if !present(test, &["curl", "dig", "psql", "python3"]) {
-            return Ok(None);
-        }
-        let Some(packages) = blackbox::tools::installed(test, "patroni") else { return Ok(None) };
+    /// The programs; the test is skipped if one is missing.
+    fn find() -> Result<Host> {
+        require(&["curl", "dig", "psql", "python3"]);
+        let packages = blackbox::tools::installed("patroni");
         let Some(postgresql) = newest_postgresql() else {
-            skip(test, "no server of PostgreSQL in /usr/lib/postgresql");
-            return Ok(None);
+            skip("no server of PostgreSQL in /usr/lib/postgresql");
         };
         let user = if geteuid().is_root() { User::from_name("postgres")? } else { None };
         if geteuid().is_root() && user.is_none() {
-            skip(test, "PostgreSQL does not run as root, and there is no user postgres");
-            return Ok(None);
+            skip("PostgreSQL does not run as root, and there is no user postgres");
         }
-        Ok(Some(Host { packages: readable(&packages)?, postgresql, user }))
+        Ok(Host { packages: readable(&packages)?, postgresql, user })
     }
 
     fn member(&self, name: &'static str, server: SocketAddr) -> Result<Member> {
-        let (port, api) = (free_port()?, SocketAddr::from(([127, 0, 0, 1], free_port()?)));
+        let (port, api) =
+            (testkit::reserve_port(), SocketAddr::from(([127, 0, 0, 1], testkit::reserve_port())));
         let mut launch = Launch::bare(&["-B", "-m", "patroni", "patroni.yml"])
             .program(Path::new("python3"))
             .env("PYTHONPATH", self.packages.path().join("patroni"));
@@ -436,19 +432,4 @@ fn readable(packages: &Path) -> Result<TempDir> {
     cp.arg("-a").arg(packages).arg(copy.path());
     printed(cp)?;
     Ok(copy)
-}
-
-/// A port below the range that the kernel assigns automatically, so that it stays free while its program is stopped,
-/// and above the ports of the replayed stories.
-fn free_port() -> Result<u16> {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let mut ports = (0..1000).map(|_| {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        30_000 + (std::process::id() % 1700) as u16 + step % 1000
-    });
-    let free = |port: &u16| {
-        TcpListener::bind(("127.0.0.1", *port)).is_ok()
-            && UdpSocket::bind(("127.0.0.1", *port)).is_ok()
-    };
-    ports.find(free).context("no free port")
 }

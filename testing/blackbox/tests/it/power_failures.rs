@@ -12,7 +12,6 @@ use blackbox::http::Http;
 use blackbox::load::Load;
 use blackbox::rng::Rng;
 use blackbox::server::{Died, Launch, Listening, Server};
-use blackbox::tools;
 use blackbox::wait::{SOON, until};
 
 fn launch(disk: &Disk) -> Result<Launch> {
@@ -102,9 +101,6 @@ impl Run {
 
 #[test]
 fn nothing_acknowledged_is_lost_by_kills() -> Result<()> {
-    if !tools::present("nothing_acknowledged_is_lost_by_kills", &["cc"]) {
-        return Ok(());
-    }
     let kills = setting("RUTTER_SOAK_KILLS").unwrap_or(10);
     let seed = setting("RUTTER_SEED").unwrap_or_else(|| u64::from(std::process::id()));
     let (load, mut disk, mut run) = (Load::default(), Disk::new()?, Run::default());
@@ -133,10 +129,8 @@ fn nothing_acknowledged_is_lost_by_kills() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_first_start_that_was_killed_anywhere_can_be_repeated() -> Result<()> {
-    if !tools::present("a_first_start_that_was_killed_anywhere_can_be_repeated", &["cc"]) {
-        return Ok(());
-    }
     for place in 1..40 {
         // Half of the kills leave the disk as it is; what the killed process did not sync stays unsynced.
         let power_cut = place % 2 == 1;
@@ -184,10 +178,8 @@ fn crowd(disk: &Disk, server: &Server) -> Result<(usize, usize)> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn concurrent_writers_share_syncs() -> Result<()> {
-    if !tools::present("concurrent_writers_share_syncs", &["cc"]) {
-        return Ok(());
-    }
     // On a fast disk the size of a batch depends on the processor, which other tests use too. With a sync of 4 ms, as
     // on many SSDs, it depends only on how the log groups waiting writes.
     for (sync_us, least) in [("0", 4), ("4000", 8)] {
@@ -208,9 +200,6 @@ fn concurrent_writers_share_syncs() -> Result<()> {
 
 #[test]
 fn a_failed_sync_ends_the_process_and_loses_nothing() -> Result<()> {
-    if !tools::present("a_failed_sync_ends_the_process_and_loses_nothing", &["cc"]) {
-        return Ok(());
-    }
     for place in [1, 5, 9, 12, 13, 20, 41] {
         let mut disk = Disk::new()?;
         let mut process = launch(&disk)?.env("SHIM_FAIL_SYNC", place.to_string()).spawn()?;

@@ -20,13 +20,13 @@ struct Discovery {
 }
 
 impl Discovery {
-    /// Starts it with an element of `consul_sd_configs`; `None` (a skipped test) if it cannot be built.
-    fn start(test: &str, server: &Server, config: &str) -> Result<Option<Discovery>> {
-        let Some(program) = golang::program(test, "prometheus")? else { return Ok(None) };
+    /// Starts it with an element of `consul_sd_configs`; the test is skipped if it cannot be built.
+    fn start(server: &Server, config: &str) -> Result<Discovery> {
+        let program = golang::program("prometheus")?;
         let launch = Launch::bare(&[&server.http.to_string()]).program(&program);
         let file = launch.dir().join("sd.yml");
         std::fs::write(&file, format!("refresh_interval: 50ms\n{config}"))?;
-        Ok(Some(Discovery { process: launch.args(&[file]).spawn()? }))
+        Ok(Discovery { process: launch.args(&[file]).spawn()? })
     }
 
     fn printed(&self) -> Vec<Value> {
@@ -142,9 +142,9 @@ fn instance(number: usize) -> Value {
             "Check": { "CheckID": format!("beat-{number}"), "TTL": "1h", "Status": "passing" } })
 }
 
-fn follow(test: &str, launch: Launch) -> Result<()> {
+fn follow(launch: Launch) -> Result<()> {
     let server = launch.start()?;
-    let Some(discovery) = Discovery::start(test, &server, "")? else { return Ok(()) };
+    let discovery = Discovery::start(&server, "")?;
     let mut http = server.client();
     let follows = |what: &str| discovery.comes_to(what, || registered(&mut server.client()));
     follows("the server itself")?;
@@ -177,24 +177,22 @@ fn follow(test: &str, launch: Launch) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn prometheus_follows_an_agent_in_memory() -> Result<()> {
-    follow("prometheus_follows_an_agent_in_memory", Launch::dev())
+    follow(Launch::dev())
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn prometheus_follows_a_durable_server_and_its_agents() -> Result<()> {
-    let test = "prometheus_follows_a_durable_server";
-    (0..3).try_for_each(|place| follow(test, Launch::in_trio(place)))
+    (0..3).try_for_each(|place| follow(Launch::in_trio(place)))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_target_has_labels_for_all_registered_fields() -> Result<()> {
-    let test = "a_target_has_labels_for_all_registered_fields";
     let server = Launch::dev().start()?;
-    let Some(discovery) = Discovery::start(test, &server, "services: [web]\ntag_separator: '|'")?
-    else {
-        return Ok(());
-    };
+    let discovery = Discovery::start(&server, "services: [web]\ntag_separator: '|'")?;
     let far = json!({
         "Node": "far", "Address": "10.3.0.1", "NodeMeta": { "rack-no": "7" },
         "TaggedAddresses": { "lan": "10.3.0.1", "wan": "198.51.100.3" },
@@ -218,8 +216,8 @@ fn a_target_has_labels_for_all_registered_fields() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn targets_are_selected_by_tags_and_node_meta() -> Result<()> {
-    let test = "targets_are_selected_by_tags_and_node_meta";
     let server = Launch::dev().start()?;
     let mut http = server.client();
     let mut register = |node: &str, rack: &str, id: &str, name: &str, tags: &[&str]| {
@@ -240,7 +238,7 @@ fn targets_are_selected_by_tags_and_node_meta() -> Result<()> {
     ];
     let mut all = Vec::new();
     for (config, expected) in cases {
-        let Some(one) = Discovery::start(test, &server, config)? else { return Ok(()) };
+        let one = Discovery::start(&server, config)?;
         one.finds(config, expected)?;
         all.push(one);
     }
@@ -260,10 +258,10 @@ fn targets_are_selected_by_tags_and_node_meta() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_blocking_query_that_times_out_emits_no_targets() -> Result<()> {
-    let test = "a_blocking_query_that_times_out_emits_no_targets";
     let server = Launch::dev().config(&json!({ "max_query_time": "200ms" })).start()?;
-    let Some(discovery) = Discovery::start(test, &server, "")? else { return Ok(()) };
+    let discovery = Discovery::start(&server, "")?;
     let mut http = server.client();
     http.put_ok("/v1/agent/service/register", instance(1).to_string())?;
     discovery.finds("both services", &["consul", "web-1"])?;

@@ -42,6 +42,7 @@ fn dug(server: &Server, words: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn dns_returns_the_nearest_instances_first() -> Result<()> {
     let (server, _) = start()?;
     create(&server, &json!({ "Name": "by.ip", "Service": { "Service": "web", "Near": "_ip" } }))?;

@@ -38,6 +38,7 @@ fn pairs(server: &Server, writer: usize, left: &AtomicUsize) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn ten_thousand_writers_read_their_own_writes() -> Result<()> {
     let server = Launch::durable().start()?;
     let (left, over) = (AtomicUsize::new(PAIRS), AtomicBool::new(false));

@@ -6,18 +6,16 @@ mod page;
 use anyhow::{Result, ensure};
 use blackbox::netns::Host;
 use blackbox::server::{Launch, Process};
-use blackbox::tools::{find, present, skip};
+use blackbox::tools::{find, require, skip};
 use blackbox::wait::{SOON, until};
 
 const TOOLS: &[&str] = &["dnsmasq", "getent", "curl", "dig", "ip", "unshare", "nsenter"];
 
-fn host(test: &str) -> Result<Option<Host>> {
-    if !present(test, TOOLS) {
-        return Ok(None);
-    }
+fn host() -> Result<Host> {
+    require(TOOLS);
     match Host::alone("host1") {
-        Ok(host) => Ok(Some(host)),
-        Err(error) => Ok(skip(test, &format!("no namespace: {error:#}")).then_some(()).and(None)),
+        Ok(host) => Ok(host),
+        Err(error) => skip(format!("no namespace: {error:#}")),
     }
 }
 
@@ -75,9 +73,9 @@ fn finds(host: &Host, name: &str, expected: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_resolver_queries_its_next_server_for_names_outside_the_zone() -> Result<()> {
-    let test = "a_resolver_queries_its_next_server_for_names_outside_the_zone";
-    let Some(host) = host(test)? else { return Ok(()) };
+    let host = host()?;
     let _rutter = rutter(&host, &["-dns-port", "53"])?;
     // This server does not know `consul.`, like a provider's.
     let outside = ["--host-record=known.example,192.0.2.7", "--address=/consul/"];
@@ -171,12 +169,10 @@ fn answers(host: &Host, server: &str, zone: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn resolvers_with_qname_minimisation_find_a_delegated_zone() -> Result<()> {
-    let test = "resolvers_with_qname_minimisation_find_a_delegated_zone";
-    if !present(test, &["named", "unbound"]) {
-        return Ok(());
-    }
-    let Some(host) = host(test)? else { return Ok(()) };
+    require(&["named", "unbound"]);
+    let host = host()?;
     let words = ["-domain", "consul.example.net", "-dns-port", "53", "-advertise", "127.0.0.2"];
     let dns = r#"addresses { dns = "127.0.0.2" } dns_config { soa { min_ttl = 60 } }"#;
     let _rutter = rutter(&host, &[&words[..], &["-hcl", dns]].concat())?;
@@ -250,12 +246,10 @@ fn unbound_with_names(host: &Host) -> Result<Process> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_host_needs_no_other_name_server_if_there_are_recursors() -> Result<()> {
-    let test = "a_host_needs_no_other_name_server_if_there_are_recursors";
-    if !present(test, &["unbound"]) {
-        return Ok(());
-    }
-    let Some(host) = host(test)? else { return Ok(()) };
+    require(&["unbound"]);
+    let host = host()?;
     let _unbound = unbound_with_names(&host)?;
     // It forwards names that it does not know to rutter, which is a common mistake.
     let back = [

@@ -5,7 +5,7 @@ use blackbox::aws::{
     ACCESS_KEY, Clients, CloudMap, SECRET, endpoint, records, text, with_cloud_map,
 };
 use blackbox::server::{Launch, Server};
-use blackbox::tools::present;
+use blackbox::tools::require;
 use serde_json::{Value, json};
 
 /// A server with a namespace that has the service `web`.
@@ -19,11 +19,11 @@ struct Scene {
 }
 
 impl Scene {
-    /// `None` if the test is skipped. The service has `instances` instances, from 10.0.0.1 on.
-    fn start(test: &str, kind: &str, name: &str, instances: u32) -> Result<Option<Scene>> {
+    /// The service has `instances` instances, from 10.0.0.1 on.
+    fn start(kind: &str, name: &str, instances: u32) -> Result<Scene> {
         let server = with_cloud_map(Launch::dev(), "").start()?;
-        let clients = Clients::of(test, endpoint(&server)?);
-        let Some(clients) = clients.filter(|_| present(test, &["dig"])) else { return Ok(None) };
+        let clients = Clients::of(endpoint(&server)?);
+        require(&["dig"]);
         let mut map = CloudMap::of(&server)?;
         let namespace = map.namespace(kind, name)?;
         let service = map.service(&namespace, "web", records(&["A"]))?;
@@ -33,7 +33,7 @@ impl Scene {
         }
         let found = map.call("GetNamespace", json!({ "Id": namespace }))?;
         let zone = text(&found["Namespace"]["Properties"]["DnsProperties"]["HostedZoneId"])?;
-        Ok(Some(Scene { server, map, clients, namespace, service, zone }))
+        Ok(Scene { server, map, clients, namespace, service, zone })
     }
 
     fn route53(&self, words: &str) -> Result<Value> {
@@ -66,8 +66,9 @@ fn keys(listed: &Value) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn z1_c11_a_private_namespace_is_a_private_zone_with_the_records_that_dig_gets() -> Result<()> {
-    let Some(scene) = Scene::start("z1", "PrivateDns", "tutorial", 2)? else { return Ok(()) };
+    let scene = Scene::start("PrivateDns", "tutorial", 2)?;
     let listed = scene.route53("list-hosted-zones")?;
     let zone = json!({
         "Id": format!("/hostedzone/{}", scene.zone),
@@ -112,9 +113,10 @@ fn z1_c11_a_private_namespace_is_a_private_zone_with_the_records_that_dig_gets()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn z2_c11_c15_a_public_namespace_is_a_public_zone_with_name_servers_to_delegate_to() -> Result<()> {
     let name = "Phoenix-Test-Public-Service-Discovery.com";
-    let Some(scene) = Scene::start("z2", "PublicDns", name, 2)? else { return Ok(()) };
+    let scene = Scene::start("PublicDns", name, 2)?;
     let domain = name.to_lowercase();
     let zone = scene.route53("list-hosted-zones")?["HostedZones"][0].take();
     assert_eq!(
@@ -135,8 +137,9 @@ fn z2_c11_c15_a_public_namespace_is_a_public_zone_with_name_servers_to_delegate_
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn z3_c12_a_zone_is_changed_only_through_cloud_map() -> Result<()> {
-    let Some(scene) = Scene::start("z3", "PrivateDns", "tutorial", 1)? else { return Ok(()) };
+    let scene = Scene::start("PrivateDns", "tutorial", 1)?;
     let before = scene.plain("")?;
     ensure!(before.contains("<ResourceRecordSetCount>3<"), "{before}");
     let set = json!({ "Name": "x.tutorial", "Type": "A", "TTL": 60, "ResourceRecords": [{ "Value": "1.2.3.4" }] });
@@ -162,8 +165,9 @@ fn z3_c12_a_zone_is_changed_only_through_cloud_map() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn z4_pages_have_each_record_once() -> Result<()> {
-    let Some(scene) = Scene::start("z4", "PrivateDns", "tutorial", 348)? else { return Ok(()) };
+    let scene = Scene::start("PrivateDns", "tutorial", 348)?;
     let mut expected: Vec<String> =
         (1..=348).map(|n| format!("web.tutorial. A task-{n}")).collect();
     expected.extend(["tutorial. NS".to_owned(), "tutorial. SOA".to_owned()]);
@@ -181,8 +185,9 @@ fn z4_pages_have_each_record_once() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn z5_c5_records_come_and_go_with_instances_and_the_zone_with_its_namespace() -> Result<()> {
-    let Some(mut scene) = Scene::start("z5", "PrivateDns", "tutorial", 1)? else { return Ok(()) };
+    let mut scene = Scene::start("PrivateDns", "tutorial", 1)?;
     let instance = |id: &str| json!({ "ServiceId": scene.service, "InstanceId": id });
     let (mut second, leaving) = (instance("task-2"), [instance("task-1"), instance("task-2")]);
     second["Attributes"] = json!({ "AWS_INSTANCE_IPV4": "10.0.0.2" });
@@ -215,8 +220,9 @@ fn z5_c5_records_come_and_go_with_instances_and_the_zone_with_its_namespace() ->
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn z6_markup_in_tags_and_comments_is_returned_unchanged() -> Result<()> {
-    let Some(mut scene) = Scene::start("z6", "PrivateDns", "tutorial", 0)? else { return Ok(()) };
+    let mut scene = Scene::start("PrivateDns", "tutorial", 0)?;
     let attributes = json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" });
     let input =
         json!({ "ServiceId": scene.service, "InstanceId": "a&b", "Attributes": attributes });
@@ -237,10 +243,11 @@ fn z6_markup_in_tags_and_comments_is_returned_unchanged() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_signature_over_a_query_with_escapes_is_verified_for_any_region() -> Result<()> {
     let keys = format!("access_keys {{ {ACCESS_KEY} = {SECRET:?} }}");
     let server = with_cloud_map(Launch::dev(), &keys).start()?;
-    let Some(clients) = Clients::of("route53_signature", endpoint(&server)?) else { return Ok(()) };
+    let clients = Clients::of(endpoint(&server)?);
     let words = r"route53 list-hosted-zones-by-name --dns-name a\057b+c.test --region eu-west-1";
     assert_eq!(clients.aws(words)?["DNSName"], r"a\057b\053c.test.");
     let unsigned = server.client().get("/2013-04-01/hostedzone")?.expect_status(403)?.text();

@@ -10,9 +10,6 @@ use blackbox::tools;
 /// Runs a shell script in a recorded directory, simulates a power failure, and compares the files that are left.
 #[track_caller]
 fn check(script: &str, left: &[(&str, &str)]) -> Result<()> {
-    if !tools::present("shim_itself", &["cc", "bash"]) {
-        return Ok(());
-    }
     let expected: BTreeMap<String, String> =
         left.iter().map(|(n, t)| (n.to_string(), t.to_string())).collect();
     let mut outcomes = Vec::new();

@@ -68,6 +68,7 @@ fn report(server: &Server) -> Result<Value> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn dns_http_and_why_return_the_same_address() -> Result<()> {
     let listed = Listed::of(Launch::dev());
     listed.write("db.txt", "db 10.0.0.5:5432 primary\ndb [fd00::6]:5432\nweb :80\n");
@@ -150,6 +151,7 @@ fn checks_in_definitions_are_run() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_mass_loss_is_held_and_a_withdrawal_is_not() -> Result<()> {
     let listed = Listed::of(Launch::durable());
     let lines: String = (1..=20).map(|n| format!("db 10.0.0.{n}:1\n")).collect();

@@ -9,27 +9,27 @@ use anyhow::{Context, Result};
 use blackbox::binary::workspace;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Process};
-use blackbox::tools::{find, present};
+use blackbox::tools::{find, require};
 use blackbox::wait::{SOON, until};
 
 /// For the start of Java with Spring, on a busy machine.
 const START: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_spring_boot_application_sees_a_changed_property() -> Result<()> {
-    sees_changes("a_spring_boot_application_sees_a_changed_property", &Launch::in_trio(0))
+    sees_changes(&Launch::in_trio(0))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_spring_boot_application_sees_it_through_a_client_agent() -> Result<()> {
-    sees_changes("a_spring_boot_application_sees_it_through_a_client_agent", &Launch::in_trio(2))
+    sees_changes(&Launch::in_trio(2))
 }
 
-fn sees_changes(test: &str, launch: &Launch) -> Result<()> {
-    if !present(test, &["java", "javac"]) {
-        return Ok(());
-    }
-    let Some(libraries) = blackbox::tools::installed(test, "java") else { return Ok(()) };
+fn sees_changes(launch: &Launch) -> Result<()> {
+    require(&["java", "javac"]);
+    let libraries = blackbox::tools::installed("java");
     let server = launch.start()?;
     let mut http = server.client();
     http.put_ok("/v1/kv/config/shore/greeting", "ahoy")?;

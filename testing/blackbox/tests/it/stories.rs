@@ -5,18 +5,12 @@ use blackbox::stories::{Role, on_purpose, recorded};
 macro_rules! stories {
     ($($name:ident = $story:literal)*) => {
         $(#[test] fn $name() -> anyhow::Result<()> {
-            if !blackbox::tools::present($story, &["python3"]) {
-                return Ok(());
-            }
             blackbox::stories::replay($story, Role::Server)
         })*
 
         /// The same questions to a client agent.
         mod on_a_client {
-            $(#[test] fn $name() -> anyhow::Result<()> {
-                if !blackbox::tools::present($story, &["python3"]) {
-                    return Ok(());
-                }
+            $(#[test] #[ignore = "full tier: slow"] fn $name() -> anyhow::Result<()> {
                 blackbox::stories::replay($story, super::Role::Client)
             })*
         }

@@ -252,6 +252,7 @@ fn storm(server: &Server, beats: &Beats, readers: usize, rounds: usize) -> Resul
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_storm_of_lists_loses_no_heartbeat() -> Result<()> {
     files::allow_many()?;
     let many = json!({ "limits": { "http_max_conns_per_client": 2000 } });

@@ -11,7 +11,7 @@ use blackbox::binary::workspace;
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{installed, present};
+use blackbox::tools::{installed, require};
 use serde_json::{Value, json};
 
 /// A stream over HTTP/1.0, which has no chunks.
@@ -220,13 +220,10 @@ fn an_agent_without_servers_sends_the_last_response_with_its_age() -> Result<()>
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_event_source_goes_on_after_a_restart_of_the_server() -> Result<()> {
-    let test = "an_event_source_goes_on_after_a_restart_of_the_server";
-    let Some(packages) =
-        present(test, &["node", "timeout"]).then(|| installed(test, "node")).flatten()
-    else {
-        return Ok(());
-    };
+    require(&["node", "timeout"]);
+    let packages = installed("node");
     let launch = Launch::durable();
     let server = launch.start()?;
     server.client().put_ok("/v1/kv/k", "one")?;

@@ -9,7 +9,7 @@ use blackbox::binary::workspace;
 use blackbox::cluster::eventually;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{find, installed, present};
+use blackbox::tools::{find, installed, require};
 use serde_json::{Value, json};
 
 const ROOT: &str = "root-token";
@@ -19,9 +19,8 @@ static BROWSER: Mutex<()> = Mutex::new(());
 
 /// Runs a chapter, and stops and starts the server when it requests that.
 fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>) -> Result<()> {
-    let test = format!("web_page::{chapter}");
-    let packages = present(&test, &["node", "chromium"]).then(|| installed(&test, "browser"));
-    let Some(packages) = packages.flatten() else { return Ok(()) };
+    require(&["node", "chromium"]);
+    let packages = installed("browser");
     let _only = BROWSER.lock().unwrap_or_else(PoisonError::into_inner);
     let first = ready(&launch)?;
     prepare(&first)?;
@@ -59,37 +58,44 @@ fn ready(launch: &Launch) -> Result<Server> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_page_alone_shows_why_a_service_is_not_served_and_mends_it() -> Result<()> {
     browse("mend", Launch::dev(), |_| Ok(()))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_action_shows_its_effect_before_it_is_taken() -> Result<()> {
     browse("actions", Launch::dev().args(&["-hcl", "flap_damping {}"]), |_| Ok(()))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn two_people_who_edit_one_key_lose_nothing() -> Result<()> {
     browse("keys", Launch::dev(), |_| Ok(()))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_restart_and_the_end_of_a_token_are_reported_and_lose_nothing_typed() -> Result<()> {
     let acl = json!({ "enabled": true, "default_policy": "deny", "tokens": { "initial_management": ROOT } });
     browse("faults", Launch::durable().args(&["-ui"]).config(&json!({ "acl": acl })), |_| Ok(()))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn markup_and_long_names_stay_text() -> Result<()> {
     browse("texts", Launch::dev(), |_| Ok(()))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn both_themes_meet_wcag_aa_on_wide_and_narrow_screens() -> Result<()> {
     browse("looks", Launch::dev(), |_| Ok(()))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn five_thousand_services_are_a_small_first_view_that_stays_live() -> Result<()> {
     browse("many", Launch::dev(), |server| {
         let (mut http, mut random) = (server.client(), Rng::new(1));

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{present, printed};
+use blackbox::tools::{printed, require};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 use std::process::Command;
@@ -480,10 +480,9 @@ fn remedy(server: &Server, cli: &Cli, fault: &Fault) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_fault_is_explained_correctly() -> Result<()> {
-    if !present("each_fault_is_explained_correctly", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     assert!(FAULTS.len() >= 14);
     let limits = json!({ "dns_config": { "a_record_limit": 4 } });
     let server = Launch::dev().config(&limits).start()?;
@@ -548,19 +547,19 @@ fn served_names_are_explained_too() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn extended_errors_need_edns_and_json_has_the_same_reasons() -> Result<()> {
     let server = Launch::dev().start()?;
     let cli = Cli::of(server.http);
     let ran = cli.run(&["why", "-format=json", "nope"])?;
     let response: Value = serde_json::from_str(&ran.out)?;
     ensure!(ran.code == 2 && response["Absence"]["Name"] == "no_such_service", "{response}");
-    if present("extended_errors_need_edns_and_json_has_the_same_reasons", &["dig"]) {
-        let mut dig = Command::new("dig");
-        dig.arg(format!("@{}", server.dns.ip())).args(["-p", &server.dns.port().to_string()]);
-        dig.args(["+noedns", "nope.service.consul"]);
-        let dug = printed(dig)?;
-        ensure!(dug.contains("NXDOMAIN") && !dug.contains("EDE"), "{dug}");
-    }
+    require(&["dig"]);
+    let mut dig = Command::new("dig");
+    dig.arg(format!("@{}", server.dns.ip())).args(["-p", &server.dns.port().to_string()]);
+    dig.args(["+noedns", "nope.service.consul"]);
+    let dug = printed(dig)?;
+    ensure!(dug.contains("NXDOMAIN") && !dug.contains("EDE"), "{dug}");
     let query = ["why", "-as=smtp", "web"];
     ensure!(cli.run(&query)?.code == 1);
     ensure!(cli.run(&["why"])?.code == 1);

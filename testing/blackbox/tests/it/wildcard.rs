@@ -3,20 +3,17 @@
 use anyhow::{Result, ensure};
 use blackbox::netns::Host;
 use blackbox::server::Launch;
-use blackbox::tools::{present, skip};
+use blackbox::tools::{require, skip};
 use blackbox::wait::{SOON, until};
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn both_wildcards_serve_both_families() -> Result<()> {
-    let test = "both_wildcards_serve_both_families";
-    if !present(test, &["curl", "dig", "ip", "unshare", "nsenter"]) {
-        return Ok(());
-    }
+    require(&["curl", "dig", "ip", "unshare", "nsenter"]);
     let host = match Host::alone("host1") {
         Ok(host) => host,
         Err(error) => {
-            skip(test, &format!("no namespace: {error:#}"));
-            return Ok(());
+            skip(format!("no namespace: {error:#}"));
         }
     };
     let writers = r#"http_config { allow_write_http_from = ["127.0.0.0/8"] }"#;

@@ -24,6 +24,7 @@ fn the_last_other_node_can_fail_too() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn nobody_is_declared_failed_while_datagrams_are_lost() {
     for (seed, nodes, loss) in [(1, 3, 0.05), (2, 3, 0.05), (3, 5, 0.1), (4, 30, 0.05)] {
         let mut world = World::cluster(seed, nodes);

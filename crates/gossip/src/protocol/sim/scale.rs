@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "full tier: slow"]
 fn hundreds_of_nodes_find_each_other_and_lose_nobody() {
     let mut world = World::new(1);
     (world.loss, world.doubled) = (0.05, 0.01);
@@ -59,6 +60,7 @@ fn churn(seed: u64) {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn after_any_events_all_agree() {
     (0..40).for_each(churn);
 }

@@ -69,6 +69,7 @@ fn setting(name: &str, default: u32) -> u32 {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_thousand_members_under_loss_find_the_killed_ones_and_no_others() {
     let members = setting("RUTTER_GOSSIP_MEMBERS", 1000) as usize;
     let mut world = World::settled(1, members);

@@ -100,14 +100,14 @@ fn sockets(pid: i32) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::edge::free_port;
     use super::*;
+    use crate::haproxy::process::tests::edge::wait;
     use std::net::TcpListener;
 
     #[test]
     fn a_port_is_unusable_while_another_process_has_it() {
         for host in ["127.0.0.1", "::1", "0.0.0.0"] {
-            let listener = TcpListener::bind((host, free_port())).unwrap();
+            let listener = TcpListener::bind((host, testkit::reserve_port())).unwrap();
             let address = listener.local_addr().unwrap();
             let addresses = BTreeSet::from([address]);
             let found = unusable(&addresses, &[]);
@@ -116,7 +116,8 @@ mod tests {
             // A port that HAProxy has itself.
             assert_eq!(unusable(&addresses, &[std::process::id().cast_signed()]), BTreeMap::new());
             drop(listener);
-            assert!(is_free(address));
+            // A program that another test starts has a copy of the socket until it is executed.
+            wait("a free port", || is_free(address));
         }
     }
 

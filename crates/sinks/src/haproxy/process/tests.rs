@@ -12,6 +12,7 @@ use edge::{App, Edge, get};
 use std::time::Duration;
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn haproxy_is_started_reloaded_and_written() {
     let edge = Edge::new();
     edge.set(vec![App::new("/shop/web")]);

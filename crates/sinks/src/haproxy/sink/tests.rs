@@ -1,7 +1,7 @@
 //! With the real HAProxy: the sink is ended, HAProxy is killed, the structure changes under load.
 
 use super::*;
-use crate::haproxy::process::tests::edge::{end, free_port};
+use crate::haproxy::process::tests::edge::end;
 use crate::haproxy::rows;
 use crate::haproxy::runtime::testing::{Load, Origin};
 use catalog::Command;
@@ -86,8 +86,8 @@ fn block(place: &Path) -> Block {
         r#"groups = ["external"] config = "{0}/haproxy.cfg" run_dir = "{0}/run" bind_http_https = false maxconn = 500
            appid_bind = "127.0.0.1:{1}" admin_bind = "127.0.0.1:{2}" reload_interval = "100ms""#,
         place.display(),
-        free_port(),
-        free_port(),
+        testkit::reserve_port(),
+        testkit::reserve_port(),
     );
     let settings = Settings::read("sink", lang::hcl::parse(&text).unwrap(), settings::KEYS);
     let settings = settings.unwrap();
@@ -118,10 +118,11 @@ fn view(services: &[(&str, u16, &[&Origin])]) -> Arc<View> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn an_agent_that_starts_again_reloads_nothing() {
     let (one, two) = (Origin::start().await, Origin::start().await);
     let mut router = Router::new();
-    let port = free_port();
+    let port = testkit::reserve_port();
     router.apply(&view(&[("web", port, &[&one])])).await;
     let pid = router.status("pid").await;
     let load = Load::start(port, 8);
@@ -137,16 +138,17 @@ async fn an_agent_that_starts_again_reloads_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn servers_change_while_the_structure_is_reloaded() {
     let mut origin = Origin::start().await;
     let mut router = Router::new();
-    let port = free_port();
+    let port = testkit::reserve_port();
     router.apply(&view(&[("web", port, &[&origin])])).await;
     let load = Load::start(port, 8);
     for round in 0..5 {
         let new = Origin::start().await;
         let others: Vec<(String, u16)> =
-            (0..=round).map(|other| (format!("other{other}"), free_port())).collect();
+            (0..=round).map(|other| (format!("other{other}"), testkit::reserve_port())).collect();
         let mut services: Vec<(&str, u16, &[&Origin])> =
             others.iter().map(|(name, port)| (name.as_str(), *port, &[][..])).collect();
         let both = [&origin, &new];
@@ -164,10 +166,11 @@ async fn servers_change_while_the_structure_is_reloaded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_haproxy_that_was_killed_is_started_again() {
     let origin = Origin::start().await;
     let mut router = Router::new();
-    let port = free_port();
+    let port = testkit::reserve_port();
     let view = view(&[("web", port, &[&origin])]);
     router.apply(&view).await;
     router.kill();
@@ -179,6 +182,7 @@ async fn a_haproxy_that_was_killed_is_started_again() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
     let mut router = Router::new();
     let directory = router.place.path().join("templates");
@@ -200,6 +204,7 @@ async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn workers_do_not_run_as_root() {
     let mut router = Router::new();
     router.apply(&view(&[])).await;
@@ -214,10 +219,11 @@ async fn workers_do_not_run_as_root() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_worker_that_hangs_is_replaced_and_gets_no_connections() {
     let origin = Origin::start().await;
     let mut router = Router::new();
-    let port = free_port();
+    let port = testkit::reserve_port();
     let view = view(&[("web", port, &[&origin])]);
     router.apply(&view).await;
     let hung = router.process.status().workers[0].pid;
@@ -232,10 +238,11 @@ async fn a_worker_that_hangs_is_replaced_and_gets_no_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn the_file_follows_changes_at_run_time() {
     let (one, two) = (Origin::start().await, Origin::start().await);
     let mut router = Router::new();
-    let port = free_port();
+    let port = testkit::reserve_port();
     router.apply(&view(&[("web", port, &[&one])])).await;
     let new = view(&[("web", port, &[&one, &two])]);
     router.apply(&new).await;
@@ -250,10 +257,11 @@ async fn the_file_follows_changes_at_run_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn the_connections_to_an_instance_are_counted_as_long_as_it_is_in_use() {
     let origin = Origin::start().await;
     let mut router = Router::new();
-    let port = free_port();
+    let port = testkit::reserve_port();
     let view = view(&[("web", port, &[&origin])]);
     router.apply(&view).await;
     let instance = |id: &str| rows::key("n", id);

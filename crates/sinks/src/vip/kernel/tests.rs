@@ -67,6 +67,7 @@ fn echo(client: &UdpSocket, server: &UdpSocket) {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn connections_follow_the_order_the_weights_and_the_near_targets() {
     isolated(|| {
         let mut kernel = start();
@@ -87,6 +88,7 @@ fn connections_follow_the_order_the_weights_and_the_near_targets() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_connection_survives_draining_and_a_restart_but_not_the_removal_of_its_target() {
     isolated(|| {
         for (front, loopback) in FRONTS.map(tcp_front).into_iter().zip(LOOPBACKS) {
@@ -114,6 +116,7 @@ fn a_connection_survives_draining_and_a_restart_but_not_the_removal_of_its_targe
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_restart_deletes_the_flows_of_a_front_that_is_gone_and_no_others() {
     isolated(|| {
         let (front, endpoints) = (tcp_front(FRONTS[0]), [Endpoint::on("127.0.0.1")]);
@@ -129,6 +132,7 @@ fn a_restart_deletes_the_flows_of_a_front_that_is_gone_and_no_others() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_udp_flow_moves_when_a_target_appears_or_is_removed() {
     isolated(|| {
         let mut kernel = start();
@@ -150,6 +154,7 @@ fn a_udp_flow_moves_when_a_target_appears_or_is_removed() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn without_an_eligible_target_a_client_is_refused_and_reaches_no_local_listener() {
     isolated(|| {
         let mut kernel = start();
@@ -175,6 +180,7 @@ fn without_an_eligible_target_a_client_is_refused_and_reaches_no_local_listener(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn containers_reach_themselves_and_each_other_from_the_address_of_the_node() {
     isolated(|| {
         add_bridge();
@@ -218,6 +224,7 @@ fn containers_reach_themselves_and_each_other_from_the_address_of_the_node() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn only_a_foreign_change_of_the_table_is_reported_and_then_repaired() {
     isolated(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -251,6 +258,7 @@ fn only_a_foreign_change_of_the_table_is_reported_and_then_repaired() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn nft_lists_the_table_and_accepts_its_listing() {
     isolated(|| {
         let many = (1..=5000).map(|port| target(format!("[fd09::2]:{port}").parse().unwrap(), 1));
@@ -270,6 +278,7 @@ fn nft_lists_the_table_and_accepts_its_listing() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn routes_of_an_earlier_run_are_taken_over_and_foreign_ones_are_kept() {
     isolated(|| {
         shell("ip address add 10.9.0.1/32 dev lo; ip route add local 11.0.0.1 dev lo table local");

@@ -156,6 +156,7 @@ mod tests {
     use crate::ecs::settings::tests::read;
 
     #[tokio::test]
+    #[ignore = "full tier: the AWS SDK"]
     async fn a_key_is_read_again_when_it_was_rejected_and_kept_when_its_file_is_gone() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("secret");

@@ -67,6 +67,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
+    #[ignore = "full tier: the AWS SDK"]
     async fn after_a_burst_calls_wait_for_their_own_bucket() {
         let (limiter, began) = (Limiter::new(10), Instant::now());
         for (bucket, calls, seconds) in

@@ -11,6 +11,7 @@ use std::os::unix::fs::PermissionsExt;
 const STALE: (&str, &str, &Value) = ("GET", "/v1/health/service/web?stale", &Value::Null);
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     let server = start(&protected(Launch::durable(), ""))?;
     let root = Caller::new(&server, ROOT);

@@ -52,9 +52,6 @@ fn a_blocking_query_follows_the_rights_of_its_token() -> Result<()> {
 
 #[test]
 fn an_expired_token_is_refused_and_removed_and_a_jump_of_the_clock_removes_none() -> Result<()> {
-    if !blackbox::tools::present("an_expired_token_is_refused", &["cc"]) {
-        return Ok(());
-    }
     let clock = WallClock::new()?;
     let launch = clock
         .env()?

@@ -233,6 +233,7 @@ fn holds(seed: u64) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn exactly_the_rows_that_the_rules_allow_are_shown() -> Result<()> {
     let seeds = std::env::var("RUTTER_SEEDS").map_or(Ok(SEEDS), |text| text.parse())?;
     (1..=seeds).try_for_each(holds)

@@ -31,6 +31,7 @@ fn complains(root: &Caller, words: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn dns_has_the_rights_of_its_token_or_else_of_the_default_one() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
     let root = Caller::new(&server, ROOT);
@@ -87,6 +88,7 @@ fn a_template_shows_what_its_token_may_read_and_stays_when_that_is_deleted() -> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
     on_own_machine(TOOLS, || {
         let server = start(&protected(Edge::launch("", ""), ""))?;
@@ -111,16 +113,13 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_access_key_has_the_rights_of_its_token() -> Result<()> {
     let keys = format!(
         "signatures = \"lenient\" access_keys {{ {ACCESS_KEY} = {SECRET:?} }} acl_tokens {{ {ACCESS_KEY} = {ROOT:?} }}"
     );
     let server = start(&aws::with_cloud_map(protected(Launch::dev(), ""), &keys))?;
-    let Some(clients) =
-        Clients::of("an_access_key_has_the_rights_of_its_token", aws::endpoint(&server)?)
-    else {
-        return Ok(());
-    };
+    let clients = Clients::of(aws::endpoint(&server)?);
     let refusal = clients.aws_fails("servicediscovery list-namespaces")?;
     ensure!(
         refusal.contains("anonymous token"),
@@ -130,7 +129,7 @@ fn an_access_key_has_the_rights_of_its_token() -> Result<()> {
     let keys = keys.replace("lenient", "strict").replace(ROOT, LATER);
     let server = start(&aws::with_cloud_map(protected(Launch::dev(), ""), &keys))?;
     let root = Caller::new(&server, ROOT);
-    let clients = Clients::of("the same", aws::endpoint(&server)?).expect("they are installed");
+    let clients = Clients::of(aws::endpoint(&server)?);
     let all = r#"operator = "write" service_prefix "" { policy = "write" }"#;
     let token = root.issue_with("aws", all, json!({ "SecretID": LATER }))?;
     clients.aws("servicediscovery create-http-namespace --name shop")?;

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::golang;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{installed, present, printed};
+use blackbox::tools::{installed, printed, require};
 
 use super::{client_of, server};
 
@@ -25,9 +25,9 @@ fn walk(program: impl Fn(&Server) -> Command) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn consuls_go_client_manages_acls_and_logs_in() -> Result<()> {
-    let test = "consuls_go_client_manages_acls_and_logs_in";
-    let Some(program) = golang::program(test, "api")? else { return Ok(()) };
+    let program = golang::program("api")?;
     walk(|agent| {
         let mut command = Command::new(&program);
         command.arg("acl").arg(agent.http.to_string());
@@ -44,11 +44,9 @@ printf '{"sub":"Billing","iat":1,"exp":99999999999}' | encode >> signed
 echo "$(cat signed).$(openssl pkeyutl -sign -inkey key -rawin -in signed | encode)"
 openssl pkey -in key -pubout"#;
 
-fn walk_in_python(test: &str, kind: &str) -> Result<()> {
-    if !present(test, &["python3", "openssl"]) {
-        return Ok(());
-    }
-    let Some(packages) = installed(test, kind) else { return Ok(()) };
+fn walk_in_python(kind: &str) -> Result<()> {
+    require(&["python3", "openssl"]);
+    let packages = installed(kind);
     let directory = tempfile::tempdir()?;
     let mut issue = Command::new("sh");
     issue.args(["-c", ISSUE]).current_dir(&directory);
@@ -64,11 +62,13 @@ fn walk_in_python(test: &str, kind: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn py_consul_manages_acls_and_logs_in() -> Result<()> {
-    walk_in_python("py_consul_manages_acls_and_logs_in", "python")
+    walk_in_python("python")
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn python_consul2_manages_acls_and_logs_in() -> Result<()> {
-    walk_in_python("python_consul2_manages_acls_and_logs_in", "consul2")
+    walk_in_python("consul2")
 }

@@ -5,7 +5,7 @@ use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::resolves;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::present;
+use blackbox::tools::require;
 use serde_json::{Value, json};
 
 use super::{client, started};
@@ -46,10 +46,9 @@ fn explains(at: &Server, words: &[&str], parts: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_agent_prefers_its_own_zone_until_it_has_too_few_instances() -> Result<()> {
-    if !present("each_agent_prefers_its_own_zone", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let server = Launch::durable().config(&config("a", "availability_zone", 1)).start()?;
     let launch = client("c1", &server).config(&config("b", "availability_zone", 1));
     let agent = started(&launch)?;

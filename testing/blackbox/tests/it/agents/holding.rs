@@ -5,7 +5,7 @@ use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::resolves;
 use blackbox::server::Server;
-use blackbox::tools::present;
+use blackbox::tools::require;
 use serde_json::json;
 
 use super::{client, is_on, register, server, started};
@@ -21,10 +21,9 @@ fn holds_instances(agent: &Server, count: u64) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_agent_holds_what_is_requested_until_nobody_needs_it() -> Result<()> {
-    if !present("an_agent_holds_what_is_requested", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let (_, server) = server()?;
     for (service, address) in [("web", "10.0.0.1"), ("web", "10.0.0.2"), ("db", "10.0.0.3")] {
         register(&server, service, address)?;

@@ -5,7 +5,7 @@ use blackbox::cluster::{Cluster, TOOLS, eventually, three_on_loopback_with};
 use blackbox::expect::resolves;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{present, run};
+use blackbox::tools::{require, run};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -41,10 +41,9 @@ fn serves_the_last_known(agent: &Server) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() -> Result<()> {
-    if !present("without_servers_an_agent_serves", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let (again, server) = server()?;
     register(&server, "web", "10.0.0.1")?;
     register(&server, "db", "10.0.0.2")?;
@@ -148,6 +147,7 @@ fn checks_sessions_locks_and_blocking_queries_go_on_when_a_server_falls_silent()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_agent_that_was_cut_off_is_critical_and_returns_with_what_has_changed() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(2, |cluster| {

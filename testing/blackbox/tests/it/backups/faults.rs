@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{present, printed};
+use blackbox::tools::{printed, require};
 use flate2::read::GzDecoder;
 
 use super::{has, put, save};
@@ -50,13 +50,9 @@ fn refuses(server: &Server, archive: &[u8], reason: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn damaged_newer_and_consuls_archives_are_refused_with_the_reason() -> Result<()> {
-    if !present(
-        "damaged_newer_and_consuls_archives_are_refused_with_the_reason",
-        &["tar", "sha256sum"],
-    ) {
-        return Ok(());
-    }
+    require(&["tar", "sha256sum"]);
     let launch = Launch::durable();
     let server = launch.start()?;
     put(&server, "colour", "red")?;

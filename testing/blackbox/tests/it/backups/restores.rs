@@ -8,7 +8,7 @@ use blackbox::expect::{comes_to, resolves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::present;
+use blackbox::tools::require;
 use serde_json::json;
 
 use super::{has, put, register_web, save, while_writing};
@@ -63,10 +63,9 @@ fn restore_while_waiting(at: &Server, nodes: &[&Server], archive: &[u8]) -> Resu
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()> {
-    if !present("queries_dns_sinks_sources_sessions_and_agents_follow_a_restore", &["dig"]) {
-        return Ok(());
-    }
+    require(&["dig"]);
     let servers = three_on_loopback_with(|launch| launch.args(&["-hcl", SHORT_TTL]))?;
     let (launch, agent) = start_agent(&servers[0])?;
     let nodes = [&servers[0], &servers[1], &agent];
@@ -119,6 +118,7 @@ fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_restore_under_load_fails_no_request_and_survives_a_power_failure() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {

@@ -20,6 +20,7 @@ fn write_peers(node: &Node, peers: &[Value]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_servers_of_peers_json_go_on_with_the_data_of_the_first() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -75,6 +76,7 @@ fn roll(cluster: &mut Cluster, nth: usize, launch: &Launch) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn servers_are_upgraded_and_taken_back_under_load() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {

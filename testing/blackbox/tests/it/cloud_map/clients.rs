@@ -5,24 +5,26 @@ use blackbox::aws::{ACCESS_KEY, Clients, SECRET, endpoint, text};
 use blackbox::binary::workspace;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{installed, present, printed};
+use blackbox::tools::{installed, printed, require};
 use serde_json::json;
 
 use super::start;
 
-/// A server that verifies signatures, and the clients; `None` if the test is skipped.
-fn strict(test: &str) -> Result<Option<(Server, Clients)>> {
+/// A server that verifies signatures, and the clients.
+fn strict() -> Result<(Server, Clients)> {
     let keys = format!(
         "access_keys {{\n{ACCESS_KEY} = {SECRET:?}\nVALID = [\"s\", \"t\", \"2999-01-01T00:00:00Z\"]\n\
          EXPIRED = [\"s\", \"t\", \"2020-01-01T00:00:00Z\"]\n}}"
     );
     let (server, _) = start(&keys)?;
-    Ok(Clients::of(test, endpoint(&server)?).map(|clients| (server, clients)))
+    let clients = Clients::of(endpoint(&server)?);
+    Ok((server, clients))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c9_c10_the_command_prints_the_operation_of_the_tutorial() -> Result<()> {
-    let Some((_server, clients)) = strict("c9_c10")? else { return Ok(()) };
+    let (_server, clients) = strict()?;
     let created = clients.aws("servicediscovery create-public-dns-namespace --name Phoenix-Test-Public-Service-Discovery.com")?;
     let id = text(&created["OperationId"])?;
     ensure!(created == json!({ "OperationId": id }), "{created}");
@@ -48,9 +50,10 @@ fn c9_c10_the_command_prints_the_operation_of_the_tutorial() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c7_the_command_creates_a_service_with_one_kind_of_health_check() -> Result<()> {
     let (server, mut api) = start("")?;
-    let Some(clients) = Clients::of("c7", endpoint(&server)?) else { return Ok(()) };
+    let clients = Clients::of(endpoint(&server)?);
     let create = format!(
         "servicediscovery create-service --namespace-id {}",
         api.namespace("PublicDns", "a.example")?
@@ -68,26 +71,27 @@ fn c7_the_command_creates_a_service_with_one_kind_of_health_check() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn boto3_uses_every_operation_in_both_protocols() -> Result<()> {
-    let Some((_server, clients)) = strict("boto3")? else { return Ok(()) };
+    let (_server, clients) = strict()?;
     let output = clients.script("walk.py", &[])?;
     ensure!(output.ends_with("walked through\n"), "{output}");
     Ok(())
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_violation_of_the_service_model_is_rejected() -> Result<()> {
-    let Some((_server, clients)) = strict("violations")? else { return Ok(()) };
+    let (_server, clients) = strict()?;
     let rejected: usize = clients.script("violations.py", &[])?.trim().parse()?;
     ensure!(rejected > 200, "only {rejected} violations were tried");
     Ok(())
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_constraints_are_those_of_the_installed_botocore() -> Result<()> {
-    let Some(clients) = Clients::of("constraints", ([127, 0, 0, 1], 0).into()) else {
-        return Ok(());
-    };
+    let clients = Clients::of(([127, 0, 0, 1], 0).into());
     let (generated, file) = (
         clients.script("shapes.py", &[])?,
         workspace().join("crates/httpapi/src/cloud_map/shapes.json"),
@@ -97,18 +101,17 @@ fn the_constraints_are_those_of_the_installed_botocore() -> Result<()> {
     }
     ensure!(
         std::fs::read_to_string(file)? == generated,
-        "`cargo xtask golden --update` writes shapes.json again"
+        "`cargo xtask golden --update --full` writes shapes.json again"
     );
     Ok(())
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_sdk_for_javascript_registers_and_discovers() -> Result<()> {
-    let test = "the_sdk_for_javascript_registers_and_discovers";
-    let Some((_server, clients)) = strict(test)? else { return Ok(()) };
-    let Some(packages) = present(test, &["node"]).then(|| installed(test, "node")).flatten() else {
-        return Ok(());
-    };
+    let (_server, clients) = strict()?;
+    require(&["node"]);
+    let packages = installed("node");
     let mut node = clients.program("node");
     node.arg(workspace().join("testing/clients/node/cloud_map.js"))
         .env("NODE_PATH", packages.join("node_modules"));
@@ -118,11 +121,12 @@ fn the_sdk_for_javascript_registers_and_discovers() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_reload_replaces_the_access_keys() -> Result<()> {
     let config = |key: &str| json!({ "cloud_map": { "port": 0, "access_keys": { key: SECRET } } });
     let launch = Launch::dev().config(&config("OLD"));
     let server = launch.start()?;
-    let Some(clients) = Clients::of("reload", endpoint(&server)?) else { return Ok(()) };
+    let clients = Clients::of(endpoint(&server)?);
     let message = clients.aws_fails("servicediscovery list-services")?;
     ensure!(message.contains("(UnrecognizedClientException)"), "{message}");
     drop(launch.config(&config(ACCESS_KEY)));

@@ -20,6 +20,7 @@ pub(super) fn becomes(api: &mut CloudMap, service: &str, expected: Value) -> Res
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn c6_an_unhealthy_instance_is_marked_and_withheld() -> Result<()> {
     let (server, mut api) = start("")?;
     let namespace = api.namespace("PrivateDns", "tutorial")?;

@@ -87,6 +87,7 @@ fn its_instances_are_services_of_consul_and_can_be_drained() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_balances_over_its_healthy_instances() -> Result<()> {
     on_own_machine(TOOLS, || {
         let web = ["one", "two"].map(Backend::start).into_iter().collect::<Result<Vec<_>>>()?;

@@ -81,6 +81,7 @@ fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
     let (near, far) = (site("dc1", "n1").start()?, site("dc2", "f1").start()?);
     let agent =
@@ -113,6 +114,7 @@ fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_query_fails_over_to_the_first_datacenter_that_has_an_instance() -> Result<()> {
     let [one, two, three] =
         [site("dc1", "n1").start()?, site("dc2", "n1").start()?, site("dc3", "n1").start()?];

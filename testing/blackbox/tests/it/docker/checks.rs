@@ -1,7 +1,7 @@
 //! Docker checks, with the daemon at its default socket.
 
 use anyhow::{Result, ensure};
-use blackbox::docker::{Docker, TOOLS, eventually, is_available};
+use blackbox::docker::{Docker, TOOLS, eventually, require_docker};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use serde_json::json;
@@ -22,10 +22,9 @@ fn becomes(server: &Server, id: &str, status: &str, output: &str) -> Result<()> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_exit_code_of_a_program_in_a_container_is_the_status() -> Result<()> {
-    if !is_available("the_exit_code_of_a_program_in_a_container_is_the_status") {
-        return Ok(());
-    }
+    require_docker();
     on_own_machine(TOOLS, || {
         let docker = Docker::start("")?;
         docker.sh("docker run -d --name box busybox sh -c 'echo 0 > /code; exec sleep 1000'")?;

@@ -1,7 +1,7 @@
 //! The image that `make image` builds from the `Dockerfile`, and `examples/compose`.
 
 use anyhow::{Result, ensure};
-use blackbox::docker::{Docker, NAME_SERVER, TOOLS, eventually, is_available};
+use blackbox::docker::{Docker, NAME_SERVER, TOOLS, eventually, require_docker};
 use blackbox::own_machine::on_own_machine;
 
 const CURL: &str = "curl --noproxy '*' --silent --show-error --max-time 10";
@@ -86,10 +86,9 @@ fn compose(docker: &Docker) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn k1_the_image_runs_as_printed_with_settings_and_by_compose() -> Result<()> {
-    if !is_available("k1_the_image_runs_as_printed_with_settings_and_by_compose") {
-        return Ok(());
-    }
+    require_docker();
     on_own_machine(&[TOOLS, &["dnsmasq"]].concat(), || {
         let docker = Docker::start("")?;
         docker.build_image()?;

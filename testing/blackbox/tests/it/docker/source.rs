@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
-use blackbox::docker::{Docker, TOOLS, eventually, is_available};
+use blackbox::docker::{Docker, TOOLS, eventually, require_docker};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use serde_json::Value;
@@ -42,10 +42,9 @@ fn reports(server: &Server, texts: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn instances_follow_the_events_of_containers() -> Result<()> {
-    if !is_available("instances_follow_the_events_of_containers") {
-        return Ok(());
-    }
+    require_docker();
     on_own_machine(TOOLS, || {
         let docker = Docker::start("")?;
         let run = |options: &str| docker.sh(&format!("docker run -d {options} {WEB}"));
@@ -111,10 +110,9 @@ fn instances_follow_the_events_of_containers() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_daemon_that_hangs_or_restarts_loses_nothing_and_touches_no_other_host() -> Result<()> {
-    if !is_available("a_daemon_that_hangs_or_restarts_loses_nothing_and_touches_no_other_host") {
-        return Ok(());
-    }
+    require_docker();
     on_own_machine(TOOLS, || {
         let (docker, other) = (Docker::start("--live-restore")?, Docker::start_elsewhere()?);
         let run = |docker: &Docker, name: &str, port: u16| {

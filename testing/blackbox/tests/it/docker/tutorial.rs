@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::docker::{TOOLS, is_available};
+use blackbox::docker::{TOOLS, require_docker};
 use blackbox::example::Play;
 use blackbox::tools::clients;
 use serde_json::Value;
@@ -125,16 +125,13 @@ impl Played {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn k2_k8_k9_k10_k11_k12_the_tutorial_runs_on_three_docker_hosts() -> Result<()> {
-    let test = "k2_k8_k9_k10_k11_k12_the_tutorial_runs_on_three_docker_hosts";
-    if !is_available(test) {
-        return Ok(());
-    }
+    require_docker();
     let tools = [TOOLS, &["dnsmasq", "ip", "setpriv", "unshare", "uwsgi_python3"]].concat();
-    let play = Play::start(test, "examples/cluster/play", &tools, |launch| {
+    let play = Play::start("examples/cluster/play", &tools, |launch| {
         launch.env("RUTTER_CLIENTS", clients(""))
     })?;
-    let Some(play) = play else { return Ok(()) };
     let played = Played(play.finish(PLAY)?);
     for claim in [Played::k2, Played::k8, Played::k9, Played::k10, Played::k11, Played::k12] {
         claim(&played).with_context(|| played.0.clone())?;

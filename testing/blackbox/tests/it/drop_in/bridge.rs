@@ -7,7 +7,7 @@ use std::process::Command;
 use blackbox::edge::{NGINX2, serves};
 use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
-use blackbox::tools::{present, printed, run};
+use blackbox::tools::{printed, require, run};
 use blackbox::traffic::{Backend, FOLLOWED, Traffic};
 use blackbox::wait::{SOON, until};
 use fakes::http::{Reply, Server};
@@ -37,6 +37,7 @@ fn h9_both_scripts_turn_the_running_tasks_into_haproxys_file() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h10_the_printed_file_is_valid_and_haproxy_serves_it() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let _nginx2 = Backend::start_at("nginx2", "192.168.59.2:31270".parse()?)?;
@@ -60,6 +61,7 @@ fn h10_the_printed_file_is_valid_and_haproxy_serves_it() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h11_the_tutorials_reload_of_the_bridges_file_keeps_connections() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let (old, new) = (TcpListener::bind("127.0.0.1:0")?, Backend::start("new")?);
@@ -94,6 +96,7 @@ fn receives(mut connection: &TcpStream, expected: u8) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h12_between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result<()> {
     on_own_machine(&["haproxy", "curl"], || {
         let mut tasks = [Backend::start("one")?, Backend::start("two")?];
@@ -121,6 +124,7 @@ fn h12_between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h13_the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let (one, two) = (Backend::start("one")?, Backend::start("two")?);
@@ -154,20 +158,17 @@ fn h13_the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h13_only_root_can_install_the_bridge() -> Result<()> {
-    let test = "h13_only_root_can_install_the_bridge";
     let mut install = Launch::bare(&[NAME, "install_haproxy_system"]);
     if nix::unistd::geteuid().is_root() {
-        if !present(test, &["setpriv"]) {
-            return Ok(());
-        }
+        require(&["setpriv"]);
         // It may only read what root can, because the program may be in root's directory.
         let words = "setpriv --reuid=65534 --regid=65534 --clear-groups \
                      --inh-caps=+dac_read_search --ambient-caps=+dac_read_search";
         let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
         if !Command::new(&words[0]).args(&words[1..]).arg("true").output()?.status.success() {
-            blackbox::tools::skip(test, "no other user");
-            return Ok(());
+            blackbox::tools::skip("no other user");
         }
         install = install.under(&words);
     }

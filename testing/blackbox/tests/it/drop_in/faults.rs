@@ -3,7 +3,7 @@
 use blackbox::addresses::ClosedPort;
 use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
-use blackbox::tools::{present, run};
+use blackbox::tools::{require, run};
 use fakes::Fault;
 use fakes::http::{Reply, Server};
 
@@ -68,6 +68,7 @@ fn after_a_reload_that_fails_or_hangs_the_last_file_is_restored() -> Result<()> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_reload_is_repeated_until_haproxy_has_a_new_process() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let (site, good) = behind(&["--dont-bind"])?;
@@ -81,10 +82,9 @@ fn a_reload_is_repeated_until_haproxy_has_a_new_process() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn what_haproxy_rejects_costs_only_its_app() -> Result<()> {
-    if !present("what_haproxy_rejects_costs_only_its_app", &["haproxy"]) {
-        return Ok(());
-    }
+    require(&["haproxy"]);
     let (site, good) = behind(&["--dont-bind"])?;
     let task = ["10.0.0.1:31000".parse()?];
     let rejected = app("/bad", 10001, json!({ "HAPROXY_0_BIND_OPTIONS": "nonsense" }), &task);
@@ -116,6 +116,7 @@ fn what_haproxy_rejects_costs_only_its_app() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_file_that_is_a_link_or_a_mount_point_is_written_through() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         // On this machine /run is another file system.

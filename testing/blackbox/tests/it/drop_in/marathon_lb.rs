@@ -20,6 +20,7 @@ fn admin(path: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h15_marathon_lb_gives_all_fixtures_their_meaning() -> Result<()> {
     on_own_machine(&["haproxy", "python3"], || {
         let mut cases = 0;
@@ -173,6 +174,7 @@ fn a_grouped_host_serves_no_other_host_of_the_map() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn with_sse_events_and_signals_update_haproxy() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let tasks = [Backend::start("one")?, Backend::start("two")?];
@@ -213,6 +215,7 @@ fn with_sse_events_and_signals_update_haproxy() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn in_the_modes_of_the_image_haproxy_runs_with_its_variables() -> Result<()> {
     on_own_machine(&["haproxy", "curl", "openssl"], || {
         let tasks = [Backend::start("one")?, Backend::start("two")?];

@@ -24,6 +24,7 @@ fn by_environment(mut app: Value) -> Value {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let (one, two) = (Backend::start("one")?, Backend::start("two")?);
@@ -51,6 +52,7 @@ fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h14_a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let (one, two) = (Backend::start("one")?, Backend::start("two")?);
@@ -86,6 +88,7 @@ fn h14_a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h15_servicerouter_has_sticky_sessions_redirects_tls_and_hosts() -> Result<()> {
     on_own_machine(&["haproxy", "curl"], || {
         let task = Backend::start("shop")?;

@@ -11,6 +11,7 @@ fn with_wrong_environment(ecs: &Ecs, launch: Launch, keys: &str) -> Launch {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_key_in_a_file_counts_before_the_environment_and_is_read_again_when_it_is_rejected()
 -> Result<()> {
     let (ecs, launch) = (web(1)?, Launch::dev());
@@ -35,6 +36,7 @@ fn a_key_in_a_file_counts_before_the_environment_and_is_read_again_when_it_is_re
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_profile_has_the_key_with_which_a_role_is_assumed() -> Result<()> {
     let (ecs, launch) = (web(0)?, Launch::dev());
     {
@@ -64,6 +66,7 @@ fn a_profile_has_the_key_with_which_a_role_is_assumed() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn the_endpoints_of_the_block_count_before_those_of_the_environment() -> Result<()> {
     let (ecs, ec2, general) = (web(0)?, Ecs::start(2)?, Ecs::start(3)?);
     for fake in [&ecs, &ec2] {
@@ -91,6 +94,7 @@ fn the_endpoints_of_the_block_count_before_those_of_the_environment() -> Result<
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn all_calls_use_the_proxy_of_the_environment() -> Result<()> {
     // The fake ignores the host in a request's URL, so it can be its own proxy.
     let (proxy, behind) = (web(1)?, Ecs::start(2)?);

@@ -7,6 +7,7 @@ use blackbox::traffic::Backend;
 use super::*;
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_balances_over_the_tasks_that_have_its_labels() -> Result<()> {
     on_own_machine(TOOLS, || {
         let one = Backend::start_at("one", "127.0.0.2:8080".parse()?)?;

@@ -41,6 +41,7 @@ pub fn post(server: &Server, name: &str, login: [&str; 2], event: &str) -> Resul
 pub const SECRET: [&str; 2] = ["--header", "X-Rutter-Secret: open"];
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t7_old_and_repeated_events_change_nothing() -> Result<()> {
     let ecs = web(3)?;
     let old = ecs.account().change("t1", "lastStatus", "PENDING");
@@ -62,6 +63,7 @@ fn t7_old_and_repeated_events_change_nothing() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t7_a_poll_repairs_lost_events() -> Result<()> {
     let ecs = web(2)?;
     let server = start(&ecs, &format!(r#"push_interval = "200ms" {}"#, queue(&ecs)))?;
@@ -75,6 +77,7 @@ fn t7_a_poll_repairs_lost_events() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t3_an_event_takes_a_task_out_of_use_before_it_has_stopped() -> Result<()> {
     let ecs = web(2)?;
     let server = with_secret(&ecs, NO_POLLS)?;
@@ -95,6 +98,7 @@ fn t3_an_event_takes_a_task_out_of_use_before_it_has_stopped() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn an_event_by_http_needs_the_secret_and_a_source_that_has_one() -> Result<()> {
     let ecs = web(2)?;
     let (server, closed) = (with_secret(&ecs, NO_POLLS)?, start(&ecs, NO_POLLS)?);
@@ -119,6 +123,7 @@ fn an_event_by_http_needs_the_secret_and_a_source_that_has_one() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_message_that_cannot_be_parsed_is_deleted_and_a_broken_queue_is_replaced_by_polls() -> Result<()>
 {
     let ecs = web(1)?;

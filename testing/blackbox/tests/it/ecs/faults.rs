@@ -7,6 +7,7 @@ use fakes::ecs::CallFault;
 use super::*;
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
     let ecs = web(7)?;
     ecs.account().page = Some(3);
@@ -41,6 +42,7 @@ fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_cluster_that_cannot_be_read_holds_up_no_other() -> Result<()> {
     let ecs = web(1)?;
     let server = start(&ecs, r#"clusters = ["gone", "prod"]"#)?;
@@ -52,6 +54,7 @@ fn a_cluster_that_cannot_be_read_holds_up_no_other() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t13_a_poll_that_lost_much_is_held_until_later_polls_confirm_it() -> Result<()> {
     let ecs = web(25)?;
     let server = start(&ecs, r#"interval = "1s" services_interval = "1h""#)?;
@@ -66,6 +69,7 @@ fn t13_a_poll_that_lost_much_is_held_until_later_polls_confirm_it() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t13_one_server_polls_and_another_takes_over_without_a_change() -> Result<()> {
     // Each server has a fake of its own with the same tasks, which shows who polls.
     let fakes = [web(3)?, web(3)?, web(3)?];

@@ -20,6 +20,7 @@ fn balance(ecs: &Ecs) {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<()> {
     // So many that the loss guard would hold them if they counted as lost.
     let ecs = web(12)?;
@@ -65,6 +66,7 @@ fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t10_c18_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<()> {
     let ecs = web(3)?;
     balance(&ecs);
@@ -91,6 +93,7 @@ fn t10_c18_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn t11_the_load_balancer_is_served_instead_of_the_tasks_behind_it() -> Result<()> {
     let ecs = web(2)?;
     balance(&ecs);
@@ -108,6 +111,7 @@ fn t11_the_load_balancer_is_served_instead_of_the_tasks_behind_it() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn tags_families_and_service_connect_name_services() -> Result<()> {
     let ecs = web(3)?;
     {
@@ -132,6 +136,7 @@ fn tags_families_and_service_connect_name_services() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_service_is_pruned_with_its_ecs_service_unless_a_client_has_created_it() -> Result<()> {
     let ecs = web(0)?;
     let launch = with_cloud_map(Launch::dev(), r#"consul_name = "{service}-{namespace}""#);

@@ -54,11 +54,11 @@ fn create_service(ecs: &Clients) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
-    let test = "t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53";
-    let Some(packages) = installed(test, "aws") else { return Ok(()) };
+    let packages = installed("aws");
     let (_moto, at) = moto(&packages)?;
-    let Some(ecs) = Clients::of(test, at) else { return Ok(()) };
+    let ecs = Clients::of(at);
     let common = create_service(&ecs)?;
     let run = |count: usize| -> Result<Vec<Value>> {
         let tasks = ecs.aws(&format!(
@@ -92,7 +92,7 @@ fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
     let mut cloud_map = CloudMap::of(&server)?;
     let namespace = cloud_map.call("ListNamespaces", json!({}))?["Namespaces"][0].take();
     let zone = text(&namespace["Properties"]["DnsProperties"]["HostedZoneId"])?;
-    let rutter = Clients::of(test, endpoint(&server)?).context("the clients are installed")?;
+    let rutter = Clients::of(endpoint(&server)?);
     let sets = rutter.aws(&format!("route53 list-resource-record-sets --hosted-zone-id {zone}"))?;
     let sets = sets["ResourceRecordSets"].as_array().into_iter().flatten();
     let sets = sets
@@ -115,14 +115,12 @@ fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
-    let test = "the_tutorial_of_the_example_works_as_it_is_printed";
-    let Some(packages) = installed(test, "aws") else { return Ok(()) };
+    let packages = installed("aws");
     let tools = ["curl", "dig", "ip", "python3", "setpriv", "unshare"];
     let prepare = |launch: Launch| launch.env("AWS_PACKAGES", packages);
-    let Some(play) = Play::start(test, "examples/ecs/play", &tools, prepare)? else {
-        return Ok(());
-    };
+    let play = Play::start("examples/ecs/play", &tools, prepare)?;
     // Twenty starts of Python.
     let output = play.finish(LONG * 3)?;
     // The lines that each run of a command has printed.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::server::Launch;
-use blackbox::tools::{installed, present};
+use blackbox::tools::{installed, require};
 
 use super::{Move, api, prints};
 
@@ -32,12 +32,10 @@ fn balancer(backend: Arc<Mutex<SocketAddr>>) -> Result<SocketAddr> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn py_consul_watches_through_the_switch_and_back() -> Result<()> {
-    let test = "py_consul_watches_through_the_switch_and_back";
-    if !present(test, &["python3"]) {
-        return Ok(());
-    }
-    let Some(packages) = installed(test, "python") else { return Ok(()) };
+    require(&["python3"]);
+    let packages = installed("python");
     let both = Move::new()?;
     let change = |mut http: blackbox::http::Http, step: u16| {
         http.put_ok("/v1/kv/step", step.to_string())?;

@@ -172,7 +172,7 @@ pub struct Boto3(RefCell<(Child, BufReader<ChildStdout>)>);
 
 impl Boto3 {
     pub fn start(authority: &Path) -> Result<Boto3> {
-        let clients = Clients::of("the matrix", (CLIENT, 8550).into()).context("no boto3")?;
+        let clients = Clients::of((CLIENT, 8550).into());
         let mut python = clients.program("python3");
         python.arg("-B").arg(workspace().join("testing/clients/aws/calls.py"));
         python.env("AWS_CA_BUNDLE", authority).stdin(Stdio::piped()).stdout(Stdio::piped());

@@ -24,6 +24,7 @@ fn without_dns(launch: Launch) -> Result<Launch> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks() -> Result<()> {
     let marathon = Marathon::recorded(60)?;
     let host = "agent.invalid";
@@ -55,6 +56,7 @@ fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn an_invalid_value_does_not_affect_other_tasks() -> Result<()> {
     // A field of nginx2's task, its value, and a part of the complaint, which is empty if the value is not used.
     let wrong: &[(&str, Value, &str)] = &[
@@ -160,6 +162,7 @@ fn a_list_of_apps_that_is_cut_removes_nothing() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_list_of_apps_that_never_ends_removes_nothing() -> Result<()> {
     survives(82, Fault::Endless)
 }
@@ -188,6 +191,7 @@ fn a_master_that_still_recovers_its_agents_removes_nothing() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn silence_keeps_the_last_set_with_its_age_and_a_mass_loss_is_held() -> Result<()> {
     // With an address of its own, so that no other test takes its port while it is closed.
     let marathon = Marathon::recorded_at((own_loopback(), 0).into(), 95)?;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::binary::{self, workspace};
 use blackbox::netns::Host;
 use blackbox::server::{Launch, Process};
-use blackbox::tools::{find, installed, present, skip};
+use blackbox::tools::{find, installed, require, skip};
 use blackbox::wait::{SOON, until};
 use nix::unistd::geteuid;
 
@@ -75,11 +75,9 @@ fn programs_find_services(host: &Host, resolver: &Process) -> Result<()> {
 }
 
 /// Checks a resolver at 127.0.0.1 that forwards to an agent.
-fn check(test: &str, words: &[&str], configuration: &str) -> Result<()> {
-    if !present(test, &words[..1]) {
-        return Ok(());
-    }
-    let Some(host) = host(test)? else { return Ok(()) };
+fn check(words: &[&str], configuration: &str) -> Result<()> {
+    require(&words[..1]);
+    let host = host()?;
     let (_rutter, _upstream) = (rutter(&host, &[])?, upstream(&host)?);
     let resolver = start(&host, words, configuration)?;
     host.resolv_conf(&printed("/etc/resolv.conf")?)?;
@@ -87,14 +85,16 @@ fn check(test: &str, words: &[&str], configuration: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn dnsmasq_forwards_as_printed() -> Result<()> {
     let ours = printed("/etc/dnsmasq.d/consul.conf")?;
     let configuration =
         format!("no-resolv\nbind-interfaces\nlisten-address=127.0.0.1\nserver={UPSTREAM}\n{ours}");
-    check("dnsmasq_forwards_as_printed", &["dnsmasq", "--no-daemon", "-C"], &configuration)
+    check(&["dnsmasq", "--no-daemon", "-C"], &configuration)
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_validating_unbound_forwards_as_printed() -> Result<()> {
     let ours = printed("/etc/unbound/unbound.conf.d/consul.conf")?;
     let configuration = format!(
@@ -115,10 +115,11 @@ fn a_validating_unbound_forwards_as_printed() -> Result<()> {
             forward-addr: {UPSTREAM}
         {ours}"#
     );
-    check("a_validating_unbound_forwards_as_printed", &["unbound", "-d", "-c"], &configuration)
+    check(&["unbound", "-d", "-c"], &configuration)
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_validating_bind_forwards_as_printed() -> Result<()> {
     let zones = printed("/etc/bind/named.conf.local")?;
     let options = printed("/etc/bind/named.conf.options")?;
@@ -131,7 +132,7 @@ fn a_validating_bind_forwards_as_printed() -> Result<()> {
         {zones}"#
     );
     let words = ["named", "-g", "-n", "1", "-c"];
-    check("a_validating_bind_forwards_as_printed", &words, &configuration)
+    check(&words, &configuration)
 }
 
 /// Runs the systemd-resolved that is unpacked in `$1` with the configuration `$2`. The host gets its user, and an
@@ -153,10 +154,10 @@ SYSTEMD_LOG_TARGET=console exec systemd-resolved
 "#;
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn systemd_resolved_forwards_as_printed() -> Result<()> {
-    let test = "systemd_resolved_forwards_as_printed";
-    let Some(unpacked) = installed(test, "resolved") else { return Ok(()) };
-    let Some(host) = host_with_users(test)? else { return Ok(()) };
+    let unpacked = installed("resolved");
+    let host = host_with_users()?;
     let (_rutter, _upstream) = (rutter(&host, &[])?, upstream(&host)?);
     let configuration = printed("/etc/systemd/resolved.conf.d/consul.conf")?;
     let launch = Launch::bare(&["-ec", RESOLVED, "sh"]).program(Path::new("sh")).args(&[unpacked]);
@@ -169,21 +170,18 @@ fn systemd_resolved_forwards_as_printed() -> Result<()> {
 }
 
 /// A host on which programs can run as other users.
-fn host_with_users(test: &str) -> Result<Option<Host>> {
+fn host_with_users() -> Result<Host> {
     if geteuid().is_root() {
-        return host(test);
+        return host();
     }
-    skip(test, "only root changes the user");
-    Ok(None)
+    skip("only root changes the user")
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn port_53_needs_no_root_with_a_capability_or_a_lower_limit() -> Result<()> {
-    let test = "port_53_needs_no_root_with_a_capability_or_a_lower_limit";
-    if !present(test, &["setcap", "setpriv", "sysctl"]) {
-        return Ok(());
-    }
-    let Some(host) = host_with_users(test)? else { return Ok(()) };
+    require(&["setcap", "setpriv", "sysctl"]);
+    let host = host_with_users()?;
     let _upstream = upstream(&host)?;
     host.resolv_conf(&printed("/etc/resolv.conf")?)?;
     let as_root = |line: &str| {

@@ -12,8 +12,9 @@ use fakes::Agent;
 use serde_json::json;
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_lock_of_the_go_client_stays_with_a_new_leader_and_moves_with_a_dead_holder() -> Result<()> {
-    let Some(program) = golang::program("a_lock_of_the_go_client", "api")? else { return Ok(()) };
+    let program = golang::program("api")?;
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
             let contender = |cluster: &Cluster, nth: usize| {
@@ -73,6 +74,7 @@ fn reading(cluster: &Cluster, servers: &[usize]) -> Result<usize> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn another_server_takes_marathon_over_without_a_change_of_its_rows() -> Result<()> {
     on_own_machine(&[TOOLS, &["nginx"]].concat(), || {
         Cluster::with_hosts(3, |cluster| {

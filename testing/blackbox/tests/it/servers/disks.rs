@@ -49,6 +49,7 @@ fn kill_the_leader(cluster: &mut Cluster, load: &Load, seed: u64) -> Result<()> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn nothing_acknowledged_is_lost_when_leaders_lose_power() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -87,6 +88,7 @@ fn write_until_snapshots(cluster: &Cluster) -> Result<String> {
 
 /// A server that crashes while it installs a snapshot has the snapshot, and still its old log.
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_log_that_ends_before_the_snapshot_is_repaired() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -110,6 +112,7 @@ fn a_log_that_ends_before_the_snapshot_is_repaired() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_wiped_leader_returns_under_its_name_and_receives_a_snapshot() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -132,6 +135,7 @@ fn a_wiped_leader_returns_under_its_name_and_receives_a_snapshot() -> Result<()>
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_server_with_an_older_copy_of_its_data_catches_up() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -151,6 +155,7 @@ fn a_server_with_an_older_copy_of_its_data_catches_up() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn writes_go_on_when_the_disk_of_the_leader_fills() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
@@ -178,6 +183,7 @@ fn writes_go_on_when_the_disk_of_the_leader_fills() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_large_entry_is_replicated_to_disks_that_are_slower_than_a_heartbeat() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {

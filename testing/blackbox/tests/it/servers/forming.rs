@@ -25,6 +25,7 @@ fn logs(node: &Node, words: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn k3_k4_a_second_bootstrap_server_is_refused_and_loses_nothing() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(2, |cluster| {
@@ -57,6 +58,7 @@ fn k3_k4_a_second_bootstrap_server_is_refused_and_loses_nothing() -> Result<()> 
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn k5_k6_only_the_first_server_needs_the_expected_number() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
@@ -85,6 +87,7 @@ fn k5_k6_only_the_first_server_needs_the_expected_number() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn k7_containers_behind_dnat_form_a_cluster_and_survive_the_leader() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
@@ -105,6 +108,7 @@ fn k7_containers_behind_dnat_form_a_cluster_and_survive_the_leader() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_server_that_starts_too_early_does_not_wait_for_the_whole_interval() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(2, |cluster| {
@@ -117,6 +121,7 @@ fn a_server_that_starts_too_early_does_not_wait_for_the_whole_interval() -> Resu
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn servers_with_a_wrong_key_name_or_datacenter_are_refused() -> Result<()> {
     const KEY: &str = "-encrypt=MDEyMzQ1Njc4OWFiY2RlZg==";
     const OTHER_KEY: &str = "-encrypt=ZmVkY2JhOTg3NjU0MzIxMA==";
@@ -145,6 +150,7 @@ fn servers_with_a_wrong_key_name_or_datacenter_are_refused() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn data_of_the_first_release_grows_to_three_servers_once_that_is_allowed() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
@@ -175,6 +181,7 @@ fn data_of_the_first_release_grows_to_three_servers_once_that_is_allowed() -> Re
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_single_server_serves_all_reads_while_it_grows() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {

@@ -40,12 +40,9 @@ fn have(at: &Server, members: usize, keys: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn consuls_clients_replace_the_key_of_servers_and_agents() -> Result<()> {
-    let test = "consuls_clients_replace_the_key_of_servers_and_agents";
-    let (Some(go), Some(packages)) = (golang::program(test, "api")?, installed(test, "python"))
-    else {
-        return Ok(());
-    };
+    let (go, packages) = (golang::program("api")?, installed("python"));
     let [leader, follower, _other] =
         three_on_loopback_with(|launch| launch.args(&["-encrypt", OLD]))?;
     let client = agent("c1", &leader).start()?;

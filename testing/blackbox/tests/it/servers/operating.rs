@@ -8,6 +8,7 @@ use blackbox::wait::SOON;
 use super::{has, register_web, write};
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_rolling_restart_fails_no_read_and_ends_no_session() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -35,6 +36,7 @@ fn a_rolling_restart_fails_no_read_and_ends_no_session() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn any_server_transfers_the_leader_and_removes_a_peer() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -69,6 +71,7 @@ fn serves(node: &Node, registered: usize, passing: usize) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn services_follow_their_node_when_it_fails_returns_and_leaves() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {

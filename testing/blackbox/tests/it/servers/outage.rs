@@ -104,6 +104,7 @@ fn renew(cluster: &Cluster, paths: &[Vec<String>]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn nothing_expires_because_all_servers_were_paused_or_shut_down() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {

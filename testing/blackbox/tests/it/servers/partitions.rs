@@ -38,11 +38,13 @@ fn check(cut: fn(&Cluster, usize) -> Result<()>) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_leader_that_is_cut_off_is_replaced() -> Result<()> {
     on_own_machine(TOOLS, || check(Cluster::isolate))
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_leader_that_receives_nothing_is_replaced() -> Result<()> {
     on_own_machine(TOOLS, || {
         check(|cluster, to| cluster.others(to).iter().try_for_each(|from| cluster.cut(*from, to)))
@@ -50,6 +52,7 @@ fn a_leader_that_receives_nothing_is_replaced() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_leader_that_reaches_nobody_is_replaced() -> Result<()> {
     on_own_machine(TOOLS, || {
         check(|cluster, from| cluster.others(from).iter().try_for_each(|to| cluster.cut(from, *to)))
@@ -57,6 +60,7 @@ fn a_leader_that_reaches_nobody_is_replaced() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn one_broken_link_stops_no_writes_at_the_third_server() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {

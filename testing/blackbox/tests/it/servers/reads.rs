@@ -15,6 +15,7 @@ fn dns_status(node: &Node, expected: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_server_reads_what_any_server_has_acknowledged() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -28,6 +29,7 @@ fn each_server_reads_what_any_server_has_acknowledged() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_blocking_query_outlasts_the_leader() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
@@ -49,6 +51,7 @@ fn a_blocking_query_outlasts_the_leader() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn servers_without_a_leader_state_their_age_and_obey_its_limits() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
@@ -87,6 +90,7 @@ fn servers_without_a_leader_state_their_age_and_obey_its_limits() -> Result<()> 
 
 /// An empty list with status 200 would make a load balancer remove all its servers.
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_server_without_the_catalog_does_not_report_that_it_is_empty() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(2, |cluster| {
@@ -108,6 +112,7 @@ fn a_server_without_the_catalog_does_not_report_that_it_is_empty() -> Result<()>
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_server_that_restarts_without_the_others_serves_its_last_data() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {

@@ -11,7 +11,7 @@ use blackbox::binary::workspace;
 use blackbox::commands::Cli;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Process, Server};
-use blackbox::tools::{curl, find, present};
+use blackbox::tools::{curl, find, require};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
@@ -142,10 +142,9 @@ impl Drop for Stopping {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
-    if !present("h8_nginx_serves_a_template_of_nixy", &["nginx", "curl"]) {
-        return Ok(());
-    }
+    require(&["nginx", "curl"]);
     let _turn = TASK_PORTS.lock();
     let at = {
         let ip = own_loopback();
@@ -204,10 +203,9 @@ fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn h8_haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<()> {
-    if !present("h8_haproxy_serves_a_template_of_bamboo", &["haproxy", "nginx", "curl"]) {
-        return Ok(());
-    }
+    require(&["haproxy", "nginx", "curl"]);
     let _turn = TASK_PORTS.lock();
     let ip = own_loopback();
     let [proxy, backend] = [27104, 31005].map(|port| SocketAddr::from((ip, port)));

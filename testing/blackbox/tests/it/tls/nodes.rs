@@ -6,7 +6,7 @@ use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
 use blackbox::expect::replicates;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::present;
+use blackbox::tools::require;
 use std::os::unix::fs::PermissionsExt;
 
 const STRICT: &str = "internal_rpc { verify_incoming = true verify_server_hostname = true }";
@@ -85,10 +85,9 @@ fn an_agent_without_a_certificate_is_reached_by_the_gossip_key() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn auto_encrypt_gives_an_agent_a_certificate_and_one_of_each_new_root() -> Result<()> {
-    if !present("auto_encrypt_gives_an_agent_a_certificate_and_one_of_each_new_root", &["curl"]) {
-        return Ok(());
-    }
+    require(&["curl"]);
     let authority = Authority::new()?;
     let launch = Launch::durable().args(&KEY).args(&["-hcl=auto_encrypt { allow_tls = true }"]);
     let server = authority.configure(launch, &authority.issue(&["-server"])?, STRICT).start()?;

@@ -6,7 +6,7 @@ use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Server};
-use blackbox::tools::{dig, present, run};
+use blackbox::tools::{dig, require, run};
 use std::fs;
 
 const TOOLS: &[&str] = &["curl", "dig", "python3"];
@@ -20,10 +20,9 @@ fn url(server: &Server, path: &str) -> Result<String> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn every_port_for_clients_serves_tls() -> Result<()> {
-    if !present("every_port_for_clients_serves_tls", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let authority = Authority::new()?;
     let (pair, ca) = (authority.issue(&["-server"])?, authority.file());
     let launch = with_https(&authority, &pair, r#"dialects = ["mesos_dns", "cloud_map"]"#);
@@ -76,10 +75,9 @@ fn every_port_for_clients_serves_tls() -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()> {
-    if !present("clients_need_a_certificate_a_version_and_a_suite_as_configured", TOOLS) {
-        return Ok(());
-    }
+    require(TOOLS);
     let (authority, other) = (Authority::new()?, Authority::new()?);
     let (own, stranger, ca) =
         (authority.issue(&["-cli"])?, other.issue(&["-cli"])?, authority.file());
@@ -128,13 +126,9 @@ fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection() -> Result<()> {
-    if !present(
-        "a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection",
-        TOOLS,
-    ) {
-        return Ok(());
-    }
+    require(TOOLS);
     let authority = Authority::new()?;
     let (old, ca) = (authority.issue(&["-server", "-days=10"])?, authority.file());
     let new = authority.issue(&["-server", "-additional-dnsname=new.test"])?;

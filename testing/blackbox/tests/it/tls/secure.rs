@@ -111,6 +111,7 @@ fn works(node: &Node) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_manual_protects_a_cluster_under_load_without_a_failed_request() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(5, |cluster| {
@@ -155,6 +156,7 @@ fn is_protected(node: &Node, directory: &Path) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_run_goes_on_after_each_step_also_if_nodes_restart() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {

@@ -13,6 +13,7 @@ pub fn complains(server: &Server, words: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_kernels_table_outlives_a_kill_and_is_repaired_after_a_flush() -> Result<()> {
     on_own_machine(TOOLS, || {
         let launch = with_sink(Launch::durable(), "");
@@ -37,6 +38,7 @@ fn the_kernels_table_outlives_a_kill_and_is_repaired_after_a_flush() -> Result<(
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn without_rights_only_loopback_addresses_are_served_and_the_cause_is_reported() -> Result<()> {
     on_own_machine(TOOLS, || {
         let without =
@@ -64,6 +66,7 @@ fn without_rights_only_loopback_addresses_are_served_and_the_cause_is_reported()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<()> {
     on_own_machine(TOOLS, || {
         let server = on_path("user").start()?;

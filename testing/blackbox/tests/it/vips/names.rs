@@ -60,6 +60,7 @@ fn has_records(server: &Server, golden: &Value, state: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> Result<()> {
     on_own_machine(TOOLS, || {
         let (golden, mesos) = (fixtures::json("mesos/expected-vips.json"), Mesos::recorded(1)?);
@@ -92,6 +93,7 @@ fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> R
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_task_that_marathon_and_mesos_list_is_one_endpoint() -> Result<()> {
     on_own_machine(TOOLS, || {
         let (marathon, mesos) = (Marathon::recorded(1)?, Mesos::recorded(2)?);

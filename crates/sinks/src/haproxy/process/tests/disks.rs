@@ -10,14 +10,14 @@ use std::process::Command;
 const DISK: &str = "RUTTER_TEST_DISK";
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn on_a_full_or_read_only_disk_the_last_files_remain() {
     if let Ok(disk) = std::env::var(DISK) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         return runtime.block_on(deploy_on(&disk));
     }
     let place = tempfile::tempdir().unwrap();
-    let script =
-        "mount -t tmpfs -o size=256k tmpfs \"$TMPDIR\" && exec \"$0\" --exact --nocapture \"$1\"";
+    let script = "mount -t tmpfs -o size=256k tmpfs \"$TMPDIR\" && exec \"$0\" --include-ignored --exact --nocapture \"$1\"";
     let ended = Command::new("unshare")
         .args(["--user", "--map-root-user", "--mount", "sh", "-c", script])
         .arg(std::env::current_exe().unwrap())

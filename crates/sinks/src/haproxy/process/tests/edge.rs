@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU16, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
@@ -35,7 +34,7 @@ impl App {
     pub fn new(id: &str) -> App {
         App {
             id: id.into(),
-            port: free_port(),
+            port: testkit::reserve_port(),
             bind: String::new(),
             rule: String::new(),
             line: String::new(),
@@ -249,12 +248,4 @@ pub fn wait(what: &str, mut condition: impl FnMut() -> bool) {
         assert!(began.elapsed() < LIMIT, "{what}: not within {LIMIT:?}");
         std::thread::sleep(Duration::from_millis(10));
     }
-}
-
-/// A port that no other test uses. It is below those that the system gives to outgoing connections.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let _ = NEXT.compare_exchange(0, fastrand::u16(10_000..30_000), SeqCst, SeqCst);
-    let mut ports = std::iter::repeat_with(|| NEXT.fetch_add(1, SeqCst));
-    ports.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).unwrap()
 }

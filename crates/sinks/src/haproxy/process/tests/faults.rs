@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn an_app_that_haproxy_rejects_costs_only_itself() {
     let edge = Edge::new();
     let bad = |id: &str, bind: &str, line: &str| App {
@@ -42,6 +43,7 @@ async fn an_app_that_haproxy_rejects_costs_only_itself() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_fault_of_the_shared_part_changes_nothing() {
     let edge = Edge::new();
     let wrong_head = "  nonsense\n";
@@ -62,6 +64,7 @@ async fn a_fault_of_the_shared_part_changes_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn after_a_restart_of_the_machine_haproxy_starts_with_the_last_configuration() {
     let edge = Edge::new();
     edge.process.start_last().await.unwrap();
@@ -80,6 +83,7 @@ async fn after_a_restart_of_the_machine_haproxy_starts_with_the_last_configurati
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_port_in_use_is_opened_when_it_is_free() {
     let edge = Edge::new();
     edge.set(vec![App::new("/a"), App::new("/b")]);
@@ -99,6 +103,7 @@ async fn a_port_in_use_is_opened_when_it_is_free() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_certificate_that_is_missing_costs_only_its_port() {
     let edge = Edge::new();
     let certificate = edge.place.path().join("site.pem");
@@ -132,6 +137,7 @@ async fn a_certificate_that_is_missing_costs_only_its_port() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_haproxy_that_was_killed_is_started_again() {
     let edge = Edge::serving("/a").await;
     for _ in 0..3 {
@@ -144,6 +150,7 @@ async fn a_haproxy_that_was_killed_is_started_again() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_master_that_hangs_is_reported_and_its_worker_goes_on() {
     let edge = Edge::serving("/a").await;
     edge.signal(Signal::SIGSTOP);
@@ -157,6 +164,7 @@ async fn a_master_that_hangs_is_reported_and_its_worker_goes_on() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_master_whose_socket_is_gone_is_still_reloaded() {
     let edge = Edge::serving("/a").await;
     fs::remove_file(edge.process.run_directory().join("master.sock")).unwrap();
@@ -166,6 +174,7 @@ async fn a_master_whose_socket_is_gone_is_still_reloaded() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_runtime_socket_that_is_gone_is_opened_again() {
     let edge = Edge::serving("/a").await;
     let socket = edge.process.socket();
@@ -179,6 +188,7 @@ async fn a_runtime_socket_that_is_gone_is_opened_again() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_directory_of_sockets_that_was_removed_is_created_again() {
     let edge = Edge::serving("/a").await;
     fs::remove_dir_all(edge.process.run_directory()).unwrap();
@@ -194,6 +204,7 @@ async fn a_directory_of_sockets_that_was_removed_is_created_again() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_failed_reload_restores_the_last_files() {
     let edge = Edge::serving("/a").await;
     let good = fs::read(edge.config()).unwrap();
@@ -209,6 +220,7 @@ async fn a_failed_reload_restores_the_last_files() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_configuration_that_ends_haproxy_is_replaced_by_the_last_one() {
     let edge = Edge::serving("/a").await;
     // Validation does not try it, and the master ends with its worker.
@@ -239,6 +251,7 @@ async fn a_file_that_cannot_be_replaced_is_reported_and_left_alone() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn haproxy_is_not_reloaded_while_too_many_old_workers_are_alive() {
     let edge = Edge::new();
     edge.set(vec![App::echo("/echo")]);
@@ -260,6 +273,7 @@ async fn haproxy_is_not_reloaded_while_too_many_old_workers_are_alive() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_deploy_that_is_dropped_goes_on_to_its_end() {
     let edge = Edge::new();
     for number in 0..10 {
@@ -276,6 +290,7 @@ async fn a_deploy_that_is_dropped_goes_on_to_its_end() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_file_of_somebody_else_is_kept_and_three_older_versions() {
     let edge = Edge::new();
     fs::write(edge.config(), "# mine\n").unwrap();
@@ -301,6 +316,7 @@ async fn a_file_of_somebody_else_is_kept_and_three_older_versions() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_file_that_publishes_something_else_is_replaced_only_where_it_was_chosen() {
     let edge = Edge::new();
     let site = "global\nfrontend mysite\n  bind 127.0.0.1:1\n";
@@ -317,6 +333,7 @@ async fn a_file_that_publishes_something_else_is_replaced_only_where_it_was_chos
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_file_that_was_changed_or_removed_by_hand_is_written_again() {
     let edge = Edge::serving("/a").await;
     let good = fs::read_to_string(edge.config()).unwrap();

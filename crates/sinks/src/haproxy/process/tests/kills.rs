@@ -20,6 +20,7 @@ const KILLS: usize = 25;
 const LONGEST_MS: u64 = 400;
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_valid_file_and_a_running_haproxy_remain_when_we_are_killed() {
     if let Ok(place) = std::env::var(VICTIM) {
         return deploy_for_ever(&place);
@@ -39,7 +40,7 @@ fn a_valid_file_and_a_running_haproxy_remain_when_we_are_killed() {
             end(&edge.config());
         }
         let mut victim = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "haproxy::process::tests::kills::a_valid_file_and_a_running_haproxy_remain_when_we_are_killed"])
+            .args(["--include-ignored", "--exact", "haproxy::process::tests::kills::a_valid_file_and_a_running_haproxy_remain_when_we_are_killed"])
             .arg("--nocapture")
             .env(VICTIM, format!("{} {ports}", edge.place.path().display()))
             .stdout(Stdio::piped())

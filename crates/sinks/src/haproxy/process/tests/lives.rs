@@ -1,6 +1,6 @@
 //! HAProxys that a person or a service manager has started, and that live on.
 
-use super::edge::{App, Edge, connect, echo, free_port, get, open, wait};
+use super::edge::{App, Edge, connect, echo, get, open, wait};
 use nix::sys::signal::Signal;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -23,6 +23,7 @@ fn workers(edge: &Edge) -> Vec<i32> {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn haproxy_lives_on_without_us_and_is_found_again() {
     let edge = Edge::serving("/a").await;
     let running = edge.running();
@@ -44,6 +45,7 @@ async fn haproxy_lives_on_without_us_and_is_found_again() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn connections_live_on_when_a_person_replaces_haproxy_and_when_we_take_it_over() {
     let edge = Edge::with_start(false);
     edge.state.lock().unwrap().head = "  daemon\n".into();
@@ -80,6 +82,7 @@ async fn connections_live_on_when_a_person_replaces_haproxy_and_when_we_take_it_
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_master_without_a_socket_is_reloaded_by_a_signal() {
     let edge = Edge::with_start(false);
     edge.set(vec![App::new("/a")]);
@@ -98,6 +101,7 @@ async fn a_master_without_a_socket_is_reloaded_by_a_signal() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn of_several_haproxys_the_newest_is_used_and_the_others_are_reported() {
     let edge = Edge::serving("/a").await;
     let old = edge.running().pid;
@@ -112,6 +116,7 @@ async fn of_several_haproxys_the_newest_is_used_and_the_others_are_reported() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn a_haproxy_in_the_sandbox_of_a_service_is_found_but_not_one_in_a_container() {
     let edge = Edge::new();
     let port = App::new("/a").port;
@@ -139,6 +144,7 @@ fn a_haproxy_in_the_sandbox_of_a_service_is_found_but_not_one_in_a_container() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn no_request_fails_while_haproxy_is_reloaded() {
     const CLIENTS: usize = 4;
     const RELOADS: usize = 10;
@@ -175,7 +181,7 @@ async fn no_request_fails_while_haproxy_is_reloaded() {
 
 /// An HTTP server that ends when the flag is set.
 fn server(is_over: &Arc<AtomicBool>) -> SocketAddr {
-    let listener = TcpListener::bind(("127.0.0.1", free_port())).unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", testkit::reserve_port())).unwrap();
     let (address, is_over) = (listener.local_addr().unwrap(), Arc::clone(is_over));
     std::thread::spawn(move || {
         for mut connection in listener.incoming().flatten() {
@@ -190,6 +196,7 @@ fn server(is_over: &Arc<AtomicBool>) -> SocketAddr {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn haproxy_notices_a_dead_server_without_us() {
     let edge = Edge::new();
     let is_over = Arc::new(AtomicBool::new(false));

@@ -16,6 +16,7 @@ fn has_authority(edge: &Edge, path: &Path) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_renewed_certificate_is_used_without_a_reload() {
     let edge = Edge::new();
     let (file, directory) = (edge.place.path().join("a.pem"), edge.place.path().join("all"));
@@ -57,6 +58,7 @@ async fn a_renewed_certificate_is_used_without_a_reload() {
 }
 
 #[tokio::test]
+#[ignore = "full tier: other programs"]
 async fn a_certificate_that_was_renewed_while_no_agent_ran_is_used() {
     let edge = Edge::new();
     let file = edge.place.path().join("a.pem");

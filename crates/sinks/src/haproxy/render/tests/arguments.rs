@@ -79,6 +79,7 @@ fn routes(texts: &[String]) -> Vec<Route> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_reads_any_text_of_a_label_as_one_argument() {
     let texts = texts();
     let directory = Directory::new();

@@ -39,6 +39,7 @@ fn routes() -> Vec<Route> {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn haproxy_accepts_all_combinations_without_a_warning() {
     let directory = Directory::new();
     let variants: [fn(&mut Options); 8] = [

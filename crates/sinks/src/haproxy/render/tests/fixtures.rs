@@ -58,6 +58,7 @@ fn check(case: &str, change: impl Fn(&mut Options)) {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn each_fixture_has_the_expected_meaning_and_haproxy_accepts_it() {
     for case in CASES {
         check(case, |_| {});
@@ -65,6 +66,7 @@ fn each_fixture_has_the_expected_meaning_and_haproxy_accepts_it() {
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
 fn spare_servers_change_nothing_else() {
     // The first fixture has exact lines, and in the third the cookies depend on the addresses then.
     let exact = ["01-nginx2-seed", "03-sticky-redirect"];

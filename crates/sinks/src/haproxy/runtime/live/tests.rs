@@ -22,6 +22,7 @@ async fn settle(live: &mut Live, wanted: Configuration) -> Followed {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn no_request_fails_while_servers_change() {
     let mut origins = vec![Origin::start().await, Origin::start().await];
     let edge = Edge::start(&[(&origins[0], Ready), (&origins[1], Ready)]).await;
@@ -47,6 +48,7 @@ async fn no_request_fails_while_servers_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_single_server_is_replaced_without_a_gap() {
     for runtime in [Runtime::Dynamic, Runtime::Slots] {
         let mut origin = Origin::start().await;
@@ -67,6 +69,7 @@ async fn a_single_server_is_replaced_without_a_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_server_gets_no_traffic_before_it_accepts_connections() {
     let old = Origin::start().await;
     let edge = Edge::start(&[(&old, Ready)]).await;
@@ -87,6 +90,7 @@ async fn a_server_gets_no_traffic_before_it_accepts_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_change_by_somebody_else_is_noticed_and_repaired() {
     let origin = Origin::start().await;
     let edge = Edge::start(&[(&origin, Ready)]).await;
@@ -101,6 +105,7 @@ async fn a_change_by_somebody_else_is_noticed_and_repaired() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_rejected_command_leads_to_a_reload_with_the_reason() {
     let (old, new) = (Origin::start().await, Origin::start().await);
     let edge = Edge::start(&[(&old, Ready)]).await;
@@ -115,6 +120,7 @@ async fn a_rejected_command_leads_to_a_reload_with_the_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_haproxy_that_has_ended_is_noticed() {
     let origin = Origin::start().await;
     let edge = Edge::start(&[(&origin, Ready)]).await;

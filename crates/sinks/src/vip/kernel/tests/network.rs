@@ -13,29 +13,14 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Runs a test on a thread in a new namespace, or skips it if that is impossible.
 pub(super) fn isolated(test: impl FnOnce() + Send) {
-    let name = std::thread::current().name().unwrap_or_default().to_owned();
+    testkit::require(&["ip", "nft"]);
     on_thread(|| {
-        let run = |program, argument| Command::new(program).arg(argument).output().map(drop);
-        let ready = (unshare(CloneFlags::CLONE_NEWNET).map_err(io::Error::from))
-            .and_then(|()| run("ip", "-V"))
-            .and_then(|()| run("nft", "-v"));
-        match ready {
-            Ok(()) => {
-                shell("ip link set lo up");
-                test();
-            }
-            Err(error) => skip(&format!("{name}: needs a network namespace, ip and nft: {error}")),
+        if let Err(error) = unshare(CloneFlags::CLONE_NEWNET) {
+            testkit::skip(format!("no network namespace: {error}"));
         }
+        shell("ip link set lo up");
+        test();
     });
-}
-
-fn skip(why: &str) {
-    assert!(std::env::var("REQUIRE_ALL").as_deref() != Ok("1"), "SKIPPED: {why}");
-    eprintln!("SKIPPED: {why}");
-    if let Some(path) = std::env::var_os("RUTTER_SKIP_LOG") {
-        let mut log = File::options().create(true).append(true).open(path).unwrap();
-        writeln!(log, "SKIPPED: {why}").unwrap();
-    }
 }
 
 fn on_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {

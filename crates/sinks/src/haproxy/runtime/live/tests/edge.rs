@@ -3,7 +3,7 @@
 use super::*;
 use crate::haproxy::configuration::{Backend, Bind, Section, ServerLine};
 use crate::haproxy::process::Process;
-use crate::haproxy::process::tests::edge::{end, free_port, open};
+use crate::haproxy::process::tests::edge::{end, open};
 use crate::haproxy::rows;
 use tempfile::TempDir;
 
@@ -23,7 +23,7 @@ impl Edge {
     pub async fn with(servers: &[(&Origin, Condition)], runtime: Runtime) -> Edge {
         let place = tempfile::tempdir().unwrap();
         let process = open(place.path(), true).unwrap();
-        let port = free_port();
+        let port = testkit::reserve_port();
         let slots = if runtime == Runtime::Slots { 3 } else { 0 };
         let edge = Edge { process, port, slots, place };
         let configuration = edge.configuration(servers);

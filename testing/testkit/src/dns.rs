@@ -1,4 +1,4 @@
-//! Queries and responses as JSON, in the format of the recorded stories.
+//! DNS queries and responses as JSON, in the format of the recorded stories.
 
 use domain::base::{Message, ParsedName, Rtype, iana::Class};
 use domain::rdata::AllRecordData;
@@ -24,6 +24,10 @@ const TYPES: [(&str, u16); 17] = [
     ("SPF", 99),
 ];
 
+/// The names of the response codes, from 0.
+pub const RCODES: [&str; 6] = ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"];
+
+/// The number of a type.
 pub fn qtype(name: &str) -> u16 {
     TYPES.iter().find(|(known, _)| *known == name).unwrap_or_else(|| panic!("type {name}")).1
 }
@@ -79,6 +83,7 @@ fn subnet(text: &str) -> Vec<u8> {
     [&[0, 8, 0, length, 0, family, bits, 0], octets].concat()
 }
 
+/// Encodes a query without options.
 pub fn query(name: &str, qtype: &str) -> Vec<u8> {
     packet(&json!({"name": name, "type": qtype}))
 }
@@ -99,12 +104,11 @@ pub fn read(answer: &[u8]) -> Value {
     let flags: Vec<&str> = flags.iter().filter(|(_, set)| *set).map(|(name, _)| *name).collect();
     let question = message.question().map(|question| {
         let question = question.expect("a sound question");
-        let class = match question.qclass() {
-            Class::CH => "CH",
-            Class::ANY => "ANY",
-            _ => "IN",
-        };
-        json!([dotted(question.qname()), type_name(question.qtype()), class])
+        json!([
+            dotted(question.qname()),
+            type_name(question.qtype()),
+            class_name(question.qclass())
+        ])
     });
     let question: Vec<Value> = question.collect();
     let edns = message.opt().map_or(Value::Null, |opt| {
@@ -118,7 +122,7 @@ pub fn read(answer: &[u8]) -> Value {
         })
     });
     json!({
-        "rcode": rcode(header.rcode().to_int()),
+        "rcode": RCODES[usize::from(header.rcode().to_int())],
         "opcode": header.opcode().to_int(),
         "flags": flags,
         "question": question,
@@ -141,8 +145,8 @@ fn options(mut raw: &[u8]) -> Vec<Value> {
     options
 }
 
-fn rcode(code: u8) -> &'static str {
-    ["NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED"][usize::from(code)]
+fn class_name(class: Class) -> String {
+    if class == Class::ANY { "ANY".to_owned() } else { class.to_string() }
 }
 
 fn type_name(rtype: Rtype) -> String {
@@ -173,7 +177,7 @@ fn section<'m>(
         json!({
             "name": owner,
             "ttl": record.ttl().as_secs(),
-            "class": "IN",
+            "class": class_name(record.class()),
             "type": type_name(record.rtype()),
             "rdata": data(record.data()),
         })

@@ -22,7 +22,7 @@ impl Failures {
         for section in sections.split("\n---- ").skip(1) {
             match (section.split_once(" stdout ----\n"), failures.0.last_mut()) {
                 (Some((name, text)), _) if !name.contains(char::is_whitespace) => {
-                    failures.0.push((name.to_owned(), messages(text).collect()));
+                    failures.push(name, text);
                 }
                 // The test itself has printed such a line.
                 (_, Some((_, lines))) => lines.extend(messages(section)),
@@ -32,15 +32,34 @@ impl Failures {
         failures
     }
 
-    /// A test executable that ended before it printed its result.
-    pub fn of_executable(name: &str, output: &str) -> Failures {
-        Failures(vec![(name.to_owned(), messages(output).collect())])
+    /// Adds a test with its output.
+    pub fn push(&mut self, name: &str, output: &str) {
+        self.0.push((name.to_owned(), messages(output).collect()));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Those that could not run, each with the reason.
+    pub fn skipped(&self) -> impl Iterator<Item = (&String, &str)> {
+        self.0.iter().filter_map(|(name, lines)| Some((name, reason_to_skip(lines)?)))
+    }
+
+    /// The others.
+    pub fn failed(&self) -> impl Iterator<Item = &(String, Vec<String>)> {
+        self.0.iter().filter(|(_, lines)| reason_to_skip(lines).is_none())
     }
 
     /// Adds other failures.
     pub fn add(&mut self, other: Failures) {
         self.0.extend(other.0);
     }
+}
+
+/// Finds the message of `testkit::skip`.
+fn reason_to_skip(lines: &[String]) -> Option<&str> {
+    lines.iter().find_map(|line| line.strip_prefix("SKIPPED: "))
 }
 
 /// The lines that are neither empty nor part of a backtrace.
@@ -56,16 +75,17 @@ fn messages(text: &str) -> impl Iterator<Item = String> {
 
 impl fmt::Display for Failures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.is_empty() {
+        self.skipped().try_for_each(|(name, why)| writeln!(f, "skipped: {name}: {why}"))?;
+        if self.failed().next().is_none() {
             return Ok(());
         }
         writeln!(f, "{HEADING}")?;
-        for (name, lines) in &self.0 {
+        for (name, lines) in self.failed() {
             writeln!(f, "---- {name}")?;
             let last = &lines[lines.len().saturating_sub(LINES)..];
             last.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
         }
-        self.0.iter().try_for_each(|(name, _)| writeln!(f, "failed: {name}"))
+        self.failed().try_for_each(|(name, _)| writeln!(f, "failed: {name}"))
     }
 }
 

@@ -1,0 +1,118 @@
+//! Installs what the full tier of the tests needs: Debian packages, the clients of other projects, and cargo-nextest.
+
+use std::io::BufRead;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use crate::packages::{self, Set, npm, pip};
+use crate::shell;
+use crate::tools::NEXTEST;
+
+/// The programs that the tests call, each with its Debian package. Docker is only unpacked, among the clients.
+const PROGRAMS: &str = "
+    dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium=chromium
+    python3=python3 /usr/bin/python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go c++=g++
+    javac=default-jdk-headless mvn=maven dh=debhelper strip=binutils
+    ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps
+    haproxy=haproxy nginx=nginx dnsmasq=dnsmasq-base named=bind9 unbound=unbound prometheus=prometheus
+    uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3 redis-server=redis-server pg_ctlcluster=postgresql";
+
+/// The directory of the clients in `target`, and that of their versions.
+pub const CLIENTS: &str = "clients";
+const PINNED_IN: &str = "testing/clients";
+
+const SETS: &[Set] = &[
+    Set { name: "python", pins: &["requirements.txt"], install: pip },
+    Set { name: "consul2", pins: &["requirements.txt"], install: pip },
+    Set { name: "aws", pins: &["requirements.txt"], install: pip },
+    Set { name: "patroni", pins: &["requirements.txt"], install: pip },
+    Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },
+    Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
+    Set { name: "java", pins: &["pom.xml"], install: maven },
+    Set { name: "docker", pins: &["packages.txt"], install: debian },
+    Set { name: "resolved", pins: &["packages.txt"], install: debian },
+];
+
+/// Unpacks the Debian packages of `packages.txt`, whose installation would change the machine.
+fn debian(to: &Path) -> Command {
+    let mut unpack = Command::new("xargs");
+    unpack.arg("--arg-file").arg(to.join("packages.txt")).arg("testing/clients/unpack").arg(to);
+    unpack
+}
+
+/// Maven stores all downloads, its own plugins too, next to the libraries, and so within `target`.
+fn maven(to: &Path) -> Command {
+    let property =
+        |name: &str, directory: &str| format!("-D{name}={}", to.join(directory).display());
+    let mut maven = Command::new("mvn");
+    maven.args([
+        "--quiet",
+        "--batch-mode",
+        "dependency:copy-dependencies",
+        "-DincludeScope=runtime",
+    ]);
+    maven.arg(property("outputDirectory", "lib")).arg(property("maven.repo.local", "repository"));
+    maven.current_dir(to);
+    maven
+}
+
+/// Lists what is missing, prompts unless `CI` is set, and installs it. What cannot be installed is a warning, and its tests
+/// are skipped; if all downloads are required, it is an error.
+pub fn install() -> Result<()> {
+    let root = shell::target_directory()?.join(CLIENTS);
+    let missing = missing(&root)?;
+    if missing.is_empty() {
+        return Ok(());
+    }
+    eprintln!(
+        "The full tier will install:\n{missing}Its tests also download Go modules into target/go."
+    );
+    if !shell::is_ci() {
+        eprint!("Go on? [y/N] ");
+        ensure!(agrees(std::io::stdin().lock()), "nothing was installed; answer y, or set CI=1");
+    }
+    shell::run(Command::new(".ci/need").args(PROGRAMS.split_whitespace()))?;
+    for set in SETS {
+        packages::install(set, Path::new(PINNED_IN), &root, shell::requires_what_is_fetched())?;
+    }
+    NEXTEST.install().map(drop)
+}
+
+/// A line for each kind of which something is missing.
+fn missing(clients: &Path) -> Result<String> {
+    let programs = PROGRAMS.split_whitespace().filter_map(|pair| pair.split_once('='));
+    let programs = programs.filter(|(program, _)| shell::find(program).is_none());
+    let sets =
+        SETS.iter().filter(|set| !packages::is_installed(set, Path::new(PINNED_IN), clients));
+    let kinds: [(&str, Vec<&str>); 3] = [
+        (
+            "as root, Debian packages, which may start daemons",
+            programs.map(|(_, package)| package).collect(),
+        ),
+        (
+            "into target/clients, the packages listed in testing/clients",
+            sets.map(|set| set.name).collect(),
+        ),
+        ("into target/tools", Vec::from_iter(NEXTEST.find()?.is_none().then_some("cargo-nextest"))),
+    ];
+    let kinds = kinds.iter().filter(|(_, names)| !names.is_empty());
+    Ok(kinds.map(|(kind, names)| format!("  {kind}: {}\n", names.join(" "))).collect())
+}
+
+fn agrees(input: impl BufRead) -> bool {
+    let answer = input.lines().next().and_then(Result::ok).unwrap_or_default();
+    matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_yes_allows_the_installation() {
+        assert!(["y\n", " Yes\r\n"].iter().all(|input| agrees(input.as_bytes())));
+        assert!(!["", "\n", "n\ny\n", "yesterday\n"].iter().any(|input| agrees(input.as_bytes())));
+    }
+}

@@ -1,0 +1,87 @@
+//! Runs tests by cargo-nextest, and reads the results from its JUnit report. `.config/nextest.toml` has the settings.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::Event;
+
+use super::results::Results;
+use crate::shell;
+
+/// Runs the tests that `prepare` selects, with a profile of nextest.
+pub fn run(
+    program: &Path,
+    profile: &str,
+    threads: usize,
+    prepare: impl FnOnce(&mut Command),
+) -> Result<Results> {
+    // nextest's `store.dir`, which does not follow `CARGO_TARGET_DIR`.
+    let reports = Path::new("target/nextest").join(profile);
+    shell::empty_directory(&reports)?;
+    let mut nextest = Command::new(program);
+    nextest.args(["nextest", "run", "--profile", profile]);
+    if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
+        nextest.arg(format!("--test-threads={threads}"));
+    }
+    prepare(&mut nextest);
+    let status = nextest.status().context("start cargo-nextest")?;
+    let report = std::fs::read_to_string(reports.join("junit.xml"));
+    let report =
+        report.with_context(|| format!("cargo-nextest ended without a report ({status})"))?;
+    Ok(read(&report).context("read the report of cargo-nextest")?.ended(status))
+}
+
+fn read(report: &str) -> Result<Results> {
+    let (mut reader, mut results) = (Reader::from_str(report), Results::default());
+    reader.config_mut().expand_empty_elements = true;
+    let (mut name, mut failure, mut has_run) = (String::new(), None, false);
+    loop {
+        match reader.read_event()? {
+            Event::Start(start) => {
+                let attribute = |key| {
+                    let found = start.try_get_attribute(key).ok().flatten();
+                    found.map(|found| found.value.into_owned()).unwrap_or_default()
+                };
+                match (start.name().into_inner(), &mut failure) {
+                    ("testcase", _) => {
+                        (name, has_run) =
+                            (format!("{} {}", attribute("classname"), attribute("name")), true)
+                    }
+                    ("skipped", _) => has_run = false,
+                    ("failure" | "error", _) => failure = Some(attribute("type") + "\n"),
+                    ("system-err", Some(output)) => {
+                        *output += &unescape(&reader.read_text(start.name())?)?
+                    }
+                    _ => {}
+                }
+            }
+            Event::End(end) if end.name().into_inner() == "testcase" => match failure.take() {
+                Some(output) => results.failures.push(&name, &output),
+                None => results.passed += usize::from(has_run),
+            },
+            Event::Eof => return Ok(results),
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_test_that_ran_without_a_failure_has_passed() {
+        let report = r#"<testsuites><testsuite name="c">
+            <testcase name="good" classname="c"/>
+            <testcase name="other_tier" classname="c"><skipped/></testcase>
+            <testcase name="slow" classname="c"><failure type="test timeout"/><system-err>1 &lt; 2</system-err></testcase>
+            <testcase name="root" classname="c"><failure type="x"/><system-err>SKIPPED: why</system-err></testcase>
+            </testsuite></testsuites>"#;
+        let expected = "skipped: c root: why\n==== failed tests\n---- c slow\n  test timeout\n  1 < 2\nfailed: c slow\n\
+                        1 passed, 1 failed, 1 skipped";
+        assert_eq!(read(report).unwrap().to_string(), expected);
+    }
+}

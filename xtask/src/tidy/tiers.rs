@@ -1,0 +1,78 @@
+//! Each test is run by one of the two tiers.
+//!
+//! The full tier runs only the tests that are ignored, and the quick tier does not build all code.
+
+use super::Complaint;
+use super::checkout::{Checkout, RustFile};
+
+/// How the attribute of the full tier begins.
+const FULL_TIER: &str = "#[ignore = \"full tier: ";
+
+/// The crates that the quick tier does not build.
+const NOT_BUILT: [&str; 2] = ["bench/", "fuzz/"];
+
+/// An ignored test has a reason, and a test that the quick tier does not build is in the full one.
+pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {
+    let mut not_built = NOT_BUILT.map(str::to_owned).to_vec();
+    not_built.extend(checkout.rust.iter().flat_map(modules_behind_a_feature));
+    let mut complaints = Vec::new();
+    for file in &checkout.rust {
+        let is_built = !not_built.iter().any(|start| file.path.starts_with(start));
+        for (number, (line, next)) in (1..).zip(line_pairs(file)) {
+            let is_test = line == "#[test]" || line.starts_with("#[tokio::test");
+            let is_wrong = match is_test {
+                true => !is_built && !next.starts_with(FULL_TIER),
+                false => line.starts_with("#[ignore") && !line.starts_with(FULL_TIER),
+            };
+            complaints.extend(is_wrong.then(|| Complaint {
+                path: file.path.clone(),
+                line: number,
+                rule: "tiers",
+                item: None,
+                message: format!("this test needs {FULL_TIER}REASON\"]"),
+            }));
+        }
+    }
+    complaints
+}
+
+/// How the paths of these modules begin.
+fn modules_behind_a_feature(file: &RustFile) -> Vec<String> {
+    let directory =
+        ["/lib.rs", "/mod.rs", ".rs"].iter().find_map(|end| file.path.strip_suffix(end));
+    let gated = line_pairs(file).filter(|(line, _)| line.starts_with("#[cfg(feature"));
+    let names = gated.filter_map(|(_, next)| next.split_once("mod ")?.1.strip_suffix(';'));
+    names
+        .flat_map(|name| {
+            [".rs", "/"].map(|end| format!("{}/{name}{end}", directory.unwrap_or_default()))
+        })
+        .collect()
+}
+
+fn line_pairs(file: &RustFile) -> impl Iterator<Item = (&str, &str)> {
+    let lines = file.text.lines().map(str::trim);
+    lines.clone().zip(lines.skip(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tidy::checkout::checkout_of;
+
+    #[test]
+    fn a_test_that_no_tier_would_run_is_reported() {
+        let tests = "#[test]\nfn a() {}\n#[test]\n#[ignore = \"full tier: slow\"]\nfn b() {}";
+        let files = [
+            (
+                "crates/a/src/lib.rs",
+                "#[cfg(feature = \"f\")]\nmod sdk;\n#[test]\n#[ignore]\nfn c() {}",
+            ),
+            ("crates/a/src/sdk.rs", tests),
+            ("crates/a/src/sdk_settings.rs", tests),
+            ("fuzz/tests/it.rs", tests),
+        ];
+        let found = each_test_has_a_tier(&checkout_of("a", &files));
+        let places: Vec<_> = found.iter().map(|it| (it.path.as_str(), it.line)).collect();
+        assert_eq!(places, [(files[0].0, 4), (files[1].0, 1), (files[3].0, 1)]);
+    }
+}

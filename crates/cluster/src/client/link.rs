@@ -258,12 +258,19 @@ impl Link {
     ) -> Result<Response, Failure> {
         let deadline = Instant::now() + PATIENCE;
         let mut uncertain = None;
+        let has_server = || self.contact.borrow().server.is_some();
         loop {
+            let had_server = has_server();
             let failure = match self.call(request(uncertain.is_some()), deadline).await {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
-            let may_repeat = matches!(failure.cause(), Cause::Unknown | Cause::Unavailable);
+            let may_repeat = match failure.cause() {
+                Cause::Unknown | Cause::Unavailable => true,
+                // A server waits for a leader as long as this agent does. It reports this sooner only while it stops.
+                Cause::NoLeader => had_server || has_server(),
+                _ => false,
+            };
             if failure.cause() == Cause::Unknown {
                 uncertain = Some(failure.clone());
             }

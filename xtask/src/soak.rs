@@ -1,12 +1,15 @@
-//! The tests of endurance: tests of `make test`, optimised and run much longer.
+//! The tests of endurance: tests of the full tier, optimised and run much longer, or with the last release.
 
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
-use crate::shell::{cargo, run, target_directory};
+use crate::shell::{self, cargo, run, target_directory};
+
+/// The commit of the last release.
+const RELEASED: &str = "c94c5fa7";
 
 /// What is run, and how long.
 #[derive(clap::Args)]
@@ -19,9 +22,12 @@ pub struct Soak {
     /// The number of clusters that share these kills, and run at the same time
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     jobs: u64,
-    /// Kill this program instead of building one
+    /// Kill or upgrade to this program instead of building one
     #[arg(long)]
     binary: Option<PathBuf>,
+    /// The commit from whose program the upgrade begins
+    #[arg(long, default_value = RELEASED)]
+    from: String,
     /// The number of simulated clusters
     #[arg(long, default_value_t = 10_000)]
     seeds: u32,
@@ -44,6 +50,8 @@ enum Part {
     Faults,
     /// Simulate churn, during which memory and disk must stay flat
     Churn,
+    /// Upgrade three servers and an agent from the last release, one after another and under load, and go back
+    Upgrade,
 }
 
 impl Soak {
@@ -65,7 +73,21 @@ impl Soak {
             Part::Churn => {
                 run(test("cluster", "sim::churn").env("RUTTER_CHURN_HOURS", self.hours.to_string()))
             }
+            Part::Upgrade => self.upgrade(),
         })
+    }
+
+    /// Needs no optimised build, so it uses that of `make dev`.
+    fn upgrade(&self) -> Result<()> {
+        let older = program_of(&self.from)?;
+        let newer = match &self.binary {
+            Some(program) => std::path::absolute(program)?,
+            None => crate::commands::build_for_development()?,
+        };
+        let mut test =
+            cargo(&["test", "--package=blackbox", "--test=it", "--", "upgrade::three_servers"]);
+        test.args(["--ignored", "--nocapture"]);
+        run(test.env("RUTTER_OLDER_BIN", older).env("RUTTER_BIN", newer))
     }
 
     /// Runs a kill test once for each job, with seeds that no other job has.
@@ -73,7 +95,12 @@ impl Soak {
         let program = match &self.binary {
             Some(program) => std::path::absolute(program)?,
             None => {
-                run(&mut cargo(&["build", "--profile=soak", "--bin", "rutter"]))?;
+                run(&mut cargo(&[
+                    "build",
+                    "--profile=soak",
+                    "--no-default-features",
+                    "--bin=rutter",
+                ]))?;
                 target_directory()?.join("soak/rutter")
             }
         };
@@ -83,7 +110,7 @@ impl Soak {
             let seed = first + number * 10 * kills;
             let mut test = test("blackbox", name);
             test.env("RUTTER_SOAK_KILLS", kills.to_string()).env("RUTTER_SEED", seed.to_string());
-            run(test.env("RUTTER_BIN", &program).env("REQUIRE_ALL", "1"))
+            run(test.env("RUTTER_BIN", &program))
         };
         std::thread::scope(|scope| {
             let jobs: Vec<_> =
@@ -91,6 +118,43 @@ impl Soak {
             jobs.into_iter().try_for_each(|job| job.join().expect("a job does not panic"))
         })
     }
+}
+
+/// Builds the program of a commit of this repository, once, as `target/released/COMMIT/rutter`.
+fn program_of(revision: &str) -> Result<PathBuf> {
+    let commit = shell::output(Command::new("git").args([
+        "rev-parse",
+        "--verify",
+        "--quiet",
+        &format!("{revision}^{{commit}}"),
+    ]))
+    .with_context(|| {
+        format!("this clone has no commit {revision}; a shallow one needs `git fetch --unshallow`")
+    })?;
+    let home = target_directory()?.join("released").join(commit.trim());
+    let (program, sources) = (home.join("rutter"), home.join("sources"));
+    if !program.is_file() {
+        shell::make_directory(&sources)?;
+        run(Command::new("git")
+            .args(["archive", commit.trim(), "--output"])
+            .arg(sources.join("all.tar")))?;
+        run(Command::new("tar").args(["-xf", "all.tar"]).current_dir(&sources))?;
+        let mut build = cargo(&[
+            "build",
+            "--locked",
+            "--no-default-features",
+            "--bin=rutter",
+            "--target-dir=target",
+        ]);
+        run(build
+            .env("CARGO_INCREMENTAL", "0")
+            .env("CARGO_PROFILE_DEV_DEBUG", "0")
+            .current_dir(&sources))?;
+        std::fs::rename(sources.join("target/debug/rutter"), &program)
+            .context("keep the program")?;
+        std::fs::remove_dir_all(&sources).context("remove its build")?;
+    }
+    Ok(program)
 }
 
 /// The command that runs a crate's tests with this name.

@@ -61,6 +61,7 @@ pub struct Node {
     /// The container in which the server runs, if any.
     container: Option<Host>,
     disk: Disk,
+    is_server: bool,
 }
 
 /// Waits for a state of a cluster.
@@ -100,7 +101,8 @@ impl Cluster {
     }
 
     fn running(&self) -> Vec<usize> {
-        (0..self.nodes.len()).filter(|nth| self.nodes[*nth].server.is_some()).collect()
+        let has_server = |node: &Node| node.is_server && node.server.is_some();
+        (0..self.nodes.len()).filter(|nth| has_server(&self.nodes[*nth])).collect()
     }
 
     /// The two of the first three hosts that are not this one.
@@ -163,13 +165,29 @@ impl Node {
         let joins = (1..=3).map(|number| format!("-retry-join=10.0.77.{number}"));
         let flags = ["-bootstrap-expect=3".to_owned()].into_iter().chain(joins).collect();
         let (host, disk) = (network.host(&name, address)?, Disk::new()?);
-        Ok(Node { server: None, flags, env: vec![], name, address, host, container: None, disk })
+        Ok(Node {
+            server: None,
+            flags,
+            env: vec![],
+            name,
+            address,
+            host,
+            container: None,
+            disk,
+            is_server: true,
+        })
     }
 
     /// Runs the server in a container from now on, whose ports are published at the host's address.
     pub fn use_container(&mut self) -> Result<()> {
         self.container = Some(self.host.container(&self.name, &[8300, 8301, 8500, 8600])?);
         Ok(())
+    }
+
+    /// Runs a client agent instead of a server from now on.
+    pub fn use_client_agent(&mut self) {
+        self.flags.retain(|flag| !flag.starts_with("-bootstrap-expect"));
+        self.is_server = false;
     }
 
     /// The data directory.
@@ -179,7 +197,8 @@ impl Node {
 
     /// How the server is started.
     pub fn launch(&self) -> Result<Launch> {
-        let launch = Launch::bare(&["agent", "-server", "-client=0.0.0.0", "-data-dir"]);
+        let launch = Launch::bare(if self.is_server { &["agent", "-server"] } else { &["agent"] });
+        let launch = launch.args(&["-client=0.0.0.0", "-data-dir"]);
         // New servers get their votes without the wait, unless their flags say otherwise.
         let at_once = r#"-hcl=autopilot { server_stabilization_time = "0s" }"#;
         let launch = launch.args(&[self.data()]).args(&[at_once]).args(&self.flags);

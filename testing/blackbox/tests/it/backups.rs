@@ -4,6 +4,7 @@ mod faults;
 mod restores;
 mod scheduled;
 mod servers;
+mod upgrade;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 

@@ -1,18 +1,18 @@
-//! Recovery by `peers.json`, and a rolling upgrade and its reversal.
+//! Recovery by `peers.json`, and servers that read different formats.
 //!
 //! The older version is this program with `max_format`: like one, it publishes that format, ends at a newer entry, and
-//! does not open a newer directory. With `RUTTER_OLDER_BIN`, it is that program instead, which must read format 9.
+//! does not open a newer directory.
 
-use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
+use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use serde_json::{Value, json};
 
-use super::{has, put, register_web, save, while_writing};
+use super::upgrade::{make_leader, roll};
+use super::{has, put, register_web, save};
 
 fn write_peers(node: &Node, peers: &[Value]) -> Result<()> {
     fs::create_dir_all(node.data().join("raft"))?;
@@ -53,26 +53,7 @@ fn the_servers_of_peers_json_go_on_with_the_data_of_the_first() -> Result<()> {
 }
 
 fn older(node: &Node) -> Result<Launch> {
-    Ok(match std::env::var_os("RUTTER_OLDER_BIN") {
-        Some(program) => node.launch()?.program(program.as_ref()),
-        None => node.launch()?.args(&["-hcl", "max_format = 9"]),
-    })
-}
-
-/// Restarts a server with another version, while clients write and read at the two others without a failure.
-fn roll(cluster: &mut Cluster, nth: usize, launch: &Launch) -> Result<()> {
-    let others = cluster.others(nth);
-    let written = while_reading(cluster, &others, "", |cluster| {
-        while_writing(cluster, &others, |cluster| {
-            cluster.nodes[nth].take().stop()?;
-            cluster.nodes[nth].start_by(launch)
-        })
-    })?;
-    cluster.settled()?;
-    let keys = cluster.nodes[nth].http().get_json("/v1/kv/load/?keys")?;
-    let keys: BTreeSet<String> = serde_json::from_value(keys)?;
-    ensure!(written.iter().all(|key| keys.contains(key)), "an acknowledged write is lost");
-    Ok(())
+    Ok(node.launch()?.args(&["-hcl", "max_format = 9"]))
 }
 
 #[test]
@@ -104,12 +85,9 @@ fn servers_are_upgraded_and_taken_back_under_load() -> Result<()> {
 /// While `n3` is older, a newer leader writes no entry of the new format.
 fn refuses_a_restore(cluster: &Cluster) -> Result<()> {
     let (first, second) = (&cluster.nodes[0], cluster.nodes[1].server());
-    let id = fs::read_to_string(first.data().join("node-id"))?;
     let archive = save(second)?;
     eventually("a refusal by the first server", || {
-        if first.leader()? != first.server_address() {
-            first.cli().output(&["operator", "raft", "transfer-leader", "-id", id.trim()])?;
-        }
+        make_leader(first)?;
         let response = second.client().put("/v1/snapshot", &archive)?;
         assert_eq!(response.status, 500, "it was restored");
         ensure!(

@@ -40,7 +40,8 @@ pub fn build() -> Result<PathBuf> {
 /// Builds the program in this directory with one flag for all crates, and others for the last step.
 fn compile(directory: &Path, flag: &str, linking: &[&str]) -> Result<PathBuf> {
     let host = print("host-tuple")?;
-    let mut build = cargo(&["rustc", "--locked", "--profile=dist", "--bin=rutter"]);
+    let mut build =
+        cargo(&["rustc", "--locked", "--profile=dist", "--package=rutter", "--bin=rutter"]);
     // With a target, the flag does not apply to build scripts and macros.
     build.args(["--target", &host]).arg("--target-dir").arg(directory).arg("--").args(linking);
     // Unlike `RUSTFLAGS`, this is not split at the spaces of a path.

@@ -58,7 +58,7 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
         state.history.trim(time);
         return Outcome::Refused(Refusal::TooLateToKnow);
     }
-    let request = entry.request;
+    let (request, new_time) = (entry.request, entry.new_time());
     let outcome = match carry_out(state, index, time, entry, touched) {
         Ok(replies) => Outcome::Done(replies),
         Err(refusal) => Outcome::Refused(refusal.shortened()),
@@ -67,6 +67,10 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
         state.requests.remember(request, time, &outcome);
     }
     state.history.trim(time);
+    if let (Some(time), Outcome::Done(_)) = (new_time, &outcome) {
+        state.set_time(time);
+        *touched = Touched::everything();
+    }
     outcome
 }
 
@@ -138,6 +142,7 @@ impl Tx<'_> {
             Command::Transact(operations) => return self.transact(operations),
             Command::HoldInstance(node, id) => self.hold_instance(&node, &id),
             Command::EndHolds(since) => self.end_holds(since),
+            Command::SetTime(time) => self.move_rows_back(time),
             Command::TakeLease(take) => return Ok(self.take_lease(take)),
             Command::CloudMap(request) => return self.change_cloud_map(*request),
             Command::Acl(change) => return Ok(self.change_acl(*change)),

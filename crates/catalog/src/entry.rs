@@ -102,6 +102,8 @@ pub enum Command {
     HoldInstance(NodeName, InstanceId),
     /// Remove the instances that have been held since this time or longer; a duty of the leader.
     EndHolds(Timestamp),
+    /// Sets the time of the log, also back. It must be the only command of its entry; the leader fills in the time.
+    SetTime(Timestamp),
     /// Give the lease of the entry's owner to a server, if its term is still the expected one.
     TakeLease(TakeLease),
     /// Change a resource of AWS Cloud Map.

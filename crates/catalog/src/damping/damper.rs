@@ -29,6 +29,8 @@ pub struct Damper {
     settings: Settings,
     /// The last entry that was read.
     index: Index,
+    /// The time of the log then.
+    time: Timestamp,
     tracked: BTreeMap<InstanceKey, Tracked>,
 }
 
@@ -117,11 +119,15 @@ impl Damper {
             let known = mark.map_or(Index(0), |mark| mark.index);
             tracked.insert(key, Tracked { flaps, known, is_marked: true, ..Tracked::new(row) });
         }
-        Damper { settings, index: Index(0), tracked }
+        Damper { settings, index: Index(0), time: view.time(), tracked }
     }
 
     /// Reads the entries since the last step, and compares the view with what is due at `now`, a time of the log.
     pub fn step(&mut self, view: &View, now: Timestamp) -> Plan {
+        // An operator has set the time back.
+        if view.time() < std::mem::replace(&mut self.time, view.time()) {
+            *self = Damper::new(self.settings, view);
+        }
         for observed in events::after(view, self.index, &self.settings) {
             self.observe(view, observed);
         }

@@ -197,6 +197,7 @@ impl From<&Command> for wire::Command {
                 CommandKind::HoldInstance(on_node(node, id.as_str()))
             }
             Command::EndHolds(since) => CommandKind::EndHolds(since.0),
+            Command::SetTime(time) => CommandKind::SetTime(time.0),
             Command::TakeLease(take) => CommandKind::TakeLease(wire::TakeLease {
                 holder: take.holder.as_ref().map(NodeName::to_string),
                 expected: take.expected.map(|term| term.0),
@@ -281,6 +282,7 @@ impl TryFrom<wire::Command> for Command {
                 Command::HoldInstance(NodeName::new(of.node), InstanceId::new(of.id))
             }
             CommandKind::EndHolds(since) => Command::EndHolds(Timestamp(since)),
+            CommandKind::SetTime(time) => Command::SetTime(Timestamp(time)),
             CommandKind::TakeLease(take) => Command::TakeLease(TakeLease {
                 holder: take.holder.map(NodeName::new),
                 expected: take.expected.map(Index),

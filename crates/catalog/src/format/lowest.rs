@@ -35,6 +35,8 @@ const ACL: u32 = 11;
 const RESTORES: u32 = 12;
 /// The format since which there is a certificate authority.
 const AUTHORITY: u32 = 13;
+/// The format since which the time of the log can be set back.
+const SET_TIME: u32 = 14;
 
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
@@ -56,6 +58,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::RemoveConfigEntry { .. }
         | Command::PutCoordinates(_) => QUERIES,
         Command::PutVipRange(..) => VIPS,
+        Command::SetTime(_) => SET_TIME,
         Command::PutAuthority(..) => AUTHORITY,
         Command::PutAutopilot(..) => AUTOPILOT,
         Command::Restore(restore) => RESTORES.max(restore.format),

@@ -61,6 +61,7 @@ mod rows;
 pub(crate) mod services;
 pub(crate) mod sessions;
 pub(crate) mod sorted;
+mod time;
 pub(crate) mod vips;
 
 pub(crate) use rows::{Before, Listed, RowKey, Rows};

@@ -123,6 +123,15 @@ impl Requests {
         forgotten
     }
 
+    /// The same outcomes after the log's time was set back to `now`. They are kept for the whole window again.
+    pub fn set_back(&self, now: Timestamp) -> Requests {
+        let forgotten = self.forgotten.min(Some(Timestamp(now.0.saturating_sub(1))));
+        let mut moved = Requests { forgotten, ..Requests::default() };
+        self.iter()
+            .for_each(|(request, time, outcome)| moved.remember(*request, time.min(now), outcome));
+        moved
+    }
+
     /// All outcomes, by request.
     pub fn iter(&self) -> impl Iterator<Item = (&RequestKey, Timestamp, &Outcome)> {
         self.outcomes.iter().map(|(request, (time, outcome))| (request, *time, &**outcome))

@@ -460,6 +460,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::Transact(_) => "Transact",
         Command::HoldInstance(..) => "HoldInstance",
         Command::EndHolds(_) => "EndHolds",
+        Command::SetTime(_) => "SetTime",
         Command::TakeLease(_) => "TakeLease",
         Command::CloudMap(_) => "CloudMap",
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",

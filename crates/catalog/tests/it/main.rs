@@ -22,4 +22,5 @@ mod restores;
 mod samples;
 mod shared_apps;
 mod sources;
+mod time;
 mod vips;

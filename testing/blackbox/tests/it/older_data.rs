@@ -164,3 +164,12 @@ fn data_of_format_10_is_served_unchanged_with_the_configuration_of_autopilot() -
 fn data_of_format_13_is_served_unchanged_with_the_roots_of_its_authority() -> Result<()> {
     check_with(13, "connect { enabled = true }").map(drop)
 }
+
+/// Its server ran 30 days ahead when it wrote the first key, and then its time was reset.
+#[test]
+fn data_of_format_14_is_served_unchanged_with_its_time_set_back() -> Result<()> {
+    let server = check(14)?;
+    let findings = server.client().get_json("/v1/rutter/health")?["Findings"].to_string();
+    ensure!(!findings.contains("log-time"), "{findings}");
+    Ok(())
+}

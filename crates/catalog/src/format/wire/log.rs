@@ -43,7 +43,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 40"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -86,6 +86,9 @@ pub(in crate::format) enum CommandKind {
     HoldInstance(OnNode),
     #[prost(uint64, tag = "18")]
     EndHolds(u64),
+    /// Since format 14.
+    #[prost(uint64, tag = "31")]
+    SetTime(u64),
     #[prost(message, tag = "19")]
     TakeLease(TakeLease),
     #[prost(message, tag = "20")]

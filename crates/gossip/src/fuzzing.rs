@@ -3,6 +3,7 @@
 use crate::member::{Status, Tags};
 use crate::options::{Options, Timing};
 use crate::protocol::{Answer, Output, Protocol};
+use crate::wire::envelope::{RequestHead, ResponseHead};
 use crate::wire::{DATAGRAM_MAX, SEAL_LENGTH};
 use std::time::Duration;
 
@@ -39,8 +40,8 @@ pub fn received(mut bytes: &[u8]) {
         // The result does not matter: invalid messages are expected.
         match kind {
             0 => drop(node.receive(now, message)),
-            1 => drop(node.answer(now, message, true)),
-            2 => drop(node.answered(now, message)),
+            1 => drop(RequestHead::split(message).map(|(_, state)| node.answer(now, state, true))),
+            2 => drop(ResponseHead::split(message).map(|(_, state)| node.answered(now, state))),
             _ => {
                 now += Duration::from_millis(u64::from(*kind));
                 node.tick(now);

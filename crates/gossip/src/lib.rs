@@ -4,15 +4,17 @@
 //! network coordinate. This crate does not interpret the tags of a member or the content of an event, and
 //! knows nothing of services or of the replicated log.
 //!
-//! Decisions 0002, 0027, 0030.
+//! Decisions 0002, 0027, 0030, 0037.
 
 mod counts;
 mod event;
 #[doc(hidden)]
 pub mod fuzzing;
+mod introduction;
 mod keyring;
 mod member;
 mod node;
+mod notice;
 mod options;
 mod protocol;
 mod seal;
@@ -23,9 +25,11 @@ mod wire;
 
 pub use counts::Counts;
 pub use event::{EVENT_MAX, Event, EventTooLong};
+pub use introduction::{Affiliation, Expected};
 pub use keyring::{KEYS_MAX, KeyChange, KeyReport, KeyStore, Keyring, Keys, Plain};
 pub use member::{Member, NAME_MAX, ProfileError, Status, TAG_COUNT_MAX, TAGS_MAX, Tags};
 pub use node::{Gossip, JoinError, StartError, start};
+pub use notice::{Notice, NoticeKind};
 pub use options::{Key, Options, Sockets, Timing};
 pub use shell::{Answered, Answerer};
 pub use vivaldi::{Coordinate, DIMENSIONS};

@@ -2,8 +2,10 @@
 
 use crate::counts::Counts;
 use crate::event::{EVENT_MAX, Event, EventTooLong};
+use crate::introduction::{Affiliation, Expected};
 use crate::keyring::{KeyChange, KeyReport};
 use crate::member::{Member, ProfileError, Tags, check_name, check_tags};
+use crate::notice::Notice;
 use crate::options::{Options, Sockets};
 use crate::shell::{Answered, Answerer, Shell, Stopped};
 use crate::vivaldi::Coordinate;
@@ -41,6 +43,12 @@ pub enum JoinError {
     /// The node or this one rejected the other; the message says why.
     #[error("{0}")]
     Refused(String),
+    /// The node is in the cluster with this ID, which is not that of this one.
+    #[error("{1}")]
+    OtherCluster(u128, String),
+    /// The node is not the expected one.
+    #[error("{0}")]
+    OtherNode(String),
     /// The address is that of this node.
     #[error("this is the address of the node itself")]
     Itself,
@@ -63,7 +71,53 @@ impl Gossip {
 
     /// Exchanges the full state with the node at this address, and so joins its cluster.
     pub async fn join(&self, address: SocketAddr) -> Result<(), JoinError> {
-        self.shell.join(address).await
+        self.join_expecting(address, &Expected::Anyone).await
+    }
+
+    /// The same, if the expected node is there.
+    pub async fn join_expecting(
+        &self,
+        address: SocketAddr,
+        expected: &Expected,
+    ) -> Result<(), JoinError> {
+        self.shell.join(address, expected).await
+    }
+
+    /// The cluster of the node at this address, without joining it; `None` if it has none or does not respond.
+    pub async fn cluster_at(&self, address: SocketAddr) -> Option<u128> {
+        self.shell.cluster_at(address).await
+    }
+
+    /// The cluster that this node states.
+    pub fn cluster(&self) -> Option<u128> {
+        self.shell.affiliation.borrow().cluster
+    }
+
+    /// Sets what this node states about its cluster on each connection.
+    pub fn set_affiliation(&self, affiliation: Affiliation) {
+        self.shell.affiliation.send_replace(affiliation);
+    }
+
+    /// Changes whenever another living node has this one's ID: its [`Affiliation::server_address`].
+    pub fn duplicate(&self) -> watch::Receiver<String> {
+        self.shell.duplicate.subscribe()
+    }
+
+    /// Adds the members of the last run as failed ones. They are tried again, and forgotten, like any other.
+    pub fn recall(&self, members: Vec<Member>) {
+        let is_valid = |it: &Member| check_name(&it.name).and(check_tags(&it.tags)).is_ok();
+        let valid = members.into_iter().filter(is_valid);
+        self.shell.with(|protocol, _| valid.for_each(|member| protocol.recall(member)));
+    }
+
+    /// Leaves all members and forgets them, so that this node can join others without bringing them along.
+    pub fn begin_again(&self) {
+        self.shell.begin_again();
+    }
+
+    /// The faults of other nodes that this one has seen recently.
+    pub fn notices(&self) -> Vec<Notice> {
+        self.shell.notices()
     }
 
     /// Publishes other tags for this node.

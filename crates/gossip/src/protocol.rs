@@ -11,6 +11,7 @@
 //! | `names` | the decision between two nodes of the same name |
 //! | `events` | events, repeated like other news and part of the full state |
 //! | `probes` | network coordinates, from the delays of probes |
+//! | `fallback` | the probe over TCP |
 //! | `window` | datagrams that were received before are dropped |
 //!
 //! A simulation runs hundreds of these in one thread (`sim`).
@@ -18,6 +19,7 @@
 mod clock;
 mod events;
 mod exchange;
+mod fallback;
 mod health;
 mod learn;
 mod leave;
@@ -32,6 +34,7 @@ mod window;
 #[cfg(test)]
 mod sim;
 
+use crate::introduction::Expected;
 use crate::member::Tags;
 use crate::options::{Options, Timing};
 use crate::vivaldi::{RoundTrips, Vivaldi};
@@ -41,12 +44,12 @@ use crate::wire::{
 };
 use clock::Clock;
 use events::Events;
-pub(crate) use exchange::{Answer, Rejection, rejection};
+pub(crate) use exchange::{Answer, Rejection, is_rejection, rejection};
 use foca::{AccumulatingRuntime, Foca, Message, NoCustomBroadcast, OwnedNotification};
 use health::Health;
 pub(crate) use members::Report;
 use names::Vote;
-use probes::Probe;
+use probes::{Acknowledgement, Probe};
 use queue::{Queue, Topic};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -73,7 +76,9 @@ pub(crate) enum Output {
     /// Send this datagram.
     Send { to: SocketAddr, datagram: Vec<u8> },
     /// Exchange the full state with the node at this address.
-    Exchange { with: SocketAddr },
+    Exchange { with: SocketAddr, expected: Expected },
+    /// Send this datagram over TCP, and give the response to [`Protocol::probe_answered`].
+    Probe { member: Identity, datagram: Vec<u8> },
     /// Log this.
     Report(Report),
 }
@@ -112,6 +117,7 @@ struct Peer {
     /// `true`, it is forgotten. Any message of it cancels this.
     leaves: Option<bool>,
     window: Window,
+    udp: fallback::Udp,
     round_trips: RoundTrips,
     /// Its coordinate at the last probe, between datacenters.
     coordinate: Option<Box<crate::vivaldi::Coordinate>>,
@@ -210,11 +216,27 @@ impl Protocol {
 
     /// Handles a datagram, after its decryption.
     pub(crate) fn receive(&mut self, now: Time, bytes: &[u8]) -> Result<(), Dropped> {
+        if let Some(acknowledgement) = self.handle_datagram(now, bytes)? {
+            self.measure(acknowledgement);
+        }
+        Ok(())
+    }
+
+    /// The part of that which is the same over UDP and TCP.
+    fn handle_datagram(
+        &mut self,
+        now: Time,
+        bytes: &[u8],
+    ) -> Result<Option<Acknowledgement>, Dropped> {
         self.advance(now);
         let datagram = Datagram::decode(bytes)?;
         let sender = datagram.sender;
         if sender.id == self.own.id {
             return Err(Dropped::Repeated);
+        }
+        // It is for a node that had this address before.
+        if datagram.receiver().is_some_and(|id| id != self.own.id) {
+            return Ok(None);
         }
         if let Some(peer) = self.peers.get_mut(&sender.id) {
             if !peer.window.accept(sender.generation, datagram.number) {
@@ -236,10 +258,7 @@ impl Protocol {
             false => self.probe_message(sender, datagram.payload),
         };
         self.settle();
-        if result.is_ok() {
-            self.measure(datagram.payload, coordinate);
-        }
-        result
+        result.map(|()| Acknowledgement::of(datagram.payload, coordinate))
     }
 
     /// Gives a message to foca.
@@ -284,9 +303,10 @@ impl Protocol {
         if generation > self.foca.identity().generation {
             // The wall clock was set back in between.
             self.renew(generation);
-        } else if !self.peers.contains_key(&sender.id) && self.timers.may_return(self.clock.now()) {
+        } else if !self.has_met(sender.id) && self.timers.may_return(self.clock.now()) {
             // So it is found again without a configured address.
-            self.outputs.push(Output::Exchange { with: sender.address });
+            self.outputs
+                .push(Output::Exchange { with: sender.address, expected: Expected::Remembered });
         }
     }
 
@@ -340,7 +360,21 @@ impl Protocol {
     }
 
     /// Sends foca's message, if any, with the first records and as much news as fits.
-    fn send(&mut self, to: Identity, payload: &[u8], mut records: Vec<Vec<u8>>) {
+    fn send(&mut self, to: Identity, payload: &[u8], records: Vec<Vec<u8>>) {
+        let datagram = self.datagram(to, payload, records);
+        self.outputs.extend(datagram.map(|datagram| Output::Send { to: to.address, datagram }));
+    }
+
+    /// The datagram for that; `None` if there is nothing to send.
+    fn datagram(
+        &mut self,
+        to: Identity,
+        payload: &[u8],
+        mut records: Vec<Vec<u8>>,
+    ) -> Option<Vec<u8>> {
+        if payload.is_empty() {
+            records.insert(0, Record::Receiver(to.id).encode());
+        }
         // A suspected member has to know it in order to refute it (Lifeguard, "Buddy System").
         records.extend(self.suspicions.get(&to.id).map(|suspicion| {
             self.suspicion_record(suspicion.about, suspicion.incarnation, self.own.id).encode()
@@ -351,14 +385,13 @@ impl Protocol {
         };
         records.extend(self.queue.take(room(&records), self.repetitions()));
         records.extend(self.take_event_news(room(&records)));
-        if payload.is_empty() && records.is_empty() {
-            return;
+        if payload.is_empty() && records.len() == 1 {
+            return None;
         }
         self.number += 1;
         let records = records.iter().map(Vec::as_slice).collect();
         let sender = *self.foca.identity();
-        let datagram = Datagram { sender, number: self.number, records, payload };
-        self.outputs.push(Output::Send { to: to.address, datagram: datagram.encode() });
+        Some(Datagram { sender, number: self.number, records, payload }.encode())
     }
 
     /// How often news is sent before all have it with high probability (memberlist's `retransmitLimit`).

@@ -3,6 +3,7 @@
 //! One thread with its own runtime does all of it, so that a busy process still responds to other nodes. The protocol is
 //! behind a lock, which is never held while waiting.
 
+mod calls;
 mod connect;
 mod counters;
 mod exchange;
@@ -14,16 +15,18 @@ pub use requests::{Answered, Answerer};
 
 use crate::counts::Counts;
 use crate::event::Event;
+use crate::introduction::{Affiliation, Expected};
 use crate::keyring::Keys;
 use crate::member::Member;
 use crate::node::JoinError;
+use crate::notice::Notice;
 use crate::options::{Options, Sockets};
 use crate::protocol::{Dropped, Output, Protocol, Time};
 use crate::seal::Unreadable;
 use crate::vivaldi::Coordinate;
 use crate::wire::DATAGRAM_MAX;
 use counters::Counters;
-use report::Rejections;
+use report::{Notices, Rejections};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -57,11 +60,14 @@ pub(crate) struct Shell {
     pub(crate) answerer: std::sync::OnceLock<Answerer>,
     /// Held while this node lists or changes the keys of all members.
     managing: tokio::sync::Mutex<()>,
-    is_wan: bool,
     /// Events that this node has fired for another datacenter.
     relayed: Mutex<Vec<Event>>,
-    id: u128,
-    datacenter: String,
+    /// As at the start.
+    options: Options,
+    pub(crate) affiliation: watch::Sender<Affiliation>,
+    /// The address for servers of the last node that had this one's ID.
+    pub(crate) duplicate: watch::Sender<String>,
+    notices: Notices,
     started: Instant,
     is_open: watch::Sender<bool>,
     counters: Counters,
@@ -115,10 +121,11 @@ impl Shell {
             tls: options.tls.clone(),
             answerer: std::sync::OnceLock::new(),
             managing: tokio::sync::Mutex::default(),
-            is_wan: options.is_wan,
             relayed: Mutex::default(),
-            id: options.id,
-            datacenter: options.datacenter.clone(),
+            options: options.clone(),
+            affiliation: watch::Sender::default(),
+            duplicate: watch::Sender::default(),
+            notices: Notices::default(),
             started: Instant::now(),
             is_open: watch::Sender::new(options.is_open),
             counters: Counters::default(),
@@ -222,7 +229,8 @@ impl Shell {
         for output in outputs {
             match output {
                 Output::Send { to, datagram } => self.send(to, &datagram),
-                Output::Exchange { with } => self.begin_exchange(with),
+                Output::Exchange { with, expected } => self.begin_exchange(with, expected),
+                Output::Probe { member, datagram } => self.begin_probe(member, datagram),
                 Output::Report(report) => self.rejections.log(report),
             }
         }
@@ -297,7 +305,7 @@ impl Shell {
         let members = self.with(|protocol, _| protocol.leave());
         let confirmed = async {
             for member in members {
-                if self.exchange(member).await.is_ok() {
+                if self.exchange(member.address, &Expected::Exactly(member.id)).await.is_ok() {
                     return;
                 }
             }
@@ -306,13 +314,27 @@ impl Shell {
         let _ = tokio::time::timeout(LEAVE_TIME, confirmed).await;
     }
 
-    pub(crate) async fn join(self: &Arc<Self>, address: SocketAddr) -> Result<(), JoinError> {
+    pub(crate) fn begin_again(self: &Arc<Self>) {
+        self.with(|protocol, _| protocol.begin_again(&self.options));
+    }
+
+    pub(crate) fn notices(&self) -> Vec<Notice> {
+        let mut notices = self.notices.recent();
+        notices.extend(self.lock().without_udp());
+        notices
+    }
+
+    pub(crate) async fn join(
+        self: &Arc<Self>,
+        address: SocketAddr,
+        expected: &Expected,
+    ) -> Result<(), JoinError> {
         if !self.is_open() {
             return Err(JoinError::Refused("this node is not open to others".to_owned()));
         }
-        self.exchange(address).await?;
+        self.exchange(address, expected).await?;
         // A node that is new, or was down, may have only some of the keys.
-        self.compare_keys(address).await;
+        self.compare_keys(address, expected).await;
         Ok(())
     }
 }

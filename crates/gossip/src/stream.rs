@@ -2,10 +2,10 @@
 //!
 //! | who | sends |
 //! |---|---|
-//! | the acceptor | 16 random bytes, so that a recorded exchange cannot be repeated |
+//! | the acceptor | 4 bytes for its version and 12 random ones, so that a recorded exchange cannot be repeated |
 //! | both | the handshake of TLS, if the initiator begins one |
-//! | the initiator | its state |
-//! | the acceptor | its response |
+//! | the initiator | its introduction (`wire/envelope`) and its state |
+//! | the acceptor | its introduction and its response |
 //!
 //! Each state is sent in parts: the length (4), then a message (`seal`) with 1 for the last part, otherwise 0, and up to
 //! [`PART_MAX`] bytes. So a node without the key cannot make another one store more than one part.

@@ -10,6 +10,7 @@
 //! | text | its length (2), UTF-8 |
 
 mod codec;
+pub(crate) mod envelope;
 mod keys;
 mod reader;
 mod record;
@@ -64,6 +65,17 @@ impl<'a> Datagram<'a> {
         }
         out.extend(self.payload);
         out
+    }
+
+    /// The ID of the node that it is for; `None` if it does not say so.
+    pub(crate) fn receiver(&self) -> Option<u128> {
+        if !self.payload.is_empty() {
+            return read_header(&mut Reader::new(self.payload)).ok().map(|header| header.dst.id);
+        }
+        match Record::decode(self.records.first()?) {
+            Ok(Some(Record::Receiver(id))) => Some(id),
+            _ => None,
+        }
     }
 
     /// Reads it.

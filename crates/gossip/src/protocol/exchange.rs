@@ -1,6 +1,8 @@
 //! The full state, exchanged between two nodes: when one joins, regularly, and with failed members.
 
+use super::members::RECALLED;
 use super::{Output, Peer, Protocol, Report, Time};
+use crate::introduction::other_datacenter;
 use crate::wire::{Identity, Malformed, Profile, Record, State};
 use foca::Member;
 use foca::State::{Alive, Down};
@@ -15,7 +17,7 @@ const ITSELF: u8 = 2;
 pub(crate) enum Answer {
     /// Return these bytes.
     Return(Vec<u8>),
-    /// Another node at `holder` uses the name or ID and seems to be alive. If its address rejects connections, call
+    /// Another node at `holder` uses the name or ID and seems to be alive. If it is not at its address, call
     /// [`Protocol::has_ended`]. Then repeat the call with `is_final`.
     Unless { holder: Identity },
 }
@@ -48,6 +50,11 @@ pub(crate) fn rejection(reason: &str) -> Vec<u8> {
     [&[REJECTED], reason.as_bytes()].concat()
 }
 
+/// Whether a response is such a one.
+pub(crate) fn is_rejection(response: &[u8]) -> bool {
+    response.first() == Some(&REJECTED)
+}
+
 impl Protocol {
     /// The state of this node, to send to another one.
     pub(crate) fn state(&mut self, now: Time) -> Vec<u8> {
@@ -64,7 +71,9 @@ impl Protocol {
         for (id, peer) in &self.peers {
             let departure =
                 |generation, is_pruned| Record::Departure { id: *id, generation, is_pruned };
-            records.extend(peer.profile.clone().map(Record::Profile));
+            records.extend(
+                peer.profile.clone().filter(|it| it.version != RECALLED).map(Record::Profile),
+            );
             records.extend(peer.departed.map(|generation| departure(generation, false)));
             records.extend(peer.pruned.map(|generation| departure(generation, true)));
         }
@@ -129,7 +138,7 @@ impl Protocol {
         Ok(())
     }
 
-    /// The address of this run rejects connections, so it has ended.
+    /// The address of this run rejects connections or belongs to another node, so the run has ended.
     pub(crate) fn has_ended(&mut self, now: Time, run: Identity) {
         self.advance(now);
         if self.peers.get(&run.id).is_some_and(|peer| peer.is_up && peer.run == Some(run)) {
@@ -176,19 +185,24 @@ impl Protocol {
         let State { sender, datacenter, records } = state;
         let own = *self.foca.identity();
         if *datacenter != self.datacenter {
-            let reason = format!(
-                "datacenter {datacenter:?} is not {:?}; correct -datacenter or the address to join",
-                self.datacenter
-            );
-            return Err(reason.into());
+            return Err(other_datacenter(datacenter, &self.datacenter).into());
         }
         let profiles = records.iter().filter_map(|record| match record {
             Record::Profile(profile) => Some(profile),
             _ => None,
         });
+        // Under its former name, this node is no other node.
+        let lives_elsewhere = records.iter().any(|record| match record {
+            Record::Member { member, .. } if member.id().id == own.id => {
+                member.state() != Down && member.id().address != own.address
+            }
+            _ => false,
+        });
         for profile in profiles {
             let is_sender = profile.id == sender.id;
-            if profile.id == own.id && (is_sender || !is_same(&profile.name, &self.own.name)) {
+            if profile.id == own.id
+                && (is_sender || lives_elsewhere && !is_same(&profile.name, &self.own.name))
+            {
                 return Err(self.id_conflict(profile, &self.own.name, own).into());
             }
             // A node that has ended may return at another address, and also with another name.
@@ -210,7 +224,7 @@ impl Protocol {
         let (id, address) = (uuid(newcomer.id), run.address);
         format!(
             "node {:?} has the ID {id}, which belongs to node {name:?} at {address}; if its data directory is a copy, \
-             delete the file node-id",
+             stop it, move that directory away, and start it without -bootstrap and -node-id",
             newcomer.name
         )
     }

@@ -15,7 +15,7 @@ const RETURN_PERIODS: u32 = 100;
 
 impl Protocol {
     /// What is known about a node, which may be nothing yet; `None` if too many are known.
-    fn peer(&mut self, id: u128) -> Option<&mut Peer> {
+    pub(super) fn peer(&mut self, id: u128) -> Option<&mut Peer> {
         self.timers.needs_care = true;
         let is_full = self.peers.len() >= MEMBERS_MAX && !self.peers.contains_key(&id);
         let forgotten = self.clock.now() + UNCONFIRMED_TIME;
@@ -46,7 +46,7 @@ impl Protocol {
             Record::Event { event, age, datacenter } if datacenter == self.datacenter => {
                 self.learn_event(event, age, is_news);
             }
-            Record::Event { .. } | Record::Coordinate(_) => {}
+            Record::Event { .. } | Record::Coordinate(_) | Record::Receiver(_) => {}
         }
     }
 

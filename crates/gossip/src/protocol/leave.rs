@@ -1,15 +1,16 @@
 //! Leaving in order, and declaring that failed members have left.
 
 use super::{Protocol, Topic};
+use crate::options::Options;
 use crate::wire::{Identity, Record};
-use std::net::SocketAddr;
+use rand::RngExt;
 
 /// How many members a leaving node notifies itself. They repeat it to the others.
 const NOTIFIED_MAX: usize = 16;
 
 impl Protocol {
     /// Announces that this node leaves. From now on it only repeats that. Returns members that can confirm it.
-    pub(crate) fn leave(&mut self) -> Vec<SocketAddr> {
+    pub(crate) fn leave(&mut self) -> Vec<Identity> {
         let Identity { id, generation, .. } = *self.foca.identity();
         let members = self.several(NOTIFIED_MAX, |peer| peer.is_up);
         if !self.is_leaving {
@@ -22,7 +23,17 @@ impl Protocol {
             }
         }
         self.settle();
-        members.iter().map(|member| member.address).collect()
+        members
+    }
+
+    /// Leaves all members and forgets them. Afterwards this node is alone, with a new run.
+    pub(crate) fn begin_again(&mut self, options: &Options) {
+        self.leave();
+        let generation = self.foca.identity().generation.max(self.own.version).saturating_add(1);
+        let options = Options { tags: self.own.tags.clone(), ..options.clone() };
+        let new = Protocol::new(&options, generation, self.rng.random());
+        let old = std::mem::replace(self, new);
+        (self.clock, self.vivaldi, self.outputs) = (old.clock, old.vivaldi, old.outputs);
     }
 
     /// Declares that a failed member has left. With `is_pruned`, it is forgotten. Returns false if no member has this

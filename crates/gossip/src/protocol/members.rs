@@ -3,9 +3,12 @@
 use super::{Output, Peer, Protocol};
 use crate::counts::Counts;
 use crate::member::{Member, Status};
-use crate::wire::Identity;
+use crate::wire::{Identity, Profile};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+
+/// The generation and the version of a member that is only known from the last run. All news about it is newer.
+pub(super) const RECALLED: u64 = 0;
 
 /// What the shell logs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +19,8 @@ pub(crate) enum Report {
     Left(String, SocketAddr),
     /// It does not respond any more.
     Failed(String, SocketAddr),
+    /// It responds over TCP only.
+    NoUdp(String, SocketAddr),
     /// Others had declared this node failed; it is a member again.
     Returned,
     /// A node was not allowed to join.
@@ -82,6 +87,32 @@ impl Protocol {
         };
         named.insert(own.name.to_lowercase(), own);
         named.into_values().collect()
+    }
+
+    /// Shows a member of the last run as failed, until there is news about it. Other nodes do not learn this.
+    pub(crate) fn recall(&mut self, Member { name, id, address, tags, .. }: Member) {
+        let forgotten = self.clock.now() + self.timing.remember;
+        let Some(peer) = self.peer(id).filter(|peer| peer.run.is_none()) else { return };
+        peer.run = Some(Identity { id, generation: RECALLED, address });
+        peer.profile.get_or_insert(Profile { id, version: RECALLED, name, tags });
+        peer.forgotten = forgotten;
+        self.has_changed = true;
+        self.settle();
+    }
+
+    /// Whether a run of this node was reported since this process began.
+    pub(super) fn has_met(&self, id: u128) -> bool {
+        self.peers.get(&id).and_then(|peer| peer.run).is_some_and(|run| run.generation != RECALLED)
+    }
+
+    /// Whether this node is a member that has not left.
+    pub(crate) fn knows(&self, id: u128) -> bool {
+        self.peers.get(&id).and_then(Peer::status).is_some_and(|status| status != Status::Left)
+    }
+
+    /// The run of a member that is alive.
+    pub(crate) fn living(&self, id: u128) -> Option<Identity> {
+        self.peers.get(&id).filter(|peer| peer.is_up)?.run
     }
 
     /// Adds what the protocol counts.

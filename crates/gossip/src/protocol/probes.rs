@@ -3,7 +3,7 @@
 use super::{Protocol, Time};
 use crate::vivaldi::{Coordinate, Vivaldi};
 use crate::wire::{BODY_MAX, Identity, Reader, Record, SUSPICION_LENGTH, read_header};
-use foca::Message;
+use foca::{Header, Message};
 use rand::RngExt;
 
 /// A direct probe that was not acknowledged yet.
@@ -12,6 +12,20 @@ pub(super) struct Probe {
     member: Identity,
     number: u8,
     sent: Time,
+}
+
+/// A member's response to a probe.
+pub(super) struct Acknowledgement {
+    header: Header<Identity>,
+    coordinate: Option<Coordinate>,
+}
+
+impl Acknowledgement {
+    /// `None` for any other message of foca.
+    pub(super) fn of(payload: &[u8], coordinate: Option<Coordinate>) -> Option<Acknowledgement> {
+        let header = read_header(&mut Reader::new(payload)).ok()?;
+        matches!(header.message, Message::Ack(_)).then_some(Acknowledgement { header, coordinate })
+    }
 }
 
 impl Protocol {
@@ -33,6 +47,9 @@ impl Protocol {
         match read_header(&mut Reader::new(payload)).map(|header| header.message) {
             Ok(Message::Ping(number)) => {
                 self.probe = Some(Probe { member: to, number, sent: self.clock.last_real() });
+                if let Some(peer) = self.peers.get_mut(&to.id) {
+                    peer.udp.probed(payload);
+                }
             }
             Ok(Message::Ack(_)) => {
                 let own = self.vivaldi.as_ref().map(|it| Record::Coordinate(it.own).encode());
@@ -46,9 +63,11 @@ impl Protocol {
         self.send(to, payload, records);
     }
 
-    /// Handles a message that foca has handled, if it acknowledges the current probe.
-    pub(super) fn measure(&mut self, payload: &[u8], coordinate: Option<Coordinate>) {
-        let Ok(header) = read_header(&mut Reader::new(payload)) else { return };
+    /// Handles an acknowledgement that came over UDP, after foca.
+    pub(super) fn measure(&mut self, Acknowledgement { header, coordinate }: Acknowledgement) {
+        if let Some(peer) = self.peers.get_mut(&header.src.id) {
+            peer.udp = Default::default();
+        }
         let is_acknowledged = |probe: &mut Probe| {
             header.message == Message::Ack(probe.number)
                 && (header.src, header.dst) == (probe.member, *self.foca.identity())

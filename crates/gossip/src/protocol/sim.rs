@@ -5,12 +5,14 @@ mod coordinates;
 mod events;
 mod faults;
 mod joining;
+mod networks;
 mod scale;
 mod thousands;
 
 use super::{Answer, Output, Protocol, Rejection, Report, Time};
 use crate::member::{Status, Tags};
 use crate::options::{Options, Timing};
+use crate::wire::Identity;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +43,17 @@ enum Event {
         to: SocketAddr,
         bytes: Vec<u8>,
     },
+    /// A probe over TCP, and its response.
+    Probe {
+        from: usize,
+        member: Identity,
+        datagram: Vec<u8>,
+    },
+    ProbeResponse {
+        to: usize,
+        member: Identity,
+        response: Vec<u8>,
+    },
     /// The state of a node reaches another one.
     Request {
         from: usize,
@@ -69,6 +82,8 @@ struct World {
     latency: Option<fn(usize, usize) -> Duration>,
     /// From which node to which one nothing arrives.
     cut: BTreeSet<(usize, usize)>,
+    /// The same for datagrams alone.
+    cut_udp: BTreeSet<(usize, usize)>,
     /// The wall clock at the start of the simulation.
     wall_ms: u64,
     /// The result of the last join of each node.
@@ -127,6 +142,7 @@ impl World {
             doubled: 0.0,
             latency: None,
             cut: BTreeSet::new(),
+            cut_udp: BTreeSet::new(),
             wall_ms: 1_700_000_000_000,
             joined: BTreeMap::new(),
             declared: Vec::new(),
@@ -184,7 +200,12 @@ impl World {
         for output in node.protocol.take_outputs() {
             match output {
                 Output::Send { to, datagram } => self.send(index, to, datagram),
-                Output::Exchange { with } => self.exchange(index, with),
+                Output::Exchange { with, .. } => self.exchange(index, with),
+                Output::Probe { member, datagram } => {
+                    // The connection and the challenge take two round trips.
+                    let at = self.now + 5 * self.link_delay(index, member.address);
+                    self.schedule(at, Event::Probe { from: index, member, datagram });
+                }
                 Output::Report(report) => {
                     if let Report::Failed(_, address) = report {
                         self.declared.push((self.now, address));
@@ -215,6 +236,13 @@ impl World {
         Duration::from_micros(self.rng.random_range(50..2000))
     }
 
+    fn link_delay(&mut self, from: usize, to: SocketAddr) -> Duration {
+        match self.latency.zip(self.running_at(to)) {
+            Some((latency, to)) => latency(from, to).mul_f64(self.rng.random_range(1.0..1.02)),
+            None => self.delay(),
+        }
+    }
+
     fn send(&mut self, from: usize, to: SocketAddr, bytes: Vec<u8>) {
         assert!(bytes.len() + crate::wire::SEAL_LENGTH <= crate::wire::DATAGRAM_MAX);
         self.traffic.datagrams += 1;
@@ -224,10 +252,7 @@ impl World {
             self.schedule(at, Event::Datagram { from, to, bytes: bytes.clone() });
         }
         if !self.rng.random_bool(self.loss) {
-            let delay = match self.latency.zip(self.running_at(to)) {
-                Some((latency, to)) => latency(from, to).mul_f64(self.rng.random_range(1.0..1.02)),
-                None => self.delay(),
-            };
+            let delay = self.link_delay(from, to);
             self.schedule(self.now + delay, Event::Datagram { from, to, bytes });
         }
     }
@@ -261,7 +286,10 @@ impl World {
         let ((at, _), event) = self.events.pop_first().expect("nodes always have timers");
         self.now = self.now.max(at);
         let node = match &event {
-            Event::Tick(node) | Event::Response { to: node, .. } => Some(*node),
+            Event::Tick(node)
+            | Event::Response { to: node, .. }
+            | Event::ProbeResponse { to: node, .. } => Some(*node),
+            Event::Probe { from, member, .. } => self.reached(*from, member.address),
             Event::Datagram { from, to, .. } | Event::Request { from, to, .. } => {
                 self.reached(*from, *to)
             }
@@ -276,7 +304,22 @@ impl World {
             let later = if let Event::Tick(_) = event { MS } else { Duration::ZERO };
             return self.schedule(stalled + later, event);
         }
+        self.handle(index, event);
+    }
+
+    fn handle(&mut self, index: usize, event: Event) {
         match event {
+            Event::Probe { from, .. } if self.cut.contains(&(index, from)) => {}
+            Event::Probe { from, member, datagram } => {
+                let response =
+                    self.with(index, |protocol, now| protocol.answer_probe(now, &datagram));
+                let at = self.now + self.link_delay(from, member.address);
+                self.schedule(at, Event::ProbeResponse { to: from, member, response });
+            }
+            Event::ProbeResponse { member, response, .. } => {
+                self.with(index, |protocol, now| protocol.probe_answered(now, member, &response));
+            }
+            Event::Datagram { from, .. } if self.cut_udp.contains(&(from, index)) => {}
             Event::Tick(_) => {
                 if self.nodes[index].ticks_at <= self.now {
                     self.nodes[index].ticks_at = Time::MAX;

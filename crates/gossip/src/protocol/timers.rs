@@ -1,13 +1,13 @@
 //! What happens at a certain time.
 
 use super::{INDIRECT_PROBES, Output, Peer, Protocol, Time, configuration};
+use crate::introduction::Expected;
 use crate::options::Timing;
 use crate::wire::Identity;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 /// Up to this many members, each exchanges the full state once in each period; with more, less often.
@@ -39,6 +39,8 @@ pub(super) enum Timer {
     Care,
     /// Remind the member that is suspected with this incarnation, or declare it failed.
     Suspicion(Identity, u16),
+    /// Probe the member with this ID over UDP so many more times.
+    Udp(u128, u8),
 }
 
 /// All timers that are set, in their order.
@@ -119,6 +121,7 @@ impl Protocol {
                 Timer::Reconnect => self.reconnect(),
                 Timer::Care => self.care(),
                 Timer::Suspicion(about, incarnation) => self.judge(about, incarnation),
+                Timer::Udp(id, left) => self.confirm_lack_of_udp(id, left),
             }
             self.settle();
         }
@@ -140,6 +143,8 @@ impl Protocol {
             foca::Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
                 self.health.probe_ended(true);
                 self.suspect(member_id, incarnation, self.own.id);
+                // Over a slow link without UDP, it learns of the suspicion only in this way.
+                self.probe_over_tcp(member_id);
                 return;
             }
             foca::Timer::SendIndirectProbe { .. } => {
@@ -159,6 +164,9 @@ impl Protocol {
             return;
         }
         let is_indirect = matches!(timer, foca::Timer::SendIndirectProbe { .. });
+        if let foca::Timer::SendIndirectProbe { probed_id, .. } = timer {
+            self.probe_over_tcp(probed_id);
+        }
         // Errors mean that this probe is skipped; foca has set the next timer.
         let result = self.foca.handle_timer(timer, &mut self.runtime);
         debug_assert!(result.is_ok(), "{result:?}");
@@ -217,7 +225,7 @@ impl Protocol {
 
     fn exchange(&mut self) {
         if let Some(member) = self.any(|peer| peer.is_up) {
-            self.outputs.push(Output::Exchange { with: member.address });
+            self.exchange_with(member);
         }
     }
 
@@ -230,7 +238,7 @@ impl Protocol {
         if self.rng.random_range(0..alive) < failed.saturating_mul(3)
             && let Some(member) = self.any(Peer::has_failed)
         {
-            self.outputs.push(Output::Exchange { with: member.address });
+            self.exchange_with(member);
         }
     }
 
@@ -238,8 +246,8 @@ impl Protocol {
         self.timers.care = None;
         let config = configuration(&self.timing, self.foca.num_members() + 1);
         self.foca.set_config(config).expect("only the number of transmissions differs");
-        if let Some(address) = self.without_profile() {
-            self.outputs.push(Output::Exchange { with: address });
+        if let Some(member) = self.without_profile() {
+            self.exchange_with(member);
         }
         self.forget_old();
         self.care_for_name();
@@ -253,11 +261,16 @@ impl Protocol {
     }
 
     /// A member of which only the address is known: the news about it was lost.
-    fn without_profile(&mut self) -> Option<SocketAddr> {
+    fn without_profile(&mut self) -> Option<Identity> {
         let settled = self.clock.now().checked_sub(CARE_PERIOD)?;
-        let member =
-            self.any(|peer| peer.is_up && peer.profile.is_none() && peer.changed <= settled)?;
-        Some(member.address)
+        self.any(|peer| peer.is_up && peer.profile.is_none() && peer.changed <= settled)
+    }
+
+    fn exchange_with(&mut self, member: Identity) {
+        let profile = self.peers.get(&member.id).and_then(|peer| peer.profile.as_ref());
+        let expected =
+            Expected::Member(member.id, profile.map(|it| it.name.clone()).unwrap_or_default());
+        self.outputs.push(Output::Exchange { with: member.address, expected });
     }
 
     /// A random node among these.

@@ -2,6 +2,7 @@
 
 use super::Shell;
 use crate::stream::Challenge;
+use crate::wire::envelope::READS_ENVELOPES;
 use net::tls::{Connection, Expected, Refusal};
 use std::io;
 use std::net::SocketAddr;
@@ -38,6 +39,7 @@ impl Shell {
     ) -> io::Result<(Connection, Challenge, Option<Refusal>)> {
         let mut challenge = Challenge::default();
         getrandom::fill(&mut challenge).map_err(io::Error::other)?;
+        challenge[..READS_ENVELOPES.len()].copy_from_slice(READS_ENVELOPES);
         stream.set_nodelay(true)?;
         stream.write_all(&challenge).await?;
         let (stream, presented) = self.tls.accept_node(stream).await.map_err(|refusal| {

@@ -1,11 +1,16 @@
 //! Exchanges the full state over TCP, as initiator and as acceptor.
 
 use super::Shell;
+use super::calls::CallError;
 use super::counters::Counters;
+use crate::introduction::{Expected, Mismatch};
 use crate::node::JoinError;
-use crate::protocol::{Answer, Protocol, Rejection, rejection};
+use crate::notice::NoticeKind;
+use crate::protocol::{Answer, Protocol, Rejection, is_rejection, rejection};
+use crate::seal::Ring;
 use crate::stream::{ReadError, STATE_MAX, Side, read, write};
-use crate::wire::{KeyRequest, UserRequest};
+use crate::wire::envelope::{RequestHead, decode_probe};
+use crate::wire::{Identity, KeyRequest, UserRequest};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,7 +23,7 @@ use tokio::time::timeout;
 /// The limit for a whole exchange (Consul's `TCPTimeout`).
 const EXCHANGE_TIME: Duration = Duration::from_secs(10);
 
-/// How long a node that uses the name of a newcomer may take to accept a connection.
+/// How long a node that uses the name of a newcomer may take to respond.
 const HOLDER_TIME: Duration = Duration::from_secs(1);
 
 /// How long a closed node waits before it rejects another one. It may be starting, and open in a moment.
@@ -32,14 +37,17 @@ const KEYS_DIFFER: &str = "the gossip keys (-encrypt) of both nodes differ";
 
 impl Shell {
     /// Exchanges the state in the background.
-    pub(super) fn begin_exchange(self: &Arc<Self>, with: SocketAddr) {
+    pub(super) fn begin_exchange(self: &Arc<Self>, with: SocketAddr, expected: Expected) {
         if self.is_open() {
             let node = Arc::clone(self);
             self.runtime.spawn(async move {
-                match node.exchange(with).await {
+                match node.exchange(with, &expected).await {
                     Ok(()) | Err(JoinError::Itself) => {}
                     Err(JoinError::Refused(reason)) => {
                         node.rejections.rejected_by(with, &reason);
+                    }
+                    Err(JoinError::OtherCluster(_, reason) | JoinError::OtherNode(reason)) => {
+                        node.rejections.mismatched(with, &expected, &reason);
                     }
                     // It is a failed member, or will soon be one.
                     Err(JoinError::Io(error)) => {
@@ -50,13 +58,17 @@ impl Shell {
         }
     }
 
-    pub(super) async fn exchange(self: &Arc<Self>, with: SocketAddr) -> Result<(), JoinError> {
+    pub(super) async fn exchange(
+        self: &Arc<Self>,
+        with: SocketAddr,
+        expected: &Expected,
+    ) -> Result<(), JoinError> {
         let attempts = async {
-            match self.initiate(with).await {
+            match self.initiate(with, expected).await {
                 // One of both may have missed a change of the keys.
                 Err(JoinError::Refused(why)) if why.starts_with(KEYS_DIFFER) => {
-                    match self.compare_keys(with).await {
-                        true => self.initiate(with).await,
+                    match self.compare_keys(with, expected).await {
+                        true => self.initiate(with, expected).await,
                         false => Err(JoinError::Refused(why)),
                     }
                 }
@@ -73,16 +85,31 @@ impl Shell {
         result
     }
 
-    async fn initiate(self: &Arc<Self>, with: SocketAddr) -> Result<(), JoinError> {
-        let (mut stream, challenge) = self.connect(with).await.map_err(of_connection)?;
-        let state = self.with(Protocol::state);
-        write(&mut stream, &self.keys.ring(), &challenge, Side::Initiator, &state).await?;
-        let response = read(&mut stream, &self.keys.ring(), &challenge, Side::Acceptor).await;
-        let response = response.map_err(|error| match error {
-            ReadError::Io(error) => of_connection(error),
-            ReadError::Unreadable(reason) => JoinError::Refused(format!("{KEYS_DIFFER}: {reason}")),
-            error => JoinError::Refused(format!("invalid response: {error}")),
+    async fn initiate(
+        self: &Arc<Self>,
+        with: SocketAddr,
+        expected: &Expected,
+    ) -> Result<(), JoinError> {
+        let ring = self.keys.ring();
+        let response = self.call((with, expected), &ring, || self.with(Protocol::state)).await;
+        let (head, response) = response.map_err(|error| match error {
+            CallError::Read(ReadError::Io(error)) => of_connection(error),
+            CallError::Read(ReadError::Unreadable(reason)) => {
+                JoinError::Refused(format!("{KEYS_DIFFER}: {reason}"))
+            }
+            CallError::Read(error) => JoinError::Refused(format!("invalid response: {error}")),
+            CallError::Mismatch(Mismatch::Cluster(id), reason) => {
+                JoinError::OtherCluster(id, reason)
+            }
+            CallError::Mismatch(Mismatch::Datacenter, reason) if expected.is_given() => {
+                JoinError::Refused(reason)
+            }
+            CallError::Mismatch(_, reason) => JoinError::OtherNode(reason),
         })?;
+        if let Some(address) = head.and_then(|head| head.holder) {
+            // If a node with this ID lives there, both learn of each other from the introductions.
+            self.begin_probe(Identity { id: self.options.id, generation: 0, address }, Vec::new());
+        }
         self.with(|protocol, now| protocol.answered(now, &response)).map_err(|rejection| {
             match rejection {
                 Rejection::Malformed => JoinError::Refused("invalid response".to_owned()),
@@ -135,13 +162,11 @@ impl Shell {
                 self.closed(from);
                 rejection("the node accepts others only after `rutter operator allow-join` on it")
             }
-            Ok(request) if KeyRequest::is_one(request) => {
+            Ok(message) => {
                 let response;
-                (response, ring) = self.answer_keys(request).await?;
+                (response, ring) = self.answer_message(message, from).await?;
                 response
             }
-            Ok(request) if UserRequest::is_one(request) => self.answer_user(request).await?,
-            Ok(state) => self.answer(state).await?,
             // It cannot read this either, but from that it knows which key is missing.
             Err(ReadError::Unreadable(_)) => rejection(""),
             Err(_) => return state.map(drop),
@@ -153,6 +178,45 @@ impl Shell {
         state.map(drop)
     }
 
+    /// The response to any message, and the keys for it.
+    async fn answer_message(
+        self: &Arc<Self>,
+        message: &[u8],
+        from: SocketAddr,
+    ) -> io::Result<(Vec<u8>, Arc<Ring>)> {
+        let (head, request) = RequestHead::split(message).map_err(io::Error::other)?;
+        let Some(head) = head else { return self.answer_request(request).await };
+        let ((mut own, refusal), caller) = (self.greet(&head, from), &head.caller);
+        if let Some(reason) = refusal {
+            return Ok((own.wrap(&rejection(&reason)), self.keys.ring()));
+        }
+        let (response, ring) = self.answer_request(request).await?;
+        if !is_rejection(&response) {
+            self.notices.end(&caller.name, caller.address);
+            return Ok((own.wrap(&response), ring));
+        }
+        own.holder =
+            self.lock().living(caller.id).map(|run| run.address).filter(|it| *it != caller.address);
+        if own.holder.is_some() || caller.id == own.callee.id {
+            self.notice(NoticeKind::DuplicateId, caller);
+        }
+        Ok((own.wrap(&response), ring))
+    }
+
+    async fn answer_request(self: &Arc<Self>, request: &[u8]) -> io::Result<(Vec<u8>, Arc<Ring>)> {
+        let response = match decode_probe(request) {
+            Some(probe) => self.with(|protocol, now| protocol.answer_probe(now, probe)),
+            None if KeyRequest::is_one(request) => return self.answer_keys(request).await,
+            None if UserRequest::is_one(request) => {
+                // The request may change the keys.
+                let ring = self.keys.ring();
+                return Ok((self.answer_user(request).await?, ring));
+            }
+            None => self.answer(request).await?,
+        };
+        Ok((response, self.keys.ring()))
+    }
+
     async fn answer(self: &Arc<Self>, state: &[u8]) -> io::Result<Vec<u8>> {
         let answer = |node: &Arc<Self>, is_final| {
             let answer = node.with(|protocol, now| protocol.answer(now, state, is_final));
@@ -161,11 +225,11 @@ impl Shell {
         match answer(self, false)? {
             Answer::Return(response) => Ok(response),
             Answer::Unless { holder } => {
-                let connected = timeout(HOLDER_TIME, TcpStream::connect(holder.address)).await;
-                // Only this proves that no process uses the address any more.
-                let is_refused =
-                    |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-                if connected.is_ok_and(|result| result.is_err_and(|error| is_refused(&error))) {
+                // The call itself notices another node at the address. Silence proves nothing.
+                let probed = timeout(HOLDER_TIME, self.probe(holder, &[])).await;
+                if let Ok(Err(CallError::Read(ReadError::Io(error)))) = probed
+                    && error.kind() == io::ErrorKind::ConnectionRefused
+                {
                     self.with(|protocol, now| protocol.has_ended(now, holder));
                 }
                 match answer(self, true)? {

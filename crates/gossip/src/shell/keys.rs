@@ -5,11 +5,13 @@
 //! still uses must not be removed.
 
 use super::Shell;
+use super::calls::CallError;
+use crate::introduction::Expected;
 use crate::keyring::{KeyChange, KeyReport, Keyring};
 use crate::member::{Member, Status};
 use crate::options::Key;
 use crate::seal::Ring;
-use crate::stream::{ReadError, Side, read, write};
+use crate::stream::ReadError;
 use crate::wire::{KeyOperation, KeyRequest, Nonce, decode_keys, encode_keys};
 use std::io;
 use std::net::SocketAddr;
@@ -81,9 +83,12 @@ impl Shell {
         let request = |node: Arc<Shell>, member: Member| {
             let operation = operation.clone();
             async move {
-                match member.id == node.id {
+                match member.id == node.options.id {
                     true => node.execute(operation).await,
-                    false => node.request(member.address, operation).await,
+                    false => {
+                        node.request((member.address, &Expected::Exactly(member.id)), operation)
+                            .await
+                    }
                 }
             }
         };
@@ -121,18 +126,24 @@ impl Shell {
     }
 
     /// Sends a request with one key after the other, until the node can read it.
-    async fn request(&self, to: SocketAddr, operation: KeyOperation) -> Answered {
+    async fn request(
+        self: &Arc<Self>,
+        to: (SocketAddr, &Expected),
+        operation: KeyOperation,
+    ) -> Answered {
         let attempts = async {
             for key in self.keys.keyring().keys {
                 match self.request_with(key, to, operation.clone()).await {
                     Ok(Some(answered)) => return answered,
-                    Ok(None) | Err(ReadError::Unreadable(_)) => {}
-                    Err(ReadError::Io(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                    Ok(None) | Err(CallError::Read(ReadError::Unreadable(_))) => {}
+                    Err(CallError::Read(ReadError::Io(error)))
+                        if error.kind() == io::ErrorKind::UnexpectedEof =>
+                    {
                         return Err(
                             "It closed the connection; if its version is older, upgrade it".into(),
                         );
                     }
-                    Err(error) => return Err(format!("No response from {to}: {error}")),
+                    Err(error) => return Err(format!("No response from {}: {error}", to.0)),
                 }
             }
             Err("It has none of the keys of this node".to_owned())
@@ -142,18 +153,17 @@ impl Shell {
 
     /// `None` if the node could not read the request.
     async fn request_with(
-        &self,
+        self: &Arc<Self>,
         key: Key,
-        to: SocketAddr,
+        to: (SocketAddr, &Expected),
         operation: KeyOperation,
-    ) -> Result<Option<Answered>, ReadError> {
+    ) -> Result<Option<Answered>, CallError> {
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let ring = Ring::new(std::slice::from_ref(&key));
-        let request = KeyRequest { nonce, datacenter: self.datacenter.clone(), key, operation };
-        let (mut stream, challenge) = self.connect(to).await?;
-        write(&mut stream, &ring, &challenge, Side::Initiator, &request.encode()).await?;
-        let response = read(&mut stream, &ring, &challenge, Side::Acceptor).await?;
+        let request =
+            KeyRequest { nonce, datacenter: self.options.datacenter.clone(), key, operation };
+        let (_, response) = self.call(to, &ring, || request.encode()).await?;
         Ok(decode_keys(&nonce, &response).ok())
     }
 
@@ -163,9 +173,9 @@ impl Shell {
         if !self.keys.keyring().keys.contains(&request.key) {
             return Err(io::Error::other("a request about keys without one of them"));
         }
-        let answered = match request.datacenter == self.datacenter {
+        let answered = match request.datacenter == self.options.datacenter {
             true => self.execute(request.operation).await,
-            false => Err(format!("It is in the datacenter {:?}", self.datacenter)),
+            false => Err(format!("It is in the datacenter {:?}", self.options.datacenter)),
         };
         Ok((encode_keys(&request.nonce, &answered), Arc::new(Ring::new(&[request.key]))))
     }
@@ -185,11 +195,18 @@ impl Shell {
     }
 
     /// Gives this node and that one the later of their keyrings. Returns whether both have the same version now.
-    pub(super) async fn compare_keys(&self, with: SocketAddr) -> bool {
-        if self.keys.is_empty() || self.is_wan {
+    pub(super) async fn compare_keys(
+        self: &Arc<Self>,
+        with: SocketAddr,
+        expected: &Expected,
+    ) -> bool {
+        if self.keys.is_empty() || self.options.is_wan {
             return false;
         }
-        let compared = match self.request(with, KeyOperation::Compare(self.keys.keyring())).await {
+        let compared = match self
+            .request((with, expected), KeyOperation::Compare(self.keys.keyring()))
+            .await
+        {
             Ok(theirs) => self.execute(KeyOperation::Compare(theirs)).await,
             Err(why) => Err(why),
         };

@@ -1,13 +1,49 @@
-//! What is logged about members.
+//! What is logged about members, and kept for the operator.
 
+use crate::introduction::Expected;
+use crate::notice::Notice;
 use crate::protocol::Report;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
 
 /// How many nodes are remembered that were rejected or have rejected this one.
 const REJECTIONS_MAX: usize = 1000;
+
+/// How long a fault of a rejected node is kept. Such a node tries again every 30 s by default.
+const NOTICE_TIME: Duration = Duration::from_secs(65);
+
+/// The faults of the nodes that were rejected recently, by name.
+#[derive(Debug, Default)]
+pub(super) struct Notices(Mutex<BTreeMap<String, (Instant, Notice)>>);
+
+impl Notices {
+    pub(super) fn add(&self, notice: Notice) {
+        let mut all = self.lock();
+        if all.len() < REJECTIONS_MAX {
+            all.insert(notice.node.clone(), (Instant::now(), notice));
+        }
+    }
+
+    /// Forgets the fault of a node that has joined.
+    pub(super) fn end(&self, name: &str, address: SocketAddr) {
+        let is_it =
+            |it: &Notice| it.address == address || it.node == name && it.address.ip().is_loopback();
+        self.lock().retain(|_, (_, notice)| !is_it(notice));
+    }
+
+    pub(super) fn recent(&self) -> Vec<Notice> {
+        self.lock().values().map(|(_, notice)| notice.clone()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Notice)>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, (at, _)| at.elapsed() < NOTICE_TIME);
+        all
+    }
+}
 
 /// The last reason that was logged for each address. Such nodes try again for ever, and one line is enough.
 #[derive(Debug, Default)]
@@ -38,6 +74,15 @@ impl Rejections {
         }
     }
 
+    /// One end of a connection with this address was not the node that the other expected.
+    pub(super) fn mismatched(&self, address: SocketAddr, expected: &Expected, reason: &str) {
+        if expected.is_given() {
+            self.log(Report::Rejected { address, reason: reason.to_owned() });
+        } else if self.is_new(address, reason) {
+            warn!(%address, reason, "the address of a member was reused; the nodes stay apart");
+        }
+    }
+
     /// Logs a report of the protocol.
     pub(super) fn log(&self, report: Report) {
         match report {
@@ -47,6 +92,11 @@ impl Rejections {
             }
             Report::Left(node, address) => info!(node, %address, "member left"),
             Report::Failed(node, address) => warn!(node, %address, "member failed"),
+            Report::NoUdp(node, address) => warn!(
+                node,
+                %address,
+                "member responds over TCP but not over UDP; allow UDP to its gossip port in both directions"
+            ),
             Report::Returned => {
                 warn!("other nodes had declared this one failed; it is a member again");
             }

@@ -1,11 +1,12 @@
 //! Requests of the node's user to all members, over TCP. This crate interprets only that for the time.
 
 use super::Shell;
+use super::calls::CallError;
+use crate::introduction::Expected;
 use crate::member::Member;
-use crate::stream::{ReadError, Side, read, write};
+use crate::stream::ReadError;
 use crate::wire::{Nonce, UserRequest, decode_answer, encode_answer};
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -43,12 +44,14 @@ impl Shell {
     }
 
     async fn send_to(self: Arc<Self>, member: Member, body: Vec<u8>) -> Answered {
-        if member.id == self.id {
+        if member.id == self.options.id {
             return self.execute_for_user(body).await;
         }
-        match timeout(MEMBER_TIME, self.send_request(member.address, body)).await {
+        match timeout(MEMBER_TIME, self.send_request(&member, body)).await {
             Ok(Ok(answered)) => answered,
-            Ok(Err(ReadError::Io(error))) if error.kind() == io::ErrorKind::UnexpectedEof => {
+            Ok(Err(CallError::Read(ReadError::Io(error))))
+                if error.kind() == io::ErrorKind::UnexpectedEof =>
+            {
                 Err("it closed the connection; if its version is older, upgrade it".to_owned())
             }
             Ok(Err(error)) => Err(format!("no response from {}: {error}", member.address)),
@@ -56,14 +59,16 @@ impl Shell {
         }
     }
 
-    async fn send_request(&self, to: SocketAddr, body: Vec<u8>) -> Result<Answered, ReadError> {
+    async fn send_request(
+        self: &Arc<Self>,
+        to: &Member,
+        body: Vec<u8>,
+    ) -> Result<Answered, CallError> {
         let mut nonce = Nonce::default();
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
-        let request = UserRequest { nonce, datacenter: self.datacenter.clone(), body };
-        let (mut stream, challenge) = self.connect(to).await?;
-        write(&mut stream, &self.keys.ring(), &challenge, Side::Initiator, &request.encode())
-            .await?;
-        let response = read(&mut stream, &self.keys.ring(), &challenge, Side::Acceptor).await?;
+        let request = UserRequest { nonce, datacenter: self.options.datacenter.clone(), body };
+        let to = (to.address, &Expected::Exactly(to.id));
+        let (_, response) = self.call(to, &self.keys.ring(), || request.encode()).await?;
         Ok(decode_answer(&nonce, &response)
             .unwrap_or_else(|_| Err("it does not accept this node".to_owned())))
     }
@@ -71,9 +76,9 @@ impl Shell {
     /// The response to the request of another node.
     pub(super) async fn answer_user(&self, bytes: &[u8]) -> io::Result<Vec<u8>> {
         let request = UserRequest::decode(bytes).map_err(io::Error::other)?;
-        let answered = match request.datacenter == self.datacenter {
+        let answered = match request.datacenter == self.options.datacenter {
             true => self.execute_for_user(request.body).await,
-            false => Err(format!("it is in the datacenter {:?}", self.datacenter)),
+            false => Err(format!("it is in the datacenter {:?}", self.options.datacenter)),
         };
         Ok(encode_answer(&request.nonce, &answered))
     }

@@ -61,6 +61,8 @@ pub(crate) enum Record {
     },
     /// The coordinate of the sender, which may be invalid. Only beside the acknowledgement of a probe.
     Coordinate(Coordinate),
+    /// The ID of the node that a datagram is for. It comes first, unless a message of foca names that node.
+    Receiver(u128),
 }
 
 impl Record {
@@ -113,6 +115,10 @@ impl Record {
                 put_event(&mut out, event, *age, datacenter)
             }
             Record::Coordinate(coordinate) => put_coordinate(&mut out, coordinate),
+            Record::Receiver(id) => {
+                out.push(11);
+                out.extend(id.to_be_bytes());
+            }
         }
         out
     }
@@ -140,6 +146,7 @@ impl Record {
             8 => Record::NameHolder { name: read_name(&mut reader)?, id: reader.u128()? },
             9 => read_event(&mut reader)?,
             10 => Record::Coordinate(read_coordinate(&mut reader)?),
+            11 => Record::Receiver(reader.u128()?),
             _ => return Ok(None),
         }))
     }

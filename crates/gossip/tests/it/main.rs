@@ -2,7 +2,10 @@
 
 mod keys;
 
-use gossip::{Gossip, JoinError, Key, Member, Options, Sockets, Status, Tags, Timing};
+use gossip::{
+    Affiliation, Expected, Gossip, JoinError, Key, Member, NoticeKind, Options, Sockets, Status,
+    Tags, Timing,
+};
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
@@ -216,4 +219,37 @@ async fn a_node_without_a_listener_is_not_joined() {
     let (a, _) = start("a");
     let free = sockets("127.0.0.1").tcp.local_addr().unwrap();
     assert!(matches!(a.join(free).await, Err(JoinError::Io(_))));
+}
+
+#[tokio::test]
+async fn nodes_of_two_clusters_stay_apart_unless_an_operator_joins_them() {
+    let ((a, at), (b, _)) = (start("a"), start("b"));
+    for (node, id) in [(&a, 7), (&b, 8)] {
+        node.set_affiliation(Affiliation { cluster: Some(id), ..Affiliation::default() });
+    }
+    for expected in [Expected::Configured, Expected::Remembered, Expected::Member(1, "a".into())] {
+        let joined = b.join_expecting(at, &expected).await;
+        assert!(matches!(joined, Err(JoinError::OtherCluster(7, _))), "{joined:?}");
+    }
+    assert_eq!([&a, &b].map(|node| node.members().borrow().len()), [1, 1]);
+    b.join(at).await.unwrap();
+    b.begin_again();
+    assert_eq!(b.members().borrow().len(), 1);
+    until(&a, |members| statuses(members)[1] == ("b", Status::Left)).await;
+}
+
+#[tokio::test]
+async fn two_nodes_with_one_id_learn_of_each_other_through_a_third() {
+    let ((third, at), (original, _), (clone, _)) = (start("a"), start("b"), start("b"));
+    let mut found = [("original", &original), ("clone", &clone)].map(|(name, node)| {
+        node.set_affiliation(Affiliation { server_address: name.into(), ..Affiliation::default() });
+        node.duplicate()
+    });
+    original.join(at).await.unwrap();
+    clone.join(at).await.unwrap_err();
+    for (found, other) in found.iter_mut().zip(["clone", "original"]) {
+        let seen = tokio::time::timeout(Duration::from_secs(15), found.wait_for(|it| it == other));
+        seen.await.unwrap().unwrap();
+    }
+    assert_eq!(third.notices()[0].kind, NoticeKind::DuplicateId);
 }

@@ -28,7 +28,7 @@ fn all_see_at_once_that_a_node_has_left() {
     for seed in 0..10 {
         let mut world = World::cluster(seed, 3);
         let confirming = world.with(2, |protocol, _| protocol.leave());
-        world.exchange(2, confirming[0]);
+        world.exchange(2, confirming[0].address);
         world.run_until("left", 1, |world| world.all_see(2, Status::Left));
         world.run(SECOND);
         world.kill(2);

@@ -1,0 +1,23 @@
+//! What a node has noticed about others, and an operator has to correct.
+
+/// A fault that was seen recently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Notice {
+    /// What is wrong.
+    pub kind: NoticeKind,
+    /// The name of the other node.
+    pub node: String,
+    /// The address that it advertises.
+    pub address: std::net::SocketAddr,
+}
+
+/// What is wrong with a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoticeKind {
+    /// It responds over TCP, and not over UDP.
+    NoUdp,
+    /// It was rejected, because a member that is alive has its ID.
+    DuplicateId,
+    /// It advertises a loopback address to another machine.
+    Loopback,
+}

@@ -1,0 +1,96 @@
+//! The probe over TCP, for a member that does not respond over UDP in time.
+//!
+//! It is the same datagram, sent through a connection at the time of the indirect probe. So its acknowledgement prevents
+//! the suspicion, and news travels both ways with it. A member that responds only there is probed over UDP a few more
+//! times, and then reported.
+//!
+//! Source: memberlist, `probeNode`, the fallback to TCP.
+
+use super::timers::Timer;
+use super::{Output, Protocol, Report, Time};
+use crate::notice::{Notice, NoticeKind};
+use crate::wire::envelope::{decode_datagrams, encode_datagrams};
+use crate::wire::{Datagram, Identity};
+use std::time::Duration;
+
+/// How many further probes over UDP must be lost, one in each period.
+const CONFIRMATIONS: u8 = 3;
+
+/// For how long a member is reported after that, unless it responds.
+const REPORTED_TIME: Duration = Duration::from_secs(60);
+
+/// Whether a member responds over UDP.
+#[derive(Debug, Default)]
+pub(super) struct Udp {
+    /// The last probe, until the member has acknowledged any over UDP.
+    unanswered: Option<Vec<u8>>,
+    is_confirming: bool,
+    reported_until: Time,
+}
+
+impl Udp {
+    pub(super) fn probed(&mut self, ping: &[u8]) {
+        self.unanswered = Some(ping.to_vec());
+    }
+}
+
+impl Protocol {
+    /// Repeats the last probe of a member over TCP, unless it was acknowledged.
+    pub(super) fn probe_over_tcp(&mut self, member: Identity) {
+        let ping = self.peers.get(&member.id).and_then(|peer| peer.udp.unanswered.clone());
+        if let Some(datagram) = ping.and_then(|ping| self.datagram(member, &ping, Vec::new())) {
+            self.outputs.push(Output::Probe { member, datagram });
+        }
+    }
+
+    /// Handles a probe that came over TCP, and returns the response.
+    pub(crate) fn answer_probe(&mut self, now: Time, probe: &[u8]) -> Vec<u8> {
+        let sender = Datagram::decode(probe).ok().map(|it| it.sender.address);
+        let _without_response = self.handle_datagram(now, probe);
+        let mut datagrams = Vec::new();
+        self.outputs.retain_mut(|output| match output {
+            Output::Send { to, datagram } if Some(*to) == sender => {
+                datagrams.push(std::mem::take(datagram));
+                false
+            }
+            _ => true,
+        });
+        encode_datagrams(&datagrams)
+    }
+
+    /// Handles that response.
+    pub(crate) fn probe_answered(&mut self, now: Time, member: Identity, response: &[u8]) {
+        let handled = decode_datagrams(response).map(|it| self.handle_datagram(now, it));
+        let has_responded = handled.flatten().flatten().count() > 0;
+        let Some(peer) = self.peers.get_mut(&member.id).filter(|_| has_responded) else { return };
+        if peer.udp.unanswered.is_some() && !std::mem::replace(&mut peer.udp.is_confirming, true) {
+            self.confirm_lack_of_udp(member.id, CONFIRMATIONS);
+        }
+    }
+
+    /// Probes a member over UDP once more, or reports it if none of these probes is `left`.
+    pub(super) fn confirm_lack_of_udp(&mut self, id: u128, left: u8) {
+        let now = self.clock.now();
+        let Some(peer) = self.peers.get_mut(&id).filter(|it| it.udp.is_confirming) else { return };
+        let run = peer.run.filter(|_| peer.is_up && !self.suspicions.contains_key(&id));
+        peer.udp.is_confirming = left > 0 && peer.is_up;
+        if let Some((run, ping)) = peer.run.zip(peer.udp.unanswered.clone()).filter(|_| left > 0) {
+            self.send(run, &ping, Vec::new());
+            self.set(self.timing.probe_period, Timer::Udp(id, left - 1));
+        } else if let Some(run) = run {
+            let before = std::mem::replace(&mut peer.udp.reported_until, now + REPORTED_TIME);
+            self.outputs.extend(self.report(run, Report::NoUdp).filter(|_| before <= now));
+        }
+    }
+
+    /// The members that respond only over TCP.
+    pub(crate) fn without_udp(&self) -> Vec<Notice> {
+        let peers = self.peers.values();
+        let reported = peers.filter(|it| it.is_up && it.udp.reported_until > self.clock.now());
+        let notices = reported.filter_map(|peer| {
+            let (node, address) = (peer.profile.as_ref()?.name.clone(), peer.run?.address);
+            Some(Notice { kind: NoticeKind::NoUdp, node, address })
+        });
+        notices.collect()
+    }
+}

@@ -1,0 +1,165 @@
+//! One request and its response over TCP, with the introductions that both ends check first.
+
+use super::Shell;
+use crate::introduction::{Expected, Introduction, Meeting, Mismatch};
+use crate::notice::{Notice, NoticeKind};
+use crate::seal::Ring;
+use crate::stream::{ReadError, Side, read, write};
+use crate::wire::Identity;
+use crate::wire::envelope::{READS_ENVELOPES, RequestHead, ResponseHead, encode_probe};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The time for a probe over TCP: four round trips of a second, with TLS.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why a request has no response.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CallError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The node at the address is not the expected one, and has not handled the request.
+    #[error("{1}")]
+    Mismatch(Mismatch, String),
+}
+
+impl From<io::Error> for CallError {
+    fn from(error: io::Error) -> CallError {
+        CallError::Read(error.into())
+    }
+}
+
+/// A response, with its head unless the node's version is older or it has rejected this one unread.
+pub(super) type Response = (Option<ResponseHead>, Vec<u8>);
+
+impl Shell {
+    /// What this node states about itself.
+    pub(super) fn introduction(&self) -> Introduction {
+        let options = &self.options;
+        Introduction {
+            id: options.id,
+            name: options.name.clone(),
+            datacenter: options.datacenter.clone(),
+            address: options.advertise,
+            affiliation: self.affiliation.borrow().clone(),
+        }
+    }
+
+    /// Sends a request, which is made when the connection stands.
+    pub(super) async fn call(
+        self: &Arc<Self>,
+        (to, expected): (SocketAddr, &Expected),
+        ring: &Ring,
+        request: impl FnOnce() -> Vec<u8>,
+    ) -> Result<Response, CallError> {
+        let (mut stream, challenge) = self.connect(to).await?;
+        let sent = RequestHead { caller: self.introduction(), expected: expected.clone() };
+        let request = match challenge.starts_with(READS_ENVELOPES) {
+            true => sent.wrap(&request()),
+            false => {
+                check_reachable(&sent.caller, to).map_err(io::Error::other)?;
+                request()
+            }
+        };
+        write(&mut stream, ring, &challenge, Side::Initiator, &request).await?;
+        let response = read(&mut stream, ring, &challenge, Side::Acceptor).await?;
+        let (head, response) = ResponseHead::split(&response).map_err(io::Error::other)?;
+        if let Some(head) = &head {
+            self.note_own_id(&head.callee);
+            let absent = expected.id().filter(|id| *id != head.callee.id);
+            let ended =
+                absent.and_then(|id| self.lock().living(id)).filter(|run| run.address == to);
+            // Behind a translation of addresses, another node may respond although the member lives.
+            if let Some(run) = ended.filter(|_| head.callee.address == to) {
+                self.with(|protocol, now| protocol.has_ended(now, run));
+            }
+            let meeting = self.meeting(&sent, head);
+            meeting.check().map_err(|it| CallError::Mismatch(it, meeting.explain(it)))?;
+        }
+        Ok((head, response.to_vec()))
+    }
+
+    /// The head of the response to a caller at `from`, and why its request must not be handled.
+    pub(super) fn greet(
+        &self,
+        request: &RequestHead,
+        from: SocketAddr,
+    ) -> (ResponseHead, Option<String>) {
+        let caller = &request.caller;
+        self.note_own_id(caller);
+        let knows_caller = self.lock().knows(caller.id);
+        let head = ResponseHead { callee: self.introduction(), knows_caller, holder: None };
+        let meeting = self.meeting(request, &head);
+        let refusal = meeting.check().map_err(|it| meeting.explain(it)).and_then(|()| {
+            [caller, &head.callee].into_iter().try_for_each(|node| {
+                check_reachable(node, from).inspect_err(|_| self.notice(NoticeKind::Loopback, node))
+            })
+        });
+        if let Err(reason) = &refusal {
+            self.rejections.mismatched(caller.address, &request.expected, reason);
+        }
+        (head, refusal.err())
+    }
+
+    /// Remembers a fault of a node, for the operator.
+    pub(super) fn notice(&self, kind: NoticeKind, node: &Introduction) {
+        self.notices.add(Notice { kind, node: node.name.clone(), address: node.address });
+    }
+
+    fn meeting<'m>(&self, request: &'m RequestHead, response: &'m ResponseHead) -> Meeting<'m> {
+        let (RequestHead { caller, expected }, callee) = (request, &response.callee);
+        let (is_known, is_wan) = (response.knows_caller, self.options.is_wan);
+        Meeting { caller, callee, expected, is_known, is_wan }
+    }
+
+    /// Publishes the address of a server that has this node's ID.
+    fn note_own_id(&self, other: &Introduction) {
+        if other.id == self.options.id && other.address != self.options.advertise {
+            self.duplicate.send_replace(other.affiliation.server_address.clone());
+        }
+    }
+
+    pub(crate) async fn cluster_at(self: &Arc<Self>, address: SocketAddr) -> Option<u128> {
+        let ring = self.keys.ring();
+        let response = self.call((address, &Expected::Anyone), &ring, || encode_probe(&[])).await;
+        response.ok()?.0?.callee.affiliation.cluster
+    }
+
+    /// Sends a probe over TCP in the background.
+    pub(super) fn begin_probe(self: &Arc<Self>, member: Identity, datagram: Vec<u8>) {
+        let node = Arc::clone(self);
+        self.runtime.spawn(async move {
+            if let Ok(Ok((_, response))) =
+                timeout(PROBE_TIMEOUT, node.probe(member, &datagram)).await
+            {
+                node.with(|protocol, now| protocol.probe_answered(now, member, &response));
+            }
+        });
+    }
+
+    /// Sends a datagram over TCP. An empty one only finds out who has the address.
+    pub(super) async fn probe(
+        self: &Arc<Self>,
+        member: Identity,
+        datagram: &[u8],
+    ) -> Result<Response, CallError> {
+        let to = (member.address, &Expected::Exactly(member.id));
+        self.call(to, &self.keys.ring(), || encode_probe(datagram)).await
+    }
+}
+
+/// Rejects a node that advertises a loopback address, if the other end of the connection is on another machine.
+fn check_reachable(node: &Introduction, other_end: SocketAddr) -> Result<(), String> {
+    let Introduction { name, address, .. } = node;
+    if !address.ip().is_loopback() || net::host::is_own(other_end.ip()) {
+        return Ok(());
+    }
+    Err(format!(
+        "{name} advertises the loopback address {}, at which other machines cannot reach it; start it with -advertise \
+         and an address of its machine",
+        address.ip()
+    ))
+}

@@ -16,7 +16,7 @@ use model::{
 use seams::{CatalogAccess, Prober, Proposal};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -67,8 +67,7 @@ impl CloudMapHealth {
             }
             let directory = view.cloud_map(Tenant::DEFAULT).ok();
             let due = directory.and_then(|all| all.pending_health().map(|(_, due)| due).min());
-            let due = due.map(|due| SystemTime::UNIX_EPOCH + Duration::from_millis(due.0));
-            let wait = due.map(|due| due.duration_since(SystemTime::now()).unwrap_or_default());
+            let wait = due.map(|due| Duration::from_millis(due.0.saturating_sub(reader.now().0)));
             let has_work = watched.len() > 1 || wait.is_some();
             let leading = directory.filter(|_| has_work && reader.leadership().is_leader);
             let targets = leading.map_or(Vec::new(), |all| targets(&view, all, self.interval));

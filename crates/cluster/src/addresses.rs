@@ -5,31 +5,37 @@
 //! server publishes by gossip, if it is known.
 
 use crate::network::{Kind, Messenger};
-use crate::tags::{ServerTags, server_address};
+use crate::tags::{server_address, servers};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use consensus::Server;
-use gossip::Member;
+use gossip::{Member, Status};
 use seams::BoxFuture;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-/// The published addresses by ID in the log.
+/// The published addresses by ID in the log, and whether the member there is alive.
 #[derive(Debug, Default)]
-pub(crate) struct Addresses(ArcSwap<BTreeMap<u64, String>>);
+pub(crate) struct Addresses(ArcSwap<BTreeMap<u64, (String, bool)>>);
 
 impl Addresses {
-    /// Takes over the addresses of the members.
+    /// Takes over the addresses of the members. Of two with one ID, the living one counts, and then the one that did so far.
     pub fn update(&self, members: &[Member]) {
-        let address = |member: &Member| {
-            let tags = ServerTags::of(member)?;
-            Some((tags.log, server_address(member, &tags)))
-        };
-        let new: BTreeMap<u64, String> = members.iter().filter_map(address).collect();
-        if **self.0.load() != new {
+        let old = self.0.load();
+        let mut all: Vec<_> = servers(members)
+            .map(|(it, tags)| (tags.log, (server_address(it, &tags), it.status == Status::Alive)))
+            .collect();
+        all.sort_by_key(|(id, entry)| (entry.1, old.get(id) == Some(entry)));
+        let new = BTreeMap::from_iter(all);
+        if **old != new {
             self.0.store(Arc::new(new));
         }
+    }
+
+    /// The address of a server that is alive.
+    pub fn living(&self, id: u64) -> Option<String> {
+        self.0.load().get(&id).filter(|entry| entry.1).map(|entry| entry.0.clone())
     }
 }
 
@@ -47,7 +53,7 @@ impl Messenger for Located {
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        if let Some(address) = self.addresses.0.load().get(&to.id) {
+        if let Some((address, _)) = self.addresses.0.load().get(&to.id) {
             to.address.clone_from(address);
         }
         self.inner.call(to, kind, request)

@@ -1,19 +1,31 @@
-//! The clock from which the leader takes the timestamps of entries (law 3).
+//! The two times of a node, neither of which one wrong clock changes (law 3).
 //!
-//! It advances with the monotonic clock and is slewed towards the wall clock by at most one part in
-//! [`SLEW`]. So a wall clock that jumps forward by a day ends no lock-delay early, and one that jumps
-//! back extends none.
+//! **The time of day** is the median of the servers' wall clocks (`agreement`, `comparison`). Tokens and certificates
+//! are judged by it.
 //!
-//! It is never behind the time of the catalog, also on a new leader whose clock is slow. Otherwise the
-//! catalog would take new writes for repeated ones whose outcome was dropped, and reject them.
+//! **The time of the log** is what the leader gives its entries. It advances with the monotonic clock and is slewed
+//! towards the time of day by at most one part in [`SLEW`]. So clocks that all jump forward by a day end no lock-delay
+//! early, and ones that jump back extend none. It is never behind the time of the catalog. Otherwise the catalog would
+//! take new writes for repeated ones whose outcome was dropped, and reject them.
+//!
+//! Decision 0038.
 
+mod agreement;
+pub(crate) mod comparison;
+
+use agreement::{Agreement, Offset, TOLERANCE_MS};
 use consensus::planted::{self, Bug};
 use model::Timestamp;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tokio::sync::watch;
 
-/// The clock is adjusted by at most one second in this many.
+/// The time of the log is adjusted by at most one second in this many.
 const SLEW: u32 = 20;
+
+/// How long a server that needs the time waits for the first comparison with the others.
+pub(crate) const COMPARISON_WAIT: Duration = Duration::from_secs(2);
 
 /// The clocks of the machine. The simulation has its own.
 pub(crate) trait Time: Send + Sync {
@@ -24,17 +36,34 @@ pub(crate) trait Time: Send + Sync {
     fn monotonic(&self) -> Duration;
 }
 
-/// The clock of one server.
+/// The clock of one node.
 pub(crate) struct Clock {
     machine: Arc<dyn Time>,
     reading: Mutex<Reading>,
+    /// The earliest and the latest time of day that the other clocks allow, as [`Offset`]s.
+    earliest: AtomicI64,
+    latest: AtomicI64,
+    trust: watch::Sender<Trust>,
 }
 
-/// The last time that was returned, and when.
+/// How well the time of day is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trust {
+    /// Too few servers have responded since the start. The time of the log goes on from the catalog's.
+    Unknown,
+    /// Their clocks differ, and no majority decides.
+    Guessed,
+    /// From now on, the time of the log makes no steps.
+    Settled,
+}
+
+/// The last time of the log that was returned, and when.
 #[derive(Debug, Clone, Copy)]
 struct Reading {
     time: Duration,
     read_at: Duration,
+    /// The time of the newest view.
+    catalog: Duration,
 }
 
 impl Clock {
@@ -45,20 +74,130 @@ impl Clock {
 
     /// The same with these clocks of the machine.
     pub fn reading(machine: Arc<dyn Time>) -> Clock {
-        let reading = Reading { time: machine.wall(), read_at: machine.monotonic() };
-        Clock { machine, reading: Mutex::new(reading) }
+        let reading =
+            Reading { time: machine.wall(), read_at: machine.monotonic(), catalog: Duration::ZERO };
+        let (earliest, latest) = (Offset::MIN.into(), Offset::MAX.into());
+        Clock {
+            machine,
+            reading: reading.into(),
+            earliest,
+            latest,
+            trust: watch::Sender::new(Trust::Settled),
+        }
     }
 
-    /// The current time in milliseconds since 1970; it never decreases, and is at least `catalog`, the
-    /// time of the newest view.
-    pub fn now(&self, catalog: Timestamp) -> Timestamp {
-        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
-        reading.advance(self.machine.wall(), self.machine.monotonic());
-        if !planted::is(Bug::SlowClock) {
-            reading.time = reading.time.max(Duration::from_millis(catalog.0));
-        }
-        Timestamp(u64::try_from(reading.time.as_millis()).unwrap_or(u64::MAX))
+    /// The time of the log. It is at least that of the newest view, and decreases only if that does.
+    pub fn now(&self) -> Timestamp {
+        timestamp(self.advanced().time)
     }
+
+    /// The time of day.
+    pub fn time_of_day(&self) -> Timestamp {
+        timestamp(self.corrected(self.machine.monotonic()))
+    }
+
+    /// The time on this machine's wall clock.
+    pub fn wall(&self) -> Timestamp {
+        timestamp(self.machine.wall())
+    }
+
+    /// The time since a fixed moment.
+    pub fn monotonic(&self) -> Duration {
+        self.machine.monotonic()
+    }
+
+    /// Whether the time of day rests on enough clocks.
+    pub fn is_known(&self) -> bool {
+        *self.trust.borrow() != Trust::Unknown
+    }
+
+    /// Waits until it does.
+    pub async fn known(&self) {
+        // The sender is part of `self`.
+        let _ = self.trust.subscribe().wait_for(|trust| *trust != Trust::Unknown).await;
+    }
+
+    /// Takes over the time of a view, before that is published.
+    pub fn follow(&self, catalog: Timestamp) {
+        let (mut reading, time) = (self.advanced(), Duration::from_millis(catalog.0));
+        if time < std::mem::replace(&mut reading.catalog, time) {
+            drop(reading);
+            self.begin_again(catalog);
+        } else if !planted::is(Bug::SlowClock) {
+            reading.time = reading.time.max(time);
+        }
+    }
+
+    /// Forgets how far the time of the log had come: an operator has set it.
+    pub fn begin_again(&self, catalog: Timestamp) {
+        let mut reading = self.advanced();
+        reading.catalog = Duration::from_millis(catalog.0);
+        let day = self.is_known().then(|| self.corrected(reading.read_at));
+        reading.time = reading.catalog.max(day.unwrap_or_default());
+    }
+
+    /// On a client agent: uses the median of its wall clock and these two times of its server from now on.
+    pub fn follow_server(&self, times: [Timestamp; 2]) {
+        let [one, other] = times.map(|time| self.offset(time));
+        self.earliest.store(one.min(other), Relaxed);
+        self.latest.store(one.max(other), Relaxed);
+    }
+
+    /// Does not rely on the wall clock until it was compared with those of the other servers.
+    fn doubt(&self) {
+        self.trust.send_replace(Trust::Unknown);
+        let mut reading = self.advanced();
+        reading.time = reading.catalog;
+    }
+
+    /// Applies the result of such a comparison.
+    fn agree(&self, Agreement { earliest, latest, is_certain }: Agreement) {
+        self.earliest.store(earliest, Relaxed);
+        self.latest.store(latest, Relaxed);
+        if !self.is_settled() {
+            let mut reading = self.advanced();
+            reading.time = reading.time.max(self.corrected(reading.read_at));
+            self.trust.send_replace(if is_certain { Trust::Settled } else { Trust::Guessed });
+        }
+    }
+
+    fn is_settled(&self) -> bool {
+        *self.trust.borrow() == Trust::Settled
+    }
+
+    fn offset(&self, time: Timestamp) -> Offset {
+        time.0.cast_signed().saturating_sub(milliseconds(self.machine.monotonic()))
+    }
+
+    /// The wall clock, unless it is clearly outside of what the other clocks allow.
+    fn corrected(&self, monotonic: Duration) -> Duration {
+        let (wall, base) = (self.machine.wall(), milliseconds(monotonic));
+        let own = milliseconds(wall) - base;
+        let allowed = own.max(self.earliest.load(Relaxed)).min(self.latest.load(Relaxed));
+        match allowed.abs_diff(own) < TOLERANCE_MS {
+            true => wall,
+            false => Duration::from_millis(allowed.saturating_add(base).try_into().unwrap_or(0)),
+        }
+    }
+
+    fn advanced(&self) -> MutexGuard<'_, Reading> {
+        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = self.machine.monotonic();
+        let elapsed = now.saturating_sub(reading.read_at);
+        let (steady, slew) = (reading.time + elapsed, elapsed / SLEW);
+        // A wall clock that nobody has confirmed must not pull it ahead.
+        let fastest = if self.is_known() { steady + slew } else { steady };
+        (reading.time, reading.read_at) = (self.corrected(now).clamp(steady - slew, fastest), now);
+        reading
+    }
+}
+
+fn timestamp(since_epoch: Duration) -> Timestamp {
+    Timestamp(milliseconds(since_epoch).unsigned_abs())
+}
+
+fn milliseconds(time: Duration) -> i64 {
+    time.as_millis().try_into().unwrap_or(i64::MAX)
 }
 
 /// The real clocks.
@@ -77,44 +216,54 @@ impl Time for Machine {
     }
 }
 
-impl Reading {
-    fn advance(&mut self, wall_time: Duration, now: Duration) {
-        let elapsed = now.saturating_sub(self.read_at);
-        let monotonic = self.time + elapsed;
-        let max_slew = elapsed / SLEW;
-        self.time = wall_time.clamp(monotonic - max_slew, monotonic + max_slew);
-        self.read_at = now;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const DAY: Duration = Duration::from_secs(86_400);
+    const DAY: u64 = 86_400_000;
 
-    #[track_caller]
-    fn check(wall_after: Duration, elapsed: Duration, expected: Duration) {
-        let read_at = DAY;
-        let mut reading = Reading { time: 10 * DAY, read_at };
-        reading.advance(wall_after, read_at + elapsed);
-        assert_eq!(reading.time, expected);
+    /// The wall clock and the monotonic one, in milliseconds.
+    impl Time for Mutex<(u64, u64)> {
+        fn wall(&self) -> Duration {
+            Duration::from_millis(self.lock().unwrap().0)
+        }
+
+        fn monotonic(&self) -> Duration {
+            Duration::from_millis(self.lock().unwrap().1)
+        }
+    }
+
+    /// A clock that was started at day 10, and whose machine now has these times.
+    fn later(wall: u64, elapsed: u64) -> Clock {
+        let machine = Arc::new(Mutex::new((10 * DAY, 0)));
+        let clock = Clock::reading(machine.clone());
+        *machine.lock().unwrap() = (wall, elapsed);
+        clock
     }
 
     #[test]
     fn a_jump_of_the_wall_clock_is_slewed() {
-        let second = Duration::from_secs(1);
-        check(10 * DAY + 20 * second, 20 * second, 10 * DAY + 20 * second);
-        check(11 * DAY, 20 * second, 10 * DAY + 21 * second);
-        check(9 * DAY, 20 * second, 10 * DAY + 19 * second);
-        check(9 * DAY, Duration::ZERO, 10 * DAY);
+        assert_eq!(later(10 * DAY + 20_000, 20_000).now().0, 10 * DAY + 20_000);
+        assert_eq!(later(11 * DAY, 20_000).now().0, 10 * DAY + 21_000);
+        assert_eq!(later(9 * DAY, 20_000).now().0, 10 * DAY + 19_000);
+        assert_eq!(later(9 * DAY, 0).now().0, 10 * DAY);
     }
 
     #[test]
-    fn a_clock_is_never_behind_the_catalog() {
-        let clock = Clock::new();
-        let ahead = Timestamp(clock.now(Timestamp(0)).0 + 3_600_000);
-        assert!(clock.now(ahead) >= ahead);
-        assert!(clock.now(Timestamp(0)) >= ahead, "it goes on from there");
+    fn a_clock_is_never_behind_the_catalog_and_goes_back_with_it() {
+        let clock = later(10 * DAY, 0);
+        clock.follow(Timestamp(40 * DAY));
+        assert_eq!(clock.now().0, 40 * DAY);
+        clock.follow(Timestamp(10 * DAY - 5));
+        assert_eq!(clock.now().0, 10 * DAY);
+    }
+
+    #[test]
+    fn an_agent_corrects_its_clock_only_if_both_times_of_its_server_differ_from_it() {
+        for (server, expected) in [([3, 3], 3), ([30, 30], 30), ([30, 10], 10), ([3, 10], 10)] {
+            let clock = later(10 * DAY, 0);
+            clock.follow_server(server.map(|day| Timestamp(day * DAY)));
+            assert_eq!(clock.time_of_day().0, expected * DAY, "{server:?}");
+        }
     }
 }

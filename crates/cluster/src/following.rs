@@ -1,12 +1,14 @@
 //! Follows the members: what each server does with them, as the leader or not.
 //!
 //! A server publishes its cluster, remembers where the others are, and, as long as it has no cluster, decides whether
-//! to create one (`founding`).
+//! to create one (`founding`). Without a leader it searches the others.
 
 use crate::addresses::Addresses;
 use crate::founding::{Candidate, Step, next_step};
+use crate::joining::{Attempt, FIRST_PAUSE};
 use crate::membership::Members;
-use crate::tags::{ServerTags, server_address};
+use crate::options::Join;
+use crate::tags::{ServerTags, server_address, servers};
 use gossip::{Gossip, Member, Status};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -62,8 +64,52 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
                 if changed.is_err() { return }
                 report_leader(&leadership.borrow_and_update(), &now);
             }
-            () = sleep(if is_waiting { WAITING_PERIOD } else { PERIOD }) => {}
+            () = sleep(if this.identity.load().cluster.is_none() { WAITING_PERIOD } else { PERIOD }) => {}
         }
+    }
+}
+
+/// For ever: joins the known and the configured nodes while this server has no leader, or no other member.
+pub(crate) async fn search(
+    this: Arc<Members>,
+    gossip: Gossip,
+    configured: Join,
+    remembered: Vec<SocketAddr>,
+) {
+    let (mut leadership, mut members) = (this.consensus.leadership(), gossip.members());
+    let has_addresses = !(remembered.is_empty() && configured.addresses.is_empty());
+    // At the start, the configured nodes are being joined anyway.
+    let (mut pause, mut is_first) = (FIRST_PAUSE, true);
+    loop {
+        let now = Arc::clone(&members.borrow_and_update());
+        let has_leader = leadership.borrow_and_update().leader.is_some();
+        if has_leader && (now.len() > 1 || !has_addresses) {
+            this.search.end();
+            if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
+                return;
+            }
+            // Most elections are over by then.
+            (pause, is_first) = (FIRST_PAUSE, false);
+            sleep(pause).await;
+            continue;
+        }
+        let mut attempt = Attempt::default();
+        attempt.add_remembered(
+            remembered.iter().copied().filter(|at| now.iter().all(|it| it.address != *at)),
+        );
+        attempt
+            .add_members(servers(&now).map(|(it, _)| it).filter(|it| it.status == Status::Failed));
+        if !std::mem::take(&mut is_first) {
+            attempt.add_configured(&configured).await;
+        }
+        attempt.keep_one_cluster(&gossip).await;
+        attempt.run(&gossip).await;
+        this.search.record(&attempt);
+        let changed = leadership.wait_for(|now| now.leader.is_some() != has_leader);
+        if matches!(timeout(pause, changed).await, Ok(Err(_))) {
+            return;
+        }
+        pause = configured.next_pause(pause);
     }
 }
 

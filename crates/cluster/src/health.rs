@@ -11,7 +11,7 @@ use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::timeout;
 
-/// How long a server may take to report its state. One that takes longer is shown without contact.
+/// How long a server may take to report its state, besides the round trip. One that takes longer is shown without contact.
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// What a server reports.
@@ -35,7 +35,7 @@ pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, Memb
     let requests = all(&status).map(|server| {
         let other = members.messenger.as_ref().filter(|_| server.id != status.node_id);
         let call = other.map(|other| other.call(server.clone(), Kind::Operate, request.clone()));
-        call.map(|call| tokio::spawn(timeout(LIMIT, call)))
+        call.map(|call| tokio::spawn(timeout(LIMIT + members.consensus.heartbeat(), call)))
     });
     // All are sent before the first response is awaited.
     let requests: Vec<_> = requests.collect();

@@ -1,7 +1,12 @@
-//! Joins the configured nodes after the start, until one of them has responded.
+//! Joins other nodes: the configured ones after the start, and again whenever a node has lost what it needs.
 //!
-//! All addresses are tried in each attempt, and all addresses of a DNS name. It is enough that one node responds: it
-//! knows the others. A node that has only itself as an address has nothing to join.
+//! | a node searches as long as | in |
+//! |---|---|
+//! | it is a server without a leader, or without any other member | `following` |
+//! | it is a client agent without a server | `client/search` |
+//! | it is a server, and another datacenter is lost or was never reached | `sites/search` |
+//!
+//! All addresses are tried in each attempt, and names are resolved again for it.
 //!
 //! Servers are often started together, so the first attempts follow each other sooner than the configured interval.
 //! Only one attempt in each interval counts for the configured maximum.
@@ -9,46 +14,182 @@
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
 use crate::options::Join;
-use gossip::{Gossip, JoinError};
-use std::collections::BTreeSet;
+use futures_util::future::join_all;
+use gossip::{Expected, Gossip, JoinError, Member};
+use seams::{Condition, ConditionKind};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::{debug, info, warn};
 
 /// The time after the first attempt, which doubles with each one.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The longest time between two attempts to find the members of the last run.
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// The longest time between two attempts of a search, unless the configured interval is shorter.
+const MAX_PAUSE: Duration = Duration::from_secs(30);
 
-/// The result of an attempt.
+/// How long a node without a cluster waits to learn those of the configured nodes.
+const CLUSTERS_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The most addresses whose problem a condition names.
+const MAX_NAMED: usize = 5;
+
+/// Whose members a node joins after its start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pool {
+    /// Those of its cluster, or of any one cluster while it has none.
+    OwnCluster,
+    /// Any of the datacenter: a server that has never had another member, such as one with `-dev`.
+    AnyCluster,
+    /// The servers of all datacenters.
+    Wan,
+}
+
+/// The addresses of an attempt, and what became of them.
 #[derive(Debug, Default)]
 pub(crate) struct Attempt {
-    /// The number of other nodes that responded.
-    pub joined: usize,
-    /// Why others did not, by address.
+    /// Whom this node expects at each.
+    pub targets: BTreeMap<SocketAddr, Expected>,
+    /// The other nodes that were joined.
+    pub joined: Vec<SocketAddr>,
+    /// The nodes that were not because they are in this other cluster.
+    pub foreign: BTreeMap<SocketAddr, u128>,
+    /// Why nodes were not joined, by address.
     pub problems: Vec<String>,
 }
 
-/// Joins the nodes; returns an error for the operator if all attempts failed.
-pub(crate) async fn join(gossip: &Gossip, join: &Join) -> Result<(), String> {
+/// Why the last attempt of a search did not reach its goal; empty while there is no search.
+#[derive(Debug, Default)]
+pub(crate) struct SearchState(watch::Sender<Vec<String>>);
+
+impl Attempt {
+    /// Adds addresses at which members were once.
+    pub fn add_remembered(&mut self, addresses: impl IntoIterator<Item = SocketAddr>) {
+        self.targets.extend(addresses.into_iter().map(|it| (it, Expected::Remembered)));
+    }
+
+    /// Adds known members.
+    pub fn add_members<'m>(&mut self, members: impl IntoIterator<Item = &'m Member>) {
+        let target = |it: &Member| (it.address, Expected::Member(it.id, it.name.clone()));
+        self.targets.extend(members.into_iter().map(target));
+    }
+
+    /// Adds all addresses of the configured nodes, and returns them.
+    pub async fn add_configured(&mut self, join: &Join) -> Vec<SocketAddr> {
+        let mut addresses = Vec::new();
+        for resolved in join_all(join.addresses.iter().map(|text| resolve(text, join.port))).await {
+            match resolved {
+                Ok(found) => addresses.extend(found),
+                Err(problem) => self.problems.push(problem),
+            }
+        }
+        self.targets.extend(addresses.iter().map(|it| (*it, Expected::Configured)));
+        addresses
+    }
+
+    /// For a node without a cluster, which any would accept: keeps only the cluster that most of the addresses have.
+    /// Otherwise one outdated address would connect two clusters through this node.
+    pub async fn keep_one_cluster(&mut self, gossip: &Gossip) {
+        if self.targets.len() < 2 || gossip.cluster().is_some() {
+            return;
+        }
+        let requests = self.targets.keys().map(async |at| {
+            Some((*at, timeout(CLUSTERS_TIMEOUT, gossip.cluster_at(*at)).await.ok()??))
+        });
+        let found: Vec<_> = join_all(requests).await.into_iter().flatten().collect();
+        let chosen = most_common(found.iter().map(|(_, id)| *id)).map(|(id, _)| id);
+        for (address, _) in found.into_iter().filter(|(_, id)| Some(*id) != chosen) {
+            warn!(%address, "not joined: it is in another cluster than the other nodes to join; check -retry-join");
+            self.targets.remove(&address);
+        }
+    }
+
+    /// Tries all addresses once.
+    pub async fn run(&mut self, gossip: &Gossip) {
+        let joins = self.targets.iter().map(|(at, expected)| gossip.join_expecting(*at, expected));
+        for (address, result) in self.targets.keys().zip(join_all(joins).await) {
+            if let Err(JoinError::OtherCluster(id, _)) = result {
+                self.foreign.insert(*address, id);
+            }
+            match result {
+                Ok(()) => self.joined.push(*address),
+                Err(JoinError::Itself) => {}
+                Err(error) => self.problems.push(format!("{address}: {error}")),
+            }
+        }
+    }
+}
+
+impl SearchState {
+    /// Records an attempt.
+    pub fn record(&self, attempt: &Attempt) {
+        debug!(
+            nodes = attempt.joined.len(),
+            reason = attempt.problems.join("; "),
+            "nodes searched"
+        );
+        let problems = attempt.problems.iter().filter(|_| attempt.joined.is_empty());
+        self.0.send_replace(problems.take(MAX_NAMED).cloned().collect());
+    }
+
+    /// Records that the goal is reached.
+    pub fn end(&self) {
+        self.0.send_replace(Vec::new());
+    }
+
+    /// The causes, if no node was joined.
+    pub fn causes(&self) -> Option<String> {
+        Some(self.0.borrow().join("; ")).filter(|causes| !causes.is_empty())
+    }
+
+    /// The same as a condition of the node `own`.
+    pub fn condition(&self, own: &str) -> Option<Condition> {
+        let text = format!("{own} can join no other node: {}", self.causes()?);
+        Some(ConditionKind::NotJoined.about(own, text))
+    }
+}
+
+impl Join {
+    /// The pause of a search after this one.
+    pub(crate) fn next_pause(&self, pause: Duration) -> Duration {
+        (pause * 2).min(self.interval).clamp(FIRST_PAUSE, MAX_PAUSE)
+    }
+}
+
+/// The most common of some clusters, and how often it occurs.
+pub(crate) fn most_common(clusters: impl Iterator<Item = u128> + Clone) -> Option<(u128, usize)> {
+    let counted = clusters.clone().map(|id| (id, clusters.clone().filter(|it| *it == id).count()));
+    counted.max_by_key(|(id, count)| (*count, *id))
+}
+
+/// Joins the configured nodes after the start, until one has responded; returns an error for the operator if all
+/// attempts failed.
+pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), String> {
     let (mut attempts, mut counts_at, mut pause) = (0, Instant::now(), FIRST_PAUSE);
     while !join.addresses.is_empty() {
-        let Attempt { joined, problems } = attempt(gossip, join).await;
-        if joined > 0 || problems.is_empty() {
-            info!(nodes = joined, "joined the configured nodes");
+        let mut attempt = Attempt::default();
+        attempt.add_configured(join).await;
+        match pool {
+            Pool::OwnCluster => attempt.keep_one_cluster(gossip).await,
+            Pool::AnyCluster => attempt.targets.values_mut().for_each(|it| *it = Expected::Anyone),
+            Pool::Wan => crate::sites::search::expect_known(&mut attempt, gossip),
+        }
+        attempt.run(gossip).await;
+        if !attempt.joined.is_empty() || attempt.problems.is_empty() {
+            info!(nodes = attempt.joined.len(), "joined the configured nodes");
             return Ok(());
         }
         if Instant::now() >= counts_at {
-            attempts += 1;
+            // A client agent may be about to move to the other cluster.
+            attempts += u32::from(attempt.foreign.is_empty());
             counts_at = Instant::now() + join.interval;
-            let reason = problems.join("; ");
+            let reason = attempt.problems.join("; ");
             if join.max_attempts > 0 && attempts >= join.max_attempts {
+                let wan = if pool == Pool::Wan { "-wan" } else { "" };
                 return Err(format!(
-                    "no node could be joined in {attempts} attempts (-retry-max): {reason}; check -retry-join"
+                    "no node could be joined in {attempts} attempts (-retry-max{wan}): {reason}; check -retry-join{wan}"
                 ));
             }
             warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
@@ -66,48 +207,6 @@ pub(crate) async fn failure_of(mut failure: watch::Receiver<Option<String>>) -> 
         Ok(message) => message.unwrap_or_default(),
         Err(_) => std::future::pending().await,
     }
-}
-
-/// Joins the members of the last run, until this node has another member.
-pub(crate) async fn rejoin(gossip: Gossip, remembered: Vec<SocketAddr>) {
-    let members = gossip.members();
-    let is_alone = || members.borrow().len() <= 1;
-    let mut pause = FIRST_PAUSE;
-    while is_alone() && !remembered.is_empty() {
-        for address in &remembered {
-            if gossip.join(*address).await.is_ok() {
-                return;
-            }
-        }
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
-    }
-}
-
-/// Tries all addresses once.
-pub(crate) async fn attempt(gossip: &Gossip, join: &Join) -> Attempt {
-    let mut attempt = Attempt::default();
-    let mut addresses = BTreeSet::new();
-    for text in &join.addresses {
-        match resolve(text, join.port).await {
-            Ok(found) => addresses.extend(found),
-            Err(problem) => attempt.problems.push(problem),
-        }
-    }
-    let mut joining = JoinSet::new();
-    for address in addresses {
-        let gossip = gossip.clone();
-        joining.spawn(async move { (address, gossip.join(address).await) });
-    }
-    while let Some(done) = joining.join_next().await {
-        match done {
-            Ok((_, Ok(()))) => attempt.joined += 1,
-            Ok((_, Err(JoinError::Itself))) => {}
-            Ok((address, Err(error))) => attempt.problems.push(format!("{address}: {error}")),
-            Err(error) => attempt.problems.push(error.to_string()),
-        }
-    }
-    attempt
 }
 
 /// All addresses of a node.

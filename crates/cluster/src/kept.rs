@@ -6,8 +6,12 @@
 //! | `incomplete` | the server has not received the whole catalog yet, and must not serve its part of it |
 //! | `removed` | an operator removed this server from its cluster, and it may not join again with this data |
 //! | `members` | the addresses for gossip of the last known members, a line each |
+//! | `wan-members` | the same for the servers of other datacenters, each with a second line that describes it in JSON |
+//! | `cluster` | the ID of a client agent's cluster |
+//! | `clone` | this server has yielded to the named one, which has the same identity, and does not start |
 //! | `left` | a client agent has left these members, and joins them again only with `-rejoin` |
 
+use gossip::{Member, Status};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -17,6 +21,9 @@ use tracing::warn;
 
 /// The most addresses that are remembered.
 const MEMBERS_MAX: usize = 64;
+
+/// The most servers of other datacenters that are remembered.
+const MAX_WAN_MEMBERS: usize = 2048;
 
 /// The files; without a data directory, in memory as far as the process needs them.
 #[derive(Debug)]
@@ -86,14 +93,55 @@ impl Kept {
         self.addresses("members")
     }
 
-    /// The servers of other datacenters in the last run.
-    pub fn wan_members(&self) -> Vec<SocketAddr> {
+    /// The servers of other datacenters in the last run, as failed members.
+    pub fn wan_members(&self) -> Vec<Member> {
+        let member = |line: &str| {
+            let (name, id, address, tags) = serde_json::from_str(line).ok()?;
+            Some(Member { name, id, address, tags, status: Status::Failed })
+        };
+        self.read("wan-members")
+            .unwrap_or_default()
+            .lines()
+            .filter_map(member)
+            .take(MAX_WAN_MEMBERS)
+            .collect()
+    }
+
+    /// Their addresses, which is all that older versions have stored.
+    pub fn wan_addresses(&self) -> Vec<SocketAddr> {
         self.addresses("wan-members")
     }
 
+    /// The cluster of a client agent.
+    pub fn cluster(&self) -> Option<u128> {
+        u128::from_str_radix(self.read("cluster")?.trim(), 16).ok()
+    }
+
+    /// Remembers that cluster.
+    pub fn set_cluster(&self, id: u128) {
+        if let Err(error) = self.write("cluster", format!("{id:032x}\n").as_bytes()) {
+            warn!(%error, "the cluster of this agent was not remembered");
+        }
+    }
+
+    /// The server to which this one has yielded as a clone.
+    pub fn original(&self) -> Option<String> {
+        self.read("clone").map(|text| text.trim().to_owned())
+    }
+
+    /// Remembers that server. Otherwise this one would take over while that one restarts.
+    pub fn set_original(&self, server: &str) {
+        if let Err(error) = self.write("clone", format!("{server}\n").as_bytes()) {
+            warn!(%error, "the file `clone` was not written; do not start this server again with its data");
+        }
+    }
+
+    fn read(&self, file: &str) -> Option<String> {
+        fs::read_to_string(self.data.as_ref()?.join(file)).ok()
+    }
+
     fn addresses(&self, file: &str) -> Vec<SocketAddr> {
-        let Some(data) = &self.data else { return Vec::new() };
-        let text = fs::read_to_string(data.join(file)).unwrap_or_default();
+        let text = self.read(file).unwrap_or_default();
         text.lines().filter_map(|line| line.parse().ok()).take(MEMBERS_MAX).collect()
     }
 
@@ -121,16 +169,22 @@ impl Kept {
 
     /// Remembers the other members. A failure is only logged: they are found by other ways, too.
     pub fn set_members(&self, members: &[SocketAddr]) {
-        self.set_addresses("members", members);
+        self.set_lines(
+            "members",
+            members.iter().take(MEMBERS_MAX).map(|address| format!("{address}\n")),
+        );
     }
 
     /// The same for the servers of other datacenters.
-    pub fn set_wan_members(&self, members: &[SocketAddr]) {
-        self.set_addresses("wan-members", members);
+    pub fn set_wan_members(&self, members: &[Member]) {
+        let lines = |Member { name, id, address, tags, .. }: &Member| {
+            let described = serde_json::to_string(&(name, id, address, tags)).unwrap_or_default();
+            format!("{address}\n{described}\n")
+        };
+        self.set_lines("wan-members", members.iter().take(MAX_WAN_MEMBERS).map(lines));
     }
 
-    fn set_addresses(&self, file: &str, members: &[SocketAddr]) {
-        let lines = members.iter().take(MEMBERS_MAX).map(|address| format!("{address}\n"));
+    fn set_lines(&self, file: &str, lines: impl Iterator<Item = String>) {
         if let Err(error) = self.write(file, lines.collect::<String>().as_bytes()) {
             warn!(%error, "the members were not remembered");
         }
@@ -192,6 +246,19 @@ mod tests {
         open().set_removed().unwrap();
         assert_eq!(open().members(), members);
         assert!(open().is_removed());
+        let tags = [("dc".to_owned(), "dc2\n".to_owned())].into();
+        let far = [Member {
+            name: "s.dc2".into(),
+            id: u128::MAX,
+            address: members[1],
+            tags,
+            status: Status::Failed,
+        }];
+        open().set_wan_members(&far);
+        assert_eq!(
+            (open().wan_members(), open().wan_addresses()),
+            (far.to_vec(), vec![members[1]])
+        );
         let in_memory = Kept::open(None).unwrap();
         in_memory.set_removed().unwrap();
         assert!(in_memory.is_removed() && in_memory.is_joinable());

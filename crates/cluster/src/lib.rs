@@ -10,6 +10,8 @@
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
 //! | what a server does with the members: as the leader, and otherwise | `duties/servers`, `duties/roster`; `following` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
+//! | two servers with one identity; faults between nodes, for operators | `clones`; `conditions` |
+//! | the time of day and that of the log | `clock` |
 //! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | a client agent, and what a server does for it | `client/`; `agents/` |
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |
@@ -20,7 +22,7 @@
 //! | on which server a source runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
 //!
-//! Decisions 0001, 0004, 0006, 0022, 0026.
+//! Decisions 0001, 0004, 0006, 0022, 0026, 0037, 0038.
 
 mod addresses;
 mod agents;
@@ -29,6 +31,8 @@ mod autopilot;
 mod backups;
 mod client;
 mod clock;
+mod clones;
+mod conditions;
 mod coordinates;
 mod duties;
 mod following;

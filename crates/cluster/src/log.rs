@@ -31,6 +31,11 @@ pub(crate) trait Log: Send + Sync {
     /// Time since the last contact with the leader or, on the leader, with a majority.
     fn last_contact(&self) -> Duration;
 
+    /// The longest round trip between servers, see [`Consensus::heartbeat`].
+    fn heartbeat(&self) -> Duration {
+        consensus::Timing::default().heartbeat
+    }
+
     /// The state of the log.
     fn position(&self) -> LogPosition;
 
@@ -42,6 +47,10 @@ pub(crate) trait Log: Send + Sync {
 }
 
 impl Log for Consensus {
+    fn heartbeat(&self) -> Duration {
+        Consensus::heartbeat(self)
+    }
+
     fn propose(
         &self,
         priority: Priority,

@@ -5,6 +5,7 @@
 //! a client that has received the response to its write reads the write over every protocol of this
 //! node.
 
+use crate::clock::Clock;
 use crate::in_flight::InFlight;
 use crate::meters::Meters;
 use arc_swap::ArcSwap;
@@ -23,6 +24,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 /// The view of this node, and everything that is notified of a new one.
 pub(crate) struct Published {
     pub view: ArcSwap<View>,
+    pub clock: Arc<Clock>,
     pub projections: Vec<Arc<dyn Projection>>,
     pub waiters: Waiters,
     pub marks: Marks,
@@ -44,6 +46,7 @@ impl Published {
         let (is_incomplete, is_recovering) = Default::default();
         Published {
             view,
+            clock: Arc::new(Clock::new()),
             projections,
             waiters,
             marks,
@@ -72,6 +75,7 @@ impl Published {
 
     /// Makes a view available to all readers; waiters are woken separately, afterwards.
     pub fn publish(&self, view: View, touched: &Touched) {
+        self.clock.follow(view.time());
         let view = Arc::new(view);
         let (old, new) = (self.view.load().index(), view.index());
         self.consumers.publish(touched, old, new, || {
@@ -124,8 +128,12 @@ impl Fsm for Machine {
         let is_restore = |command: &_| matches!(command, catalog::Command::Restore(_));
         let is_long =
             entries.iter().any(|(_, entry)| entry.commands.first().is_some_and(is_restore));
+        let sets_time = entries.iter().any(|(_, entry)| entry.new_time().is_some());
         let run = || apply(&self.published.view.load(), entries);
         let applied = if is_long { without_runtime(run) } else { run() };
+        if sets_time {
+            self.published.clock.begin_again(applied.view.time());
+        }
         self.published.publish(applied.view, &applied.touched);
         self.meters.publish.observe(began.elapsed().as_secs_f64());
         self.published.waiters.wake(&applied.touched);

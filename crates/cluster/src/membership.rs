@@ -11,19 +11,23 @@
 //! Each begins with the cluster's ID. The response is `ok` or an error (`encode`).
 
 use crate::autopilot::Settings;
+use crate::clock::Clock;
+use crate::clones::Clones;
 use crate::duties::servers::has_majority_without;
-use crate::health;
+use crate::joining::SearchState;
 use crate::kept::Kept;
-use crate::network::{Handler, Kind, Messenger};
+use crate::network::{Handler, Kind, Messenger, OwnIdentity};
 use crate::port::Port;
 use crate::tags::{PRIVATE, ServerTags};
+use crate::{conditions, health};
 use bytes::Bytes;
 use consensus::{ChangeError, Consensus, Server, Status};
-use gossip::{Gossip, Tags};
+use gossip::{Affiliation, Gossip, Tags};
 use model::{Autopilot, Index};
+use net::peers::Identity;
 use seams::{
-    BoxFuture, LogServer, Member, MemberStatus, Membership, MembershipError, ServerHealth,
-    ServerRef,
+    BoxFuture, Condition, LogServer, Member, MemberStatus, Membership, MembershipError,
+    ServerHealth, ServerRef,
 };
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -61,6 +65,11 @@ pub(crate) struct Members {
     pub own: gossip::Member,
     /// What this node published last.
     pub published: Mutex<ServerTags>,
+    pub identity: OwnIdentity,
+    pub clock: Arc<Clock>,
+    /// `None` if this server is always alone.
+    pub clones: Option<Arc<Clones>>,
+    pub search: SearchState,
     pub kept: Kept,
     pub port: Port,
     pub autopilot: Arc<Settings>,
@@ -78,6 +87,12 @@ impl Members {
             is_removed: self.kept.is_removed(),
             ..published.clone()
         };
+        let identity = Identity { cluster: new.cluster, ..Identity::clone(&self.identity.load()) };
+        for gossip in self.gossip.iter().chain(&self.wan) {
+            let (former, server_address) = (status.former_cluster, identity.address.clone());
+            gossip.set_affiliation(Affiliation { cluster: new.cluster, former, server_address });
+        }
+        self.identity.store(Arc::new(identity));
         let Some(gossip) = self.gossip.as_ref().filter(|_| *published != new) else { return };
         let mut tags = self.own.tags.clone();
         new.add_to(&mut tags);
@@ -341,6 +356,10 @@ impl Membership for Members {
         Box::pin(health::examine(self))
     }
 
+    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>> {
+        Box::pin(conditions::of_all(self))
+    }
+
     fn autopilot(
         &self,
         is_stale: bool,
@@ -413,9 +432,12 @@ fn change_error(error: ChangeError) -> MembershipError {
 pub(crate) struct Operator(pub Arc<Members>);
 
 impl Handler for Operator {
-    fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
+    fn answer(&self, kind: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
         let members = Arc::clone(&self.0);
         Box::pin(async move {
+            if kind == Kind::Conditions {
+                return conditions::encode(conditions::of_this(&members).await);
+            }
             if let Some(state) = health::answer(&members, &request) {
                 return state;
             }

@@ -5,15 +5,17 @@ use crate::agents::{Agents, Feeds};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
 use crate::client::site::Way;
+use crate::clock::Clock;
+use crate::clones::Clones;
 use crate::duties::members::ServerRow;
-use crate::following::follow;
+use crate::following::{follow, search};
 use crate::forward::Connected;
 use crate::forward::leading::Answering;
-use crate::joining::{join, rejoin};
+use crate::joining::{Pool, join};
 use crate::kept::Kept;
 use crate::membership::{Members, Operator, REMOVED};
-use crate::network::{Answers, Messenger};
-use crate::options::{Expect, Network};
+use crate::network::{Answers, Messenger, OwnIdentity};
+use crate::options::{Expect, Join, Network};
 use crate::port::Port;
 use crate::sites::pool::{self, ServerWan};
 use crate::sites::{SiteOptions, Sites};
@@ -33,6 +35,9 @@ pub(crate) struct Neighbours<'s> {
     pub consensus: &'s Consensus,
     pub server: &'s ServerRow,
     pub messenger: Option<Arc<dyn Messenger>>,
+    pub identity: OwnIdentity,
+    pub clock: Arc<Clock>,
+    pub clones: Option<Arc<Clones>>,
     pub kept: Kept,
     pub signer: Arc<crate::authority::Signer>,
     pub addresses: Arc<Addresses>,
@@ -42,7 +47,7 @@ pub(crate) struct Neighbours<'s> {
     pub backups: Arc<ServerBackups>,
 }
 
-/// The members with the other datacenters, the tasks to abort at the end, and why the configured nodes could not be joined.
+/// The members with the other datacenters, the tasks to abort at the end, and why this server must end.
 type Started = (Arc<ServerWan>, Vec<JoinHandle<()>>, watch::Receiver<Option<String>>);
 
 const CLOSED: &str = "no node is joined before `rutter operator allow-join`, because the data is from an older version";
@@ -94,7 +99,7 @@ impl Neighbours<'_> {
         let (failed, failure) = watch::channel(None);
         let own = self.own_member(network.as_ref());
         let (node, access) = (self.server.node.clone(), &connected.access);
-        let Some(mut network) = network else {
+        let Some((mut network, clones)) = network.zip(self.clones.clone()) else {
             let members = Arc::new(self.members(own, None, None));
             let sites = Sites::new(SiteOptions::default(), node, Way::Direct(Default::default()));
             return Ok((ServerWan::new(sites, members, access), Vec::new(), failure));
@@ -103,7 +108,7 @@ impl Neighbours<'_> {
         if self.kept.is_removed() {
             error!("{REMOVED}");
         }
-        let secrets = secrets(&network.keys, &network.tls);
+        let secrets = secrets(&network.keys, &network.tls, &self.identity);
         let (addresses, backups) = (Arc::clone(&self.addresses), Arc::clone(&self.backups));
         let of_wan = network.wan.as_ref().map(|wan| (wan.sites.clone(), wan.join.clone()));
         let (of_sites, wan_join) = of_wan.unzip();
@@ -116,6 +121,9 @@ impl Neighbours<'_> {
         let answers = Answers {
             consensus: members.consensus.clone(),
             forward: Arc::new(Answering(Arc::clone(&connected.leading))),
+            clock: Arc::<Clock>::clone(&members.clock),
+            clones: Arc::<Clones>::clone(&clones),
+            addresses: Arc::clone(&addresses),
             root_keys: signer.key_handler(),
             agents: Arc::new(Agents {
                 signer,
@@ -128,6 +136,12 @@ impl Neighbours<'_> {
             }),
             servers: Arc::new(Operator(Arc::clone(&members))),
         };
+        members.publish();
+        let mut tasks = vec![tokio::spawn(stop_as_clone(
+            Arc::clone(&members),
+            Arc::clone(&clones),
+            failed.clone(),
+        ))];
         members.port.set(network.listener, secrets, network.connections, answers)?;
         if is_open {
             members.port.open()?;
@@ -135,18 +149,13 @@ impl Neighbours<'_> {
         } else if !network.join.addresses.is_empty() {
             warn!("{CLOSED}");
         }
-        let mut tasks = wan_join.map(|join| wan.start(join, failed.clone())).unwrap_or_default();
+        tasks.extend(wan_join.map(|join| wan.start(join, failed.clone())).unwrap_or_default());
         if let Some(gossip) = gossip {
-            let remembered = members.kept.members();
-            tasks.push(tokio::spawn(follow(Arc::clone(&members), gossip.clone(), addresses)));
             if is_open {
-                tasks.push(tokio::spawn(rejoin(gossip.clone(), remembered)));
-                tasks.push(tokio::spawn(async move {
-                    if let Err(reason) = join(&gossip, &network.join).await {
-                        failed.send_replace(Some(reason));
-                    }
-                }));
+                tasks.extend(start_joining(&members, gossip.clone(), network.join, failed));
             }
+            tasks.push(tokio::spawn(clones.follow_gossip(gossip.clone())));
+            tasks.push(tokio::spawn(follow(members, gossip, addresses)));
         }
         Ok((wan, tasks, failure))
     }
@@ -159,6 +168,10 @@ impl Neighbours<'_> {
             messenger: self.messenger,
             published: Mutex::new(ServerTags::of(&own).unwrap_or_default()),
             own,
+            identity: self.identity,
+            clock: self.clock,
+            clones: self.clones,
+            search: Default::default(),
             kept: self.kept,
             port: Port::default(),
             autopilot: self.autopilot,
@@ -173,6 +186,7 @@ impl Neighbours<'_> {
         let tags = ServerTags {
             log: status.node_id,
             cluster: status.cluster_id.filter(|_| status.last_log_index > 0),
+            former: status.former_cluster,
             format: self.format,
             is_removed: self.kept.is_removed(),
             ..ServerTags::default()
@@ -188,6 +202,37 @@ impl Neighbours<'_> {
             status: Status::Alive,
         }
     }
+}
+
+/// Joins the configured nodes, and searches the others whenever they are lost.
+fn start_joining(
+    members: &Arc<Members>,
+    gossip: Gossip,
+    configured: Join,
+    failed: watch::Sender<Option<String>>,
+) -> [JoinHandle<()>; 2] {
+    let remembered = members.kept.members();
+    let is_solitary = remembered.is_empty() && members.consensus.status().voters.len() == 1;
+    let pool = if is_solitary { Pool::AnyCluster } else { Pool::OwnCluster };
+    let searching = search(Arc::clone(members), gossip.clone(), configured.clone(), remembered);
+    let joining = async move {
+        if let Err(reason) = join(&gossip, &configured, pool).await {
+            failed.send_replace(Some(reason));
+        }
+    };
+    [tokio::spawn(searching), tokio::spawn(joining)]
+}
+
+/// Ends this server's part in the log as soon as it has yielded to one with the same identity, and then the process.
+async fn stop_as_clone(
+    members: Arc<Members>,
+    clones: Arc<Clones>,
+    failed: watch::Sender<Option<String>>,
+) {
+    let original = clones.until_yielded().await;
+    members.kept.set_original(&original);
+    members.consensus.shutdown().await;
+    failed.send_replace(Some(StartError::Clone(original).to_string()));
 }
 
 /// Whether other servers may join this one. A data directory of an older version stays closed until its operator

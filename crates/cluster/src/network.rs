@@ -1,12 +1,14 @@
 //! Requests between servers, by kind.
 //!
-//! A [`Messenger`] sends them: [`Peers`] in the program, and the simulation's network in tests. [`Answers`]
+//! A [`Messenger`] sends them: [`Direct`] in the program, and the simulation's network in tests. [`Answers`]
 //! passes each received request to the part that handles its kind.
 
+use crate::addresses::Addresses;
 use crate::agents;
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use consensus::{Consensus, Server, Transport};
-use net::peers::{Answer, Peers};
+use net::peers::{Answer, Identity, Peers, Target};
 use net::tls::Role;
 use seams::BoxFuture;
 use std::fmt;
@@ -33,10 +35,19 @@ pub(crate) enum Kind {
     Agent = 6,
     /// The key of a root of the certificate authority, or a request to send it.
     RootKey = 12,
+    /// A request for the time.
+    Clock = 13,
+    /// The claim of a server that has the receiver's identity.
+    Claim = 14,
+    /// A request for the faults that the receiver sees.
+    Conditions = 15,
 }
 
 impl Kind {
-    const ALL: [Kind; 7] = [
+    const ALL: [Kind; 10] = [
+        Kind::Clock,
+        Kind::Claim,
+        Kind::Conditions,
         Kind::RootKey,
         Kind::Log,
         Kind::Write,
@@ -61,14 +72,22 @@ pub(crate) trait Messenger: fmt::Debug + Send + Sync {
     -> BoxFuture<'static, io::Result<Bytes>>;
 }
 
-impl Messenger for Peers {
+/// What this node states at the beginning of each connection.
+pub(crate) type OwnIdentity = Arc<ArcSwap<Identity>>;
+
+/// Sends requests to a server at the given address, if it has the given ID and is in no other cluster.
+#[derive(Debug)]
+pub(crate) struct Direct(pub Peers, pub OwnIdentity);
+
+impl Messenger for Direct {
     fn call(
         &self,
         to: Server,
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        Peers::call(self, &to.address, kind as u8, request)
+        let (cluster, log) = (self.1.load().cluster, Some(to.id));
+        self.0.call(Target { address: to.address, cluster, node: None, log }, kind as u8, request)
     }
 }
 
@@ -95,12 +114,18 @@ pub(crate) struct Answers {
     pub consensus: Consensus,
     /// For [`Kind::Write`], [`Kind::Read`] and [`Kind::Renew`].
     pub forward: Arc<dyn Handler>,
-    /// For [`Kind::Operate`].
+    /// For [`Kind::Operate`] and [`Kind::Conditions`].
     pub servers: Arc<dyn Handler>,
     /// For [`Kind::Agent`].
     pub agents: Arc<dyn Handler>,
     /// For [`Kind::RootKey`].
     pub root_keys: Arc<dyn Handler>,
+    /// For [`Kind::Clock`].
+    pub clock: Arc<dyn Handler>,
+    /// For [`Kind::Claim`].
+    pub clones: Arc<dyn Handler>,
+    /// Where the servers live.
+    pub addresses: Arc<Addresses>,
 }
 
 impl Answer for Answers {
@@ -112,11 +137,26 @@ impl Answer for Answers {
                 Box::pin(async move { consensus.answer(request).await })
             }
             Kind::Write | Kind::Read | Kind::Renew => self.forward.answer(kind, request),
-            Kind::Operate => self.servers.answer(kind, request),
+            Kind::Operate | Kind::Conditions => self.servers.answer(kind, request),
+            Kind::Clock => self.clock.answer(kind, request),
+            Kind::Claim => self.clones.answer(kind, request),
             Kind::RootKey => self.root_keys.answer(kind, request),
             Kind::Agent => self.agents.answer(kind, request),
         };
         Box::pin(async move { Some(response.await) })
+    }
+
+    /// Of two servers with one ID, only the member is accepted, also if they do not reach each other. A clone of this
+    /// server itself must get through with its claim.
+    fn admit(&self, client: &Identity) -> Result<(), String> {
+        let member = client.log.and_then(|id| self.addresses.living(id));
+        match member.filter(|address| *address != client.address) {
+            Some(address) if client.log != Some(self.consensus.status().node_id) => Err(format!(
+                "the server at {} has the identity of the one at {address}, which has not failed yet",
+                client.address
+            )),
+            _ => Ok(()),
+        }
     }
 
     fn answer_other(

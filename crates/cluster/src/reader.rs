@@ -3,7 +3,6 @@
 //! A server that is alone needs no confirmation for the latter. Otherwise the leader confirms an index, and
 //! the reader waits until this server has applied it. Concurrent reads share a confirmation.
 
-use crate::clock::Clock;
 use crate::forward::leading::Leading;
 use crate::forward::rounds::{Rounds, read_error};
 use crate::forward::route::{Leader, Route};
@@ -22,7 +21,6 @@ use std::time::Duration;
 pub(crate) struct Reader {
     published: Arc<Published>,
     route: Arc<Route>,
-    clock: Arc<Clock>,
     /// Confirmations while this server leads.
     here: Rounds,
     /// Confirmations while another one leads.
@@ -33,8 +31,7 @@ impl Reader {
     /// Shares its confirmations with the requests that other servers send to `leading`.
     pub fn new(leading: &Leading, route: Arc<Route>) -> Reader {
         let (here, there) = (leading.rounds.clone(), Rounds::of_leader(&route));
-        let (published, clock) = (Arc::clone(&leading.published), Arc::clone(&leading.clock));
-        Reader { published, route, clock, here, there }
+        Reader { published: Arc::clone(&leading.published), route, here, there }
     }
 
     /// How old the view may be. A restarted server does not know when it last had contact, so until it has
@@ -46,8 +43,9 @@ impl Reader {
         }
         match self.published.view.load().time() {
             Timestamp(0) => silence,
-            newest => silence
-                .max(Duration::from_millis(self.clock.now(newest).0.saturating_sub(newest.0))),
+            newest => silence.max(Duration::from_millis(
+                self.published.clock.time_of_day().0.saturating_sub(newest.0),
+            )),
         }
     }
 
@@ -148,6 +146,10 @@ impl seams::Reader for Reader {
 
     fn contact(&self) -> (bool, Duration) {
         (self.route.knows_leader(), self.age())
+    }
+
+    fn now(&self) -> Timestamp {
+        self.published.clock.time_of_day()
     }
 
     fn log_position(&self) -> LogPosition {

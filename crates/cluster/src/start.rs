@@ -9,6 +9,8 @@ use crate::authority::{Local, Signer};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
 use crate::clock::Clock;
+use crate::clock::comparison::Comparison;
+use crate::clones::{Claim, Clones};
 use crate::duties::Duties;
 use crate::duties::damping::Damping;
 use crate::duties::roster::Roster;
@@ -21,13 +23,13 @@ use crate::member_counts::MemberCounts;
 use crate::membership::Members;
 use crate::meters::{Meters, Sizes};
 use crate::neighbours::Neighbours;
-use crate::network::{LogTransport, Messenger};
+use crate::network::{Direct, LogTransport, Messenger, OwnIdentity};
 use crate::options::{Expect, Network, Options};
 use crate::peers_file::{self, PeersFileError};
 use catalog::{Acl, format};
 use consensus::{Consensus, Limits, Origin, Timing};
 use model::NodeName;
-use net::peers::{Peers, Secrets};
+use net::peers::{Identity, Peers, Secrets};
 use prometheus_client::registry::Registry;
 use seams::{Backups, BoxFuture, CatalogAccess, Membership, Projection, Waiters};
 use std::io;
@@ -60,6 +62,14 @@ pub enum StartError {
         .0.display()
     )]
     DataOfServer(PathBuf),
+    /// The named server has the same identity, and goes on in place of this one.
+    #[error(
+        "this server is a clone of {0}: one data directory is a copy of the other, and two servers must not cast one \
+         vote. To make this one a new server, move its data directory away and start it without -bootstrap and \
+         -node-id. If it is the original, do that with the other one, and delete the file `clone` in the data directory \
+         here"
+    )]
+    Clone(String),
 }
 
 /// A running server of the catalog. Cloning shares it.
@@ -76,7 +86,7 @@ pub struct Cluster {
     wan: Arc<crate::sites::pool::ServerWan>,
     signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
-    /// Why the configured nodes were not joined.
+    /// Why the configured nodes were not joined, or that this server is a clone.
     failure: watch::Receiver<Option<String>>,
     tasks: Arc<Vec<JoinHandle<()>>>,
 }
@@ -93,6 +103,7 @@ struct Opened {
     kept: Kept,
     addresses: Arc<Addresses>,
     messenger: Option<Arc<dyn Messenger>>,
+    identity: OwnIdentity,
 }
 
 async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
@@ -105,12 +116,23 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
         }
     }
     let kept = Kept::open(data.clone())?;
-    let addresses = Arc::<Addresses>::default();
+    if let Some(original) = kept.original() {
+        return Err(StartError::Clone(original));
+    }
+    let (addresses, identity) = (Arc::<Addresses>::default(), OwnIdentity::default());
+    let stated = Identity {
+        datacenter: network.as_ref().map(|it| it.datacenter.clone()).unwrap_or_default(),
+        node: server.node.id.unwrap_or_default().as_u128(),
+        address: server.address(),
+        ..Identity::default()
+    };
+    identity.store(Arc::new(stated.clone()));
     let messenger = network.as_ref().map(|network| {
-        let inner = Arc::new(Peers::new(secrets(&network.keys, &network.tls)));
+        let peers = Peers::new(secrets(&network.keys, &network.tls, &identity));
+        let inner = Arc::new(Direct(peers, Arc::clone(&identity)));
         Arc::new(Located { inner, addresses: Arc::clone(&addresses) }) as Arc<dyn Messenger>
     });
-    let core = Core::new(*acl, std::mem::take(projections));
+    let core = Core::new(*acl, std::mem::take(projections), Clock::new());
     let expect = network.as_ref().map_or(Expect::Alone, |network| network.expect);
     core.published.is_incomplete.store(kept.begin_incomplete(expect != Expect::Alone)?, Release);
     core.published.is_recovering.store(true, Release);
@@ -120,6 +142,7 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
         format: *format,
         format_of: format::format_of,
         address: server.address(),
+        owner: server.node.id.map(|id| id.as_u128()),
         origin: if expect == Expect::Alone { Origin::Found } else { Origin::Wait },
         transport: messenger.clone().map(|messenger| Arc::new(LogTransport(messenger)) as Arc<_>),
         timing: multiplier.map_or_else(Timing::default, Timing::multiplied),
@@ -127,31 +150,53 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
     };
     let consensus = consensus::start(settings, Box::new(core.machine())).await?;
     core.published.end_replay();
-    Ok(Opened { consensus, core, kept, addresses, messenger })
+    let status = consensus.status();
+    let cluster = status.cluster_id.filter(|_| status.last_log_index > 0);
+    identity.store(Arc::new(Identity { cluster, log: Some(status.node_id), ..stated }));
+    Ok(Opened { consensus, core, kept, addresses, messenger, identity })
+}
+
+impl Opened {
+    /// Makes sure that the original of a server at a new address does not run, before any client is served.
+    async fn look_for_original(
+        &self,
+        options: &Options,
+    ) -> Result<Option<Arc<Clones>>, StartError> {
+        let Some(network) = &options.network else { return Ok(None) };
+        let peers = Peers::quiet(secrets(&network.keys, &network.tls, &self.identity));
+        let messenger = Arc::new(Direct(peers, Arc::clone(&self.identity)));
+        let (name, address) = (options.server.node.name.to_string(), options.server.address());
+        let own = Claim { run: Uuid::new_v4().as_u64_pair().1, name, address, ..Claim::default() };
+        let clones = Clones::new(own, self.consensus.clone(), messenger, self.core.clock());
+        let Some(original) = clones.look().await else { return Ok(Some(clones)) };
+        self.kept.set_original(&original);
+        self.consensus.shutdown().await;
+        Err(StartError::Clone(original))
+    }
 }
 
 async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
-    let Opened { consensus, core, kept, addresses, messenger } = open_log(&mut options).await?;
+    let opened = open_log(&mut options).await?;
+    let clones = opened.look_for_original(&options).await?;
+    let Opened { consensus, core, kept, addresses, messenger, identity } = opened;
     let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
-    let clock = Arc::new(Clock::new());
-    let log = Arc::new(consensus.clone());
+    let comparison =
+        messenger.clone().map(|it| Comparison::new(core.clock(), consensus.clone(), it));
     let (node, largest) = (server.node.name.clone(), limits.max_entry_bytes);
-    let connected = core.connect(log, messenger.clone(), Arc::clone(&clock), largest, node);
+    let connected = core.connect(consensus.clone(), messenger.clone(), largest, node);
     let (autopilot, forgotten_after) = managing(network.as_ref(), &connected.access);
     let backups = Arc::new(ServerBackups::new(&connected.access, consensus.clone()));
-    let signer = Signer::new(
-        authority,
-        data,
-        connected.access.clone(),
-        consensus.clone(),
-        messenger.clone(),
-    );
+    let catalog = (connected.access.clone(), core.clock());
+    let signer = Signer::new(authority, data, catalog, consensus.clone(), messenger.clone());
     let certificates = signer.local(server.node.name.to_string());
     let neighbours = Neighbours {
         signer: Arc::clone(&signer),
         consensus: &consensus,
         server: &server,
         messenger,
+        identity,
+        clock: core.clock(),
+        clones,
         kept,
         addresses,
         autopilot,
@@ -162,22 +207,16 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let (wan, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
+    tasks.extend(comparison.map(|it| tokio::spawn(it.run())));
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
     tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     tasks.push(tokio::spawn(core.meters.clone().count_leaders(consensus.leadership())));
-    let roster = Roster {
-        own: server,
-        acl: acl_setup,
-        members: members.watch(),
-        log: Some(consensus.clone()),
-        autopilot: Some(Arc::clone(&members.autopilot)),
-        forgotten_after,
-        changing: Arc::clone(&members.changing),
-    };
+    let roster = Roster::new(server, acl_setup, &members, forgotten_after);
     let (access, leadership) = (connected.access, consensus.leadership());
     let (timers, damping) = (connected.timers, Damping::new(options.damping));
-    let duties = Duties::start(access.clone(), leadership, timers, roster, clock, damping.clone());
+    let duties =
+        Duties::start(access.clone(), leadership, timers, roster, core.clock(), damping.clone());
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster {
         wan,
@@ -213,9 +252,9 @@ async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
     }
 }
 
-/// The keys that both ends of a connection between servers must know: those of gossip.
-pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls) -> Secrets {
-    let keys = keys.clone();
+/// The keys that both ends of a connection between servers must know: those of gossip. With them, what this end states.
+pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnIdentity) -> Secrets {
+    let (keys, identity) = (keys.clone(), Arc::clone(identity));
     let now = move || {
         let mut all = crate::pool::bytes(keys.keyring());
         match keys.plain() {
@@ -225,7 +264,9 @@ pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls) -> Secrets {
         }
         all
     };
-    Secrets::changing(now).with_tls(tls.clone())
+    Secrets::changing(now)
+        .with_tls(tls.clone())
+        .with_identity(move || Identity::clone(&identity.load()))
 }
 
 /// Limits the proposals in flight to fewer than the outcomes that are remembered (law 6).
@@ -247,10 +288,16 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>) -> Core {
+    pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>, clock: Clock) -> Core {
         let waiters = Waiters::default();
-        let published = Arc::new(Published::new(acl, projections, waiters.clone()));
+        let published = Published::new(acl, projections, waiters.clone());
+        let published = Arc::new(Published { clock: Arc::new(clock), ..published });
         Core { published, waiters, meters: Meters::default(), in_flight: Arc::default() }
+    }
+
+    /// The server's clock.
+    pub fn clock(&self) -> Arc<Clock> {
+        Arc::clone(&self.published.clock)
     }
 
     /// The state machine for the log.
@@ -265,20 +312,18 @@ impl Core {
     /// Connects the catalog with the started log, and with other servers if there is a messenger.
     pub fn connect(
         &self,
-        log: Arc<Consensus>,
+        log: Consensus,
         messenger: Option<Arc<dyn Messenger>>,
-        clock: Arc<Clock>,
         max_entry_bytes: usize,
         node: NodeName,
     ) -> Connected {
         forward::connect(forward::Parts {
             node,
             own: log.status().node_id,
-            log,
+            log: Arc::new(log),
             messenger,
             published: Arc::clone(&self.published),
             in_flight: Arc::clone(&self.in_flight),
-            clock,
             meters: self.meters.clone(),
             max_entry_bytes,
             client: Uuid::new_v4(),

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `rutter_log` | the server's ID in the log, in hexadecimal digits |
 //! | `rutter_cluster` | the cluster's ID; only with entries in the log |
+//! | `rutter_former` | the cluster's ID before a recovery, on the server that was recovered |
 //! | `rutter_format` | the newest format of log entries that it reads |
 //! | `rutter_removed` | an operator has removed the server, which may not join again with its data |
 //!
@@ -39,6 +40,8 @@ pub(crate) struct ServerTags {
     pub log: u64,
     /// The ID of its cluster, once it has entries of it.
     pub cluster: Option<u128>,
+    /// The ID of the cluster that it was recovered from.
+    pub former: Option<u128>,
     /// The newest format of entries that it reads.
     pub format: u32,
     /// Whether an operator has removed it from its cluster.
@@ -65,6 +68,7 @@ impl ServerTags {
             expect: number(tags, "expect"),
             log: u64::try_from(hexadecimal("rutter_log")?).ok()?,
             cluster: hexadecimal("rutter_cluster"),
+            former: hexadecimal("rutter_former"),
             format: number(tags, "rutter_format")?,
             is_removed: tags.contains_key("rutter_removed"),
         })
@@ -78,6 +82,9 @@ impl ServerTags {
         put("rutter_format", self.format.to_string());
         if let Some(id) = self.cluster {
             put("rutter_cluster", format!("{id:032x}"));
+        }
+        if let Some(id) = self.former {
+            put("rutter_former", format!("{id:032x}"));
         }
         if self.is_removed {
             put("rutter_removed", "1".to_owned());
@@ -97,6 +104,11 @@ fn number<N: FromStr>(tags: &Tags, name: &str) -> Option<N> {
 /// The address of a member for other servers, as `ip:port`.
 pub(crate) fn server_address(member: &Member, tags: &ServerTags) -> String {
     SocketAddr::new(member.address.ip(), tags.port).to_string()
+}
+
+/// The members that are servers, with their tags.
+pub(crate) fn servers(members: &[Member]) -> impl Iterator<Item = (&Member, ServerTags)> + Clone {
+    members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)))
 }
 
 #[cfg(test)]
@@ -130,7 +142,7 @@ mod tests {
             format: 2,
             ..ServerTags::default()
         };
-        let in_cluster = ServerTags { cluster: Some(7), ..waiting.clone() };
+        let in_cluster = ServerTags { cluster: Some(7), former: Some(6), ..waiting.clone() };
         let removed = ServerTags { is_removed: true, ..in_cluster.clone() };
         let mut tags = tags(&[("expect", "3")]);
         for server in [&waiting, &in_cluster, &removed, &waiting] {

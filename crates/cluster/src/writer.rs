@@ -208,7 +208,7 @@ impl Writer {
 
 impl seams::Writer for Writer {
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
-        let time = self.leading.clock.now(self.leading.published.view.load().time());
+        let time = self.leading.published.clock.now();
         Box::pin(self.propose_counted(entry_of(proposal, time, || self.request())))
     }
 }

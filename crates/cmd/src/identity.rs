@@ -18,6 +18,7 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
     let file = data.join(FILE);
     let shown = file.display();
     consensus::make_directories(data).with_context(|| format!("cannot make {}", data.display()))?;
+    check_owner(config, data)?;
     if config.node_id_given {
         keep(data, &file, config.node_id, |new| fs::rename(new, &file))
             .with_context(|| format!("cannot write {shown}"))?;
@@ -30,6 +31,26 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {shown}"))?;
     Uuid::parse_str(text.trim())
         .with_context(|| format!("{shown} holds no UUID; remove it to get a new id"))
+}
+
+/// Refuses another id for the log of a server. With it, a copy of a data directory would pass for a new server, and
+/// cast the vote of the original a second time.
+fn check_owner(config: &Config, data: &Path) -> anyhow::Result<()> {
+    let Some(owner) = consensus::owner(data).map(Uuid::from_u128) else { return Ok(()) };
+    let file = data.join(FILE);
+    let stored = || fs::read_to_string(&file).ok()?.trim().parse().ok();
+    let (id, remedy) = match config.node_id_given {
+        true => (Some(config.node_id), "set node_id to that ID".to_owned()),
+        false => (stored(), format!("write that ID into {}", file.display())),
+    };
+    anyhow::ensure!(
+        id == Some(owner),
+        "the log in {} belongs to the node with the ID {owner}, and this node does not have that ID; nothing changed. \
+         If the directory is a copy of another server's, move it away and start without -bootstrap. If it is this \
+         server's own, {remedy}",
+        data.display()
+    );
+    Ok(())
 }
 
 /// Writes the id to a temporary file, syncs it, renames it and syncs the directory: after a crash it exists completely

@@ -37,6 +37,9 @@ const WATCH: Duration = Duration::from_secs(2);
 /// How often a certificate that ends soon is logged.
 const REPORT_PERIOD: Duration = Duration::from_secs(3600);
 
+/// A smaller error of this machine's clock is not corrected, in seconds. Issued certificates are backdated by more.
+const MIN_CORRECTION_S: u64 = 10;
+
 /// The TLS of each kind of port.
 #[derive(Debug, Clone, Default)]
 pub struct Ports {
@@ -150,7 +153,7 @@ impl Protection {
                 .for_each(|(port, it)| port.set(it));
             let ends = ends::of(&settings, &inputs.own);
             if ends != applied.ends {
-                ends::report(&ends, now());
+                ends::report(&ends, now().saturating_add_signed(inputs.clock_correction_s));
             }
             (applied.settings, applied.ends) = (settings, ends);
         }
@@ -198,10 +201,10 @@ impl Protection {
         registry.register_collector(Box::new(ends::Meters(Arc::clone(self))));
     }
 
-    /// For ever: uses files that were replaced, and logs certificates that end soon.
+    /// For ever: uses files that were replaced, follows the cluster's time, and logs certificates that end soon.
     ///
     /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
-    pub async fn follow_files(self: Arc<Self>) {
+    pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn seams::Reader>) {
         let (mut reported, mut failed) = (Instant::now(), Failures::default());
         loop {
             tokio::time::sleep(WATCH).await;
@@ -209,7 +212,13 @@ impl Protection {
                 continue;
             }
             let this = Arc::clone(&self);
-            let changed = tokio::task::spawn_blocking(move || this.change(|_| {})).await;
+            let ahead_s = (reader.now().0 / 1000).cast_signed() - now().cast_signed();
+            let correct = move |inputs: &mut Inputs| {
+                if inputs.clock_correction_s.abs_diff(ahead_s) >= MIN_CORRECTION_S {
+                    inputs.clock_correction_s = ahead_s;
+                }
+            };
+            let changed = tokio::task::spawn_blocking(move || this.change(correct)).await;
             let changed = changed.unwrap_or(Ok(false));
             if changed == Ok(true) {
                 info!("certificates reloaded");
@@ -219,7 +228,7 @@ impl Protection {
             }
             if reported.elapsed() >= REPORT_PERIOD {
                 reported = Instant::now();
-                ends::report(&self.applied().ends, now());
+                ends::report(&self.applied().ends, reader.now().0 / 1000);
             }
         }
     }

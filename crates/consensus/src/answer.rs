@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
+use tracing::info;
 
 use crate::engine::{Host, Running};
 use crate::snapshot::Snapshots;
@@ -47,6 +48,7 @@ async fn handle<H: Host>(
             if !receive::<H>(server.snapshots.clone(), piece).await.map_err(text)? {
                 return Ok(Response::Snapshot(None));
             }
+            info!(index = meta.last_log_id.map(|id| id.index), "received a snapshot");
             let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: () }).await;
             Response::Snapshot(Some(installed.map_err(text)?.vote))
         }

@@ -3,7 +3,7 @@
 //! | name | contents |
 //! |---|---|
 //! | `lock` | locked by the process that uses the directory |
-//! | `identity` | text: the versions, the cluster's ID, this server's ID in the engine |
+//! | `identity` | text: the versions, the cluster's ID, this server's ID in the engine, its node's ID |
 //! | `log/` | the files of raft-log |
 //! | `synced` | up to where the log is known to be synced (`log/mark`) |
 //! | `snapshots/` | the two latest snapshots |
@@ -11,7 +11,8 @@
 //!
 //! The ID in the engine is random and belongs to the directory. A server whose directory was
 //! deleted gets a new one, because Raft does not allow a server to return with the same ID and less
-//! data. Its name is not defined here.
+//! data. It also belongs to one node, the owner: a copy of the directory must not become a second
+//! server by getting another node ID.
 //!
 //! The identity changes while the server runs: it gets another cluster's ID when that cluster adds
 //! the server, and a higher format before the first entry or snapshot in that format is written. So
@@ -49,6 +50,10 @@ pub(crate) struct Identity {
     pub node: u64,
     /// Whether no cluster has added the server yet. `cluster` is then the ID of no cluster.
     pub is_waiting: bool,
+    /// The ID of the node that the directory belongs to. Older programs ignore this line and the next.
+    pub owner: Option<u128>,
+    /// The cluster's ID before a recovery.
+    pub former: Option<u128>,
 }
 
 /// A random number of 128 bits.
@@ -64,7 +69,12 @@ impl Identity {
     pub(crate) fn random(is_waiting: bool) -> Result<Identity, StartError> {
         let ids = random_id().and_then(|cluster| Ok((cluster, random_id()? as u64)));
         let (cluster, node) = ids.map_err(|error| StartError::Engine(error.to_string()))?;
-        Ok(Identity { format: FIRST_FORMAT, cluster, node, is_waiting })
+        Ok(Identity::new(cluster, node, is_waiting))
+    }
+
+    /// The identity of a new directory.
+    pub(crate) const fn new(cluster: u128, node: u64, is_waiting: bool) -> Identity {
+        Identity { format: FIRST_FORMAT, cluster, node, is_waiting, owner: None, former: None }
     }
 
     fn to_text(self) -> String {
@@ -75,6 +85,9 @@ impl Identity {
         if self.is_waiting {
             body.push_str(WAITING);
             body.push('\n');
+        }
+        for (name, id) in [("owner", self.owner), ("former", self.former)] {
+            body.extend(id.map(|id| format!("{name} {id:032x}\n")));
         }
         let sum = crc32fast::hash(body.as_bytes());
         format!("{body}sum {sum:08x}\n")
@@ -93,8 +106,13 @@ impl Identity {
         let format = value("format ")?.parse().ok()?;
         let cluster = u128::from_str_radix(value("cluster ")?, 16).ok()?;
         let node = u64::from_str_radix(value("node ")?, 16).ok()?;
+        let optional = |name: &str| {
+            let id = lines.clone().find_map(|line| line.strip_prefix(name))?;
+            u128::from_str_radix(id, 16).ok()
+        };
+        let (owner, former) = (optional("owner "), optional("former "));
         let is_waiting = lines.next() == Some(WAITING);
-        Some((layout, Identity { format, cluster, node, is_waiting }))
+        Some((layout, Identity { format, cluster, node, is_waiting, owner, former }))
     }
 }
 
@@ -166,6 +184,23 @@ impl IdentityFile {
         self.set_cluster(random_id()?)
     }
 
+    /// The same for a cluster that continues the present one.
+    pub(crate) fn succeed_cluster(&self) -> io::Result<()> {
+        let mut held = self.lock();
+        let (cluster, former) = (random_id()?, Some(held.cluster));
+        let first = Identity { cluster, former, is_waiting: false, ..*held };
+        self.replace(&mut held, first)
+    }
+
+    /// Gives a directory without an owner this one. After a failure, as on a full disk, the next start does it.
+    pub(crate) fn set_owner(&self, owner: Option<u128>) {
+        let mut held = self.lock();
+        let owned = Identity { owner: held.owner.or(owner), ..*held };
+        if let Err(error) = self.replace(&mut held, owned) {
+            warn!(%error, "the node's ID was not recorded in the file `identity`");
+        }
+    }
+
     /// Makes the server a member of no cluster, for a start with an empty log. The cluster's ID is stored before the
     /// first entry, so a power failure can leave the ID of a cluster that no server has.
     pub(crate) fn wait_again(&self) {
@@ -216,6 +251,11 @@ pub fn claim(directory: &Path) -> Result<Lock, StartError> {
         Err(TryLockError::WouldBlock) => Err(StartError::InUse { directory: directory.to_owned() }),
         Err(TryLockError::Error(source)) => Err(fail(source)),
     }
+}
+
+/// The ID of the node that a server's data directory belongs to; `None` if it has no owner, or no valid identity.
+pub fn owner(directory: &Path) -> Option<u128> {
+    Identity::parse(&fs::read_to_string(directory.join(FILE)).ok()?)?.1.owner
 }
 
 /// Reads the identity of a directory, or writes `fresh` if the directory is new. `newest` is the
@@ -307,8 +347,8 @@ mod tests {
     use super::*;
     use crate::disk::RealDisk;
 
-    const FRESH: Identity = Identity { format: 1, cluster: 0xabc, node: 42, is_waiting: false };
-    const OTHER: Identity = Identity { format: 1, cluster: 7, node: 7, is_waiting: true };
+    const FRESH: Identity = Identity::new(0xabc, 42, false);
+    const OTHER: Identity = Identity::new(7, 7, true);
 
     #[test]
     fn the_format_increases_with_the_first_data_that_needs_it() {
@@ -339,6 +379,19 @@ mod tests {
         let member = Identity { cluster: 0xabc, is_waiting: false, ..OTHER };
         assert_eq!(waiting.get(), member);
         assert_eq!(identify(disk, FRESH, 1).unwrap().get(), member);
+    }
+
+    #[test]
+    fn a_directory_keeps_its_first_owner_through_a_recovery() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(directory.path().to_owned()));
+        let identity = identify(disk.clone(), FRESH, 1).unwrap();
+        assert_eq!(owner(directory.path()), None);
+        identity.set_owner(Some(5));
+        identity.set_owner(Some(6));
+        identity.succeed_cluster().unwrap();
+        assert_eq!(owner(directory.path()), Some(5));
+        assert_eq!(identify(disk, OTHER, 1).unwrap().get().former, Some(FRESH.cluster));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +30,7 @@ use crate::log::{Formats, LogStore, Mark, Wal};
 use crate::machine::Machine;
 use crate::network::{Peers, Transport};
 use crate::options::{Limits, Origin, Timing};
+use crate::planted::{self, Bug};
 use crate::queue::{Priority, Queue};
 use crate::shared::Shared;
 use crate::snapshot::{Recovered, Snapshots};
@@ -91,6 +92,8 @@ pub(crate) struct Running<H: Host> {
     /// This server's ID.
     pub node: u64,
     pub address: String,
+    /// Its address in the log at the start, if that was another one.
+    pub former_address: OnceLock<String>,
     pub origin: Origin,
     pub limits: Limits,
     pub timing: Timing,
@@ -133,11 +136,11 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
         shared: shared.clone(),
         snapshots: snapshots.clone(),
         identity: identity.clone(),
+        timing,
         host: PhantomData,
     };
     let raft = Raft::new(node, config, peers, log.clone(), machine).await;
     let raft = raft.map_err(|error| refused(error.to_string()))?;
-
     let (stop, stopped) = watch::channel(false);
     let background = BackgroundTask::<H> {
         raft: raft.clone(),
@@ -149,7 +152,6 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
         stop: stopped,
     };
     let background = start_background(background);
-    let (sender, leadership) = watch::channel(Leadership::default());
     let contact = Arc::new(Contact::new());
     let observer = Observer::<H> {
         raft: raft.clone(),
@@ -158,7 +160,7 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
         shared: shared.clone(),
         timing,
     };
-    let _ends_with_the_engine = H::Runtime::spawn(observer.run(sender));
+    let leadership = observer.start();
 
     let batcher = start_submitting::<H>(&raft, &limits, &shared);
     let running = Running::<H> {
@@ -180,6 +182,7 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
         identity,
         node,
         address,
+        former_address: OnceLock::new(),
         origin: parts.origin,
         limits,
         timing,
@@ -244,6 +247,9 @@ fn config<H: Host>(limits: &Limits, timing: &Timing) -> Result<Arc<Config>, open
         election_timeout_min: milliseconds(timing.shortest_election),
         election_timeout_max: milliseconds(timing.longest_election),
         enable_pre_vote: Some(true),
+        // The heartbeats of a leader without a majority would keep the followers that it reaches from voting.
+        quorum_loss_probe_interval: (!planted::is(Bug::HeartbeatsWithoutQuorum))
+            .then(|| milliseconds(timing.pause_without_quorum())),
         allow_log_reversion: Some(H::RESTORES_DISKS),
         // A restarted leader must be elected again, as Raft requires, because the commit index is
         // not synced.
@@ -319,6 +325,10 @@ impl<H: Host> Engine for Running<H> {
 
     fn last_contact(&self) -> Duration {
         last_contact::<H>(&self.raft, &self.contact)
+    }
+
+    fn heartbeat(&self) -> Duration {
+        self.timing.heartbeat
     }
 
     fn sleep(&self, time: Duration) -> BoxFuture<'static, ()> {

@@ -41,6 +41,9 @@ impl<H: Host> Running<H> {
             self.create(first).await.map_err(|error| error.to_string())?;
         }
         let members = self.members_in_log().await.map_err(fatal)?;
+        if let Some(former) = members.get_node(&self.node).filter(|former| **former != own) {
+            self.former_address.get_or_init(|| former.addr.clone());
+        }
         if members.voter_ids().ne([self.node]) {
             return Ok(());
         }

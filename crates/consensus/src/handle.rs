@@ -33,6 +33,7 @@ pub(crate) trait Engine: Send + Sync {
     fn applied(&self, index: u64) -> BoxFuture<'_, Result<(), ReadError>>;
     fn caught_up(&self) -> BoxFuture<'static, ()>;
     fn last_contact(&self) -> Duration;
+    fn heartbeat(&self) -> Duration;
     fn sleep(&self, time: Duration) -> BoxFuture<'static, ()>;
     fn spawn(&self, task: BoxFuture<'static, ()>);
     fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>>;
@@ -101,6 +102,10 @@ pub struct Status {
     /// The cluster's random ID, which is the same on all servers; `None` while the server waits for a
     /// cluster.
     pub cluster_id: Option<u128>,
+    /// The ID that its cluster had before [`recover`](crate::recover).
+    pub former_cluster: Option<u128>,
+    /// The address that the log had for this server at its start, if that is another one.
+    pub former_address: Option<String>,
     /// The highest version of the state machine's formats that this server has stored.
     pub format: u32,
     /// Whether this server is the leader.
@@ -197,6 +202,11 @@ impl Consensus {
     /// otherwise with the leader.
     pub fn last_contact(&self) -> Duration {
         self.engine.last_contact()
+    }
+
+    /// The interval of heartbeats, which is also the longest round trip with which the servers work.
+    pub fn heartbeat(&self) -> Duration {
+        self.engine.heartbeat()
     }
 
     /// Waits on the clock of this server, which is simulated in tests.

@@ -1,8 +1,8 @@
 //! Publishes the current leader, and whether it still has contact with the other servers.
 //!
-//! openraft keeps a leader in office that has lost the majority, and followers keep the leader that
-//! they last had, until another one is elected. This task therefore reports that there is no leader
-//! after a silence in which the others may have elected a new one.
+//! In openraft, a leader that has lost the majority rejects writes and pauses its heartbeats, but keeps
+//! its title until another one is elected, and followers keep the leader that they last had. This task
+//! therefore reports that there is no leader after a silence in which the others may have elected one.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -92,8 +92,15 @@ pub(crate) async fn caught_up<H: Host>(
 }
 
 impl<H: Host> Observer<H> {
+    /// Starts the task, which ends with the engine.
+    pub(crate) fn start(self) -> watch::Receiver<Leadership> {
+        let (sender, leadership) = watch::channel(Leadership::default());
+        let _detached = H::Runtime::spawn(self.run(sender));
+        leadership
+    }
+
     /// Runs until the engine stops, and then reports whether that was intended.
-    pub(crate) async fn run(self, sender: watch::Sender<Leadership>) {
+    async fn run(self, sender: watch::Sender<Leadership>) {
         let mut metrics = self.raft.server_metrics();
         let mut own_term = None;
         loop {

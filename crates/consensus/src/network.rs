@@ -20,19 +20,23 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{AsyncRuntime, BasicNode, OptionalSend};
+use openraft::{AsyncRuntime, BasicNode, Instant, OptionalSend};
 
 use crate::codec::invalid;
 use crate::data_directory::IdentityFile;
 use crate::engine::Host;
 use crate::handle::Server;
+use crate::options::Timing;
 use crate::shared::Shared;
 use crate::snapshot::Snapshots;
 use crate::types::{Snapshot, Types, Vote};
 use crate::wire::{PIECE_BYTES, Piece, Receiver, Request, Response};
 
-/// The time for the response to a small request, and the slowest transfer that is waited for.
+/// The time for the response to a small request. It grows for a server that needs more.
 const ANSWER_WAIT: Duration = Duration::from_millis(500);
+const MAX_ANSWER_WAIT: Duration = Duration::from_secs(2);
+
+/// The slowest transfer that is waited for.
 const SLOWEST_BYTES_PER_MS: usize = 1 << 10;
 
 /// Carries messages to other servers.
@@ -51,33 +55,41 @@ pub(crate) struct Peers<H> {
     pub shared: Arc<Shared>,
     pub snapshots: Arc<Snapshots>,
     pub identity: Arc<IdentityFile>,
+    pub timing: Timing,
     pub host: PhantomData<fn() -> H>,
 }
 
 /// A client for one server.
 pub(crate) struct Peer<H> {
     server: Server,
+    /// The time for its response to a small request.
+    wait: Duration,
     transport: Option<Arc<dyn Transport>>,
     shared: Arc<Shared>,
     snapshots: Arc<Snapshots>,
     identity: Arc<IdentityFile>,
+    timing: Timing,
     host: PhantomData<fn() -> H>,
 }
 
 type Config<H> = Types<<H as Host>::Runtime>;
 type Rpc<H> = RPCError<Config<H>>;
 
-/// The time for sending, handling and answering a request.
-fn limit(bytes: usize) -> Duration {
-    ANSWER_WAIT + Duration::from_millis((bytes / SLOWEST_BYTES_PER_MS) as u64)
+/// The longest time for sending so many bytes.
+fn transfer_time(bytes: usize) -> Duration {
+    Duration::from_millis((bytes / SLOWEST_BYTES_PER_MS) as u64)
 }
 
 impl<H: Host> Peer<H> {
-    async fn call(&self, request: Request<H::Runtime>) -> Result<Response<H::Runtime>, Rpc<H>> {
+    async fn call(&mut self, request: Request<H::Runtime>) -> Result<Response<H::Runtime>, Rpc<H>> {
         let request =
             request.encode(Receiver { cluster: self.identity.get().cluster, node: self.server.id });
-        let limit = limit(request.len());
-        self.call_within(request, limit).await
+        let limit = self.wait + transfer_time(request.len());
+        let sent = <H::Runtime as AsyncRuntime>::Instant::now();
+        let response = self.call_within(request, limit).await;
+        let needed = (sent.elapsed() * 2).clamp(ANSWER_WAIT, MAX_ANSWER_WAIT);
+        self.wait = needed.max(self.timing.shortest_election);
+        response
     }
 
     async fn call_within(
@@ -136,7 +148,7 @@ impl<H: Host> Peer<H> {
             // After the last piece, the receiver installs the whole snapshot. If the response is lost,
             // it is sent again.
             let installed = if is_last { offset as usize } else { 0 };
-            let limit = limit(request.len() + installed);
+            let limit = self.wait.max(MAX_ANSWER_WAIT) + transfer_time(request.len() + installed);
             match self.call_within(request, limit).await {
                 Ok(Response::Snapshot(Some(vote))) => return Ok(vote),
                 Ok(Response::Snapshot(None)) if !is_last => offset += length as u64,
@@ -161,6 +173,8 @@ impl<H: Host> RaftNetworkFactory<Config<H>> for Peers<H> {
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer<H> {
         Peer {
             server: Server { id: target, address: node.addr.clone() },
+            wait: self.timing.shortest_election.max(ANSWER_WAIT),
+            timing: self.timing,
             transport: self.transport.clone(),
             shared: self.shared.clone(),
             snapshots: self.snapshots.clone(),

@@ -31,6 +31,8 @@ pub struct Options {
     pub format_of: fn(&[u8]) -> u32,
     /// The address for other servers and clients as `address:port`. May change with each start.
     pub address: String,
+    /// The ID of the node that runs this server. A data directory belongs to the first one that starts with it.
+    pub owner: Option<u128>,
     /// What a server with an empty data directory does.
     pub origin: Origin,
     /// The connections to other servers; `None` if this is the only one.
@@ -82,11 +84,20 @@ impl Timing {
         self.longest_election + self.shortest_election
     }
 
+    /// How long a leader without a majority sends no heartbeats, before it tries them for as long again. The others
+    /// have time for several elections.
+    pub(crate) fn pause_without_quorum(&self) -> Duration {
+        self.longest_election * 6
+    }
+
     /// The default times multiplied, for slow machines and networks.
+    ///
+    /// A heartbeat counts only if it is answered before the next one, so their interval grows slightly faster: the
+    /// factor 10 allows round trips of a second.
     pub fn multiplied(factor: u32) -> Timing {
         let Timing { heartbeat, shortest_election, longest_election } = Timing::default();
         Timing {
-            heartbeat: heartbeat * factor,
+            heartbeat: heartbeat * factor + heartbeat * factor.saturating_sub(1) / 5,
             shortest_election: shortest_election * factor,
             longest_election: longest_election * factor,
         }

@@ -31,11 +31,19 @@ pub enum Bug {
     UnequalObject,
     /// The state that a server receives from the leader does not become its view.
     UnpublishedSnapshot,
+    /// A leader without a majority goes on sending heartbeats.
+    HeartbeatsWithoutQuorum,
+    /// A node uses whichever server responds at an address.
+    AddressAsIdentity,
+    /// A server does not look for a clone of itself.
+    UnnoticedClone,
+    /// A server trusts its own wall clock.
+    TrustedClock,
 }
 
 impl Bug {
     /// All faults.
-    pub const ALL: [Bug; 12] = [
+    pub const ALL: [Bug; 16] = [
         Bug::EarlyAcknowledgement,
         Bug::LeaseReads,
         Bug::EveryoneFounds,
@@ -48,6 +56,10 @@ impl Bug {
         Bug::UnappliedRead,
         Bug::UnequalObject,
         Bug::UnpublishedSnapshot,
+        Bug::HeartbeatsWithoutQuorum,
+        Bug::AddressAsIdentity,
+        Bug::UnnoticedClone,
+        Bug::TrustedClock,
     ];
 
     /// The fault with this name.

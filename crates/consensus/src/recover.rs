@@ -46,7 +46,7 @@ pub fn recover(data: &Path, format: u32) -> Result<(), StartError> {
             "it was stopped while it received a snapshot; start and stop it, then repeat this";
         return Err(StartError::Engine(problem.into()));
     }
-    identity.create_cluster().map_err(fail("write the identity in"))?;
+    identity.succeed_cluster().map_err(fail("write the identity in"))?;
     let Identity { cluster, node, .. } = identity.get();
     snapshot::relabel(disk.as_ref(), cluster).map_err(fail("write the snapshots in"))?;
     let term = state.vote.map_or(0, |vote| vote.leader_id.term).max(term_of(&last)) + 1;

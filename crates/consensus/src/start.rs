@@ -86,7 +86,7 @@ fn open_files(
     mut fsm: Box<dyn Fsm>,
 ) -> Result<Parts, StartError> {
     let Options { format, format_of, address, origin, transport, timing, limits, .. } = options;
-    let fresh = Identity::random(origin == Origin::Wait)?;
+    let fresh = Identity { owner: options.owner, ..Identity::random(origin == Origin::Wait)? };
     let lock = claim(directory)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(directory.to_owned()));
     let identity = identify(disk.clone(), fresh, format)?;
@@ -116,6 +116,7 @@ fn open_files(
     let state = crate::log::Wal::state(&wal);
     let (purged, last) = (state.purged.as_ref(), state.last.as_ref());
     let recovered = snapshots.recover(fsm.as_mut(), purged, last, identity.get().node)?;
+    identity.set_owner(options.owner);
     Ok(Parts {
         identity,
         format_of,
@@ -225,6 +226,7 @@ mod tests {
         let limits = Limits::default();
         let options = Options {
             data: None,
+            owner: None,
             format: 1,
             format_of: |_| 1,
             address: "a:1".into(),

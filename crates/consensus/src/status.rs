@@ -43,6 +43,8 @@ impl<H: Host> Running<H> {
         Status {
             node_id: self.node,
             cluster_id: is_member.then_some(identity.cluster),
+            former_cluster: identity.former,
+            former_address: self.former_address.get().filter(|it| !it.is_empty()).cloned(),
             format: identity.format,
             is_leader: server.is_leader,
             term: server.term,

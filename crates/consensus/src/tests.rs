@@ -75,6 +75,7 @@ fn fleet(seed: u64) -> Fleet<Running> {
         let Machine { address, disk, port, origin, .. } = machine;
         let options = Options {
             data: None,
+            owner: None,
             format: 9,
             format_of: |_| 1,
             address,
@@ -331,7 +332,7 @@ fn a_server_with_a_log_does_not_follow_another_cluster() {
 
 #[test]
 fn servers_without_a_data_directory_exchange_snapshots() {
-    let identity = Identity { format: 1, cluster: 7, node: 1, is_waiting: false };
+    let identity = Identity::new(7, 1, false);
     let store = || Snapshots::in_memory(IdentityFile::in_memory(identity, 1));
     let (sender, receiver) = (store(), store());
     let last_membership = StoredMembership::default();
@@ -378,6 +379,7 @@ impl Direct {
     async fn start(&self, data: &Path, address: &str, origin: Origin) -> Consensus {
         let options = Options {
             data: Some(data.join(address)),
+            owner: None,
             format: 9,
             format_of: |_| 1,
             address: address.into(),

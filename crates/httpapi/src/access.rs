@@ -20,7 +20,7 @@ use catalog::{Authorizer, Token, View};
 use http::HeaderName;
 use seams::{AgentTokens, Consistency};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// A second token, whose holder may learn which rule withholds something from the first.
 const INSPECTOR: HeaderName = HeaderName::from_static("x-rutter-explain-token");
@@ -101,13 +101,13 @@ impl Caller {
     }
 }
 
-/// The time on this machine's clock.
-pub fn now() -> model::Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    model::Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
-}
-
 impl Call {
+    /// The time of day, which a wrong clock of this machine does not change.
+    pub fn now(&self) -> jiff::Timestamp {
+        jiff::Timestamp::from_millisecond(self.here().reader.now().0.cast_signed())
+            .unwrap_or_default()
+    }
+
     /// Gives a request without a token the agent's, and checks the token if that needs no server. `None` if
     /// [`Call::confirm_token`] must follow.
     pub fn check_token(&mut self) -> Option<Result<(), Problem>> {
@@ -127,7 +127,7 @@ impl Call {
         if self.token.is_anonymous() {
             self.token = settings.tokens.get(self.dialect().token_use());
         }
-        self.token.present_at(now());
+        self.token.present_at(shared.context.datacenters.here().reader.now());
         let is_recovery = settings.tokens.is_recovery(&self.token);
         if is_recovery {
             self.token.recover(shared.context.identity.node_name.as_str());
@@ -198,12 +198,12 @@ impl Call {
     }
 
     fn remember_token(&mut self, accessor: Option<uuid::Uuid>) {
+        let caller = self.caller.take();
         let inspector = || {
             let mut token = Token::new(self.request.head.headers.get(INSPECTOR)?.to_str().ok()?);
-            token.present_at(now());
+            token.present_at(self.here().reader.now());
             Some(token)
         };
-        let caller = self.caller.take();
         let caller = caller
             .unwrap_or_else(|| Arc::new(Caller { inspector: inspector(), ..Caller::default() }));
         *caller.token.lock().unwrap_or_else(PoisonError::into_inner) =

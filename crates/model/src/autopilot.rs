@@ -6,7 +6,7 @@ use crate::{Nanos, Text};
 use std::time::Duration;
 
 /// How old a contact may be before it is overdue. An idle leader sends a message only once in a heartbeat, which takes
-/// up to a second.
+/// up to 1.2 s.
 const USUAL_SILENCE: Duration = Duration::from_secs(2);
 
 /// The configuration of autopilot.

@@ -3,14 +3,16 @@
 //! [`Peers`] connects to other servers and sends requests, [`serve`] answers them. Many requests share a
 //! connection. Long messages are sent in pieces, between which short ones pass, so that a heartbeat never waits
 //! behind a large log entry (`frames`). If keys are set, both ends first prove that they know one (`greeting`),
-//! within TLS if they have that.
+//! within TLS if they have that. Then both state who they are (`identity`).
 //!
 //! Absent: the meaning of requests. A message may be lost, and a caller that repeats a request
 //! may have it handled twice.
 
 mod client;
+mod dial;
 mod frames;
 mod greeting;
+mod identity;
 mod link;
 mod server;
 #[cfg(test)]
@@ -22,8 +24,9 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
-pub use client::Peers;
+pub use client::{Obstacle, Peers};
 pub use frames::LARGEST_MESSAGE_BYTES;
+pub use identity::{Identity, Target};
 pub use server::{Server, serve};
 
 /// A boxed future that can move between threads.
@@ -47,7 +50,12 @@ pub trait Answer: Send + Sync {
     /// The future is dropped if the caller no longer waits.
     fn answer(&self, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>>;
 
-    /// The same for a node whose certificate is not that of a server.
+    /// Whether this node may be connected; the error says why not. Called again while it is.
+    fn admit(&self, _client: &Identity) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// The same as [`answer`](Self::answer) for a node whose certificate is not that of a server.
     fn answer_other(
         &self,
         _role: Role,
@@ -58,14 +66,23 @@ pub trait Answer: Send + Sync {
     }
 }
 
-/// The keys of which both ends of a connection must know one, and their TLS. Without keys, nothing is proven; an empty
-/// key among others stands for none.
+/// The keys of which both ends of a connection must know one, their TLS, and this end's identity. Without keys, nothing is
+/// proven; an empty key among others stands for none.
 #[derive(Clone)]
 pub struct Secrets {
     keys: Arc<dyn Fn() -> Vec<Secret> + Send + Sync>,
     tls: Tls,
-    /// The name of the servers that are dialled, if they are in another datacenter.
-    distant: Option<String>,
+    identity: Arc<dyn Fn() -> Identity + Send + Sync>,
+    /// The servers that are dialled, if they are in another datacenter.
+    distant: Option<Distant>,
+}
+
+/// Another datacenter.
+#[derive(Clone)]
+struct Distant {
+    datacenter: String,
+    /// The name in the certificates of its servers.
+    server_name: String,
 }
 
 /// One key.
@@ -81,7 +98,13 @@ impl Secrets {
     /// Keys that may change. Own connections are made again with a new first key, and those of others end soon after
     /// their key is gone.
     pub fn changing(now: impl Fn() -> Vec<Vec<u8>> + Send + Sync + 'static) -> Secrets {
-        Secrets { keys: Arc::new(now), tls: Tls::default(), distant: None }
+        let identity = Arc::new(Identity::default);
+        Secrets { keys: Arc::new(now), tls: Tls::default(), identity, distant: None }
+    }
+
+    /// The same with what this node states about itself at the beginning of each connection.
+    pub fn with_identity(self, now: impl Fn() -> Identity + Send + Sync + 'static) -> Secrets {
+        Secrets { identity: Arc::new(now), ..self }
     }
 
     /// The same with TLS, whose changes have the same effect.
@@ -90,8 +113,8 @@ impl Secrets {
     }
 
     /// The same for connections to the servers of another datacenter, which have this name, and more time.
-    pub fn to_distant(self, server_name: String) -> Secrets {
-        Secrets { distant: Some(server_name), ..self }
+    pub fn to_distant(self, datacenter: String, server_name: String) -> Secrets {
+        Secrets { distant: Some(Distant { datacenter, server_name }), ..self }
     }
 
     /// The key for own connections.

@@ -9,6 +9,7 @@
 mod backups;
 mod balanced;
 mod certificates;
+mod conditions;
 mod consumers;
 mod datacenters;
 mod failover;
@@ -38,6 +39,7 @@ mod writer;
 pub use backups::{Backup, BackupError, Backups, RestoreRequest, Restores};
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
+pub use conditions::{Condition, ConditionKind};
 pub use consumers::{Consumers, Position};
 pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
 pub use failover::fail_over;

@@ -1,6 +1,6 @@
 //! The members of the datacenter, and its servers.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, Condition};
 use model::{Autopilot, Index};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -133,6 +133,9 @@ pub trait Membership: Send + Sync {
 
     /// The servers of the log with their state; an error if there is no leader.
     fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>>;
+
+    /// The faults that this node and the servers see now, also without a leader.
+    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>>;
 
     /// The configuration of autopilot, and the index of its last change. With `is_stale`, a server does not request the
     /// leader's confirmation.

@@ -127,6 +127,12 @@ pub trait Reader: Send + Sync {
         (now.leader.is_some(), now.last_contact)
     }
 
+    /// The time of day, also on a machine whose clock differs from those of most servers.
+    fn now(&self) -> model::Timestamp {
+        let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        model::Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    }
+
     /// Whether the rows of another datacenter are kept up to date now.
     fn following(&self) -> Following {
         Following::Active

@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// After this time without a change, an agent gets the present position.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(2);
 
-/// How long a request waits for the leader's confirmation or for an index. The agent's other requests wait meanwhile.
+/// How long a request waits for the leader's confirmation or for an index, or three round trips. The agent's other
+/// requests wait meanwhile.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 
 /// A feed is forgotten when it was not used for this long, or for up to twice as long.
@@ -132,11 +133,11 @@ impl Feeds {
 
     /// Waits until this server has what the agent has seen. Returns whether the leader has confirmed its view.
     async fn catch_up(&self, request: &Follow, from: Position) -> Result<bool, Failure> {
-        let reader = &*self.reader;
+        let (reader, limit) = (&*self.reader, CATCH_UP_LIMIT.max(self.consensus.heartbeat() * 3));
         let seen = from.index.max(Index(request.at_least));
         let is_behind = || reader.view().index() < seen;
         if is_behind() {
-            let _still_behind = timeout(CATCH_UP_LIMIT, reader.reached(seen)).await;
+            let _still_behind = timeout(limit, reader.reached(seen)).await;
         }
         let consistency = match request.needs_quorum {
             true => Consistency::Consistent,
@@ -145,7 +146,7 @@ impl Feeds {
         // If even the leader's index is lower, the agent has seen another history, and gets all rows again.
         let is_confirmed = (request.confirms || is_behind())
             && reader.contact().0
-            && matches!(timeout(CATCH_UP_LIMIT, reader.current(consistency)).await, Ok(Ok(_)));
+            && matches!(timeout(limit, reader.current(consistency)).await, Ok(Ok(_)));
         match is_confirmed || reader.view().index() >= from.index {
             true => Ok(is_confirmed),
             false => Err(unavailable("the server is behind this agent and has no leader")),

@@ -23,7 +23,6 @@ use prost::Message;
 use seams::{Backups, BoxFuture, CatalogAccess, Membership, ServerRef, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::SystemTime;
 use uuid::Uuid;
 use wire::{Failure, Operation, Request, Response};
 
@@ -55,8 +54,10 @@ impl Agents {
     /// The changes, with what the follower needs to know about datacenters.
     async fn follow(&self, follow: wire::Follow) -> Result<Response, Failure> {
         let changes = self.feeds.follow(follow).await?;
-        let clock_ms = Some(crate::sites::wire::millis(SystemTime::now()));
-        Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, ..changes })
+        let clock = &self.members.clock;
+        let (clock_ms, log_clock_ms) =
+            (Some(clock.time_of_day().0), clock.is_known().then(|| clock.now().0));
+        Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, log_clock_ms, ..changes })
     }
 
     async fn execute(&self, request: Bytes) -> Result<Response, Failure> {
@@ -103,6 +104,10 @@ impl Agents {
                 let servers = self.members.servers_at_leader().await?;
                 let servers = servers.into_iter().map(Into::into).collect();
                 Ok(Response { servers, ..Response::default() })
+            }
+            Operation::ListConditions(()) => {
+                let bytes = crate::conditions::encode(self.members.conditions().await);
+                Ok(Response { bytes, ..Response::default() })
             }
             Operation::Authority(request) => {
                 let signed =

@@ -32,7 +32,7 @@ pub(crate) fn encode(operation: Operation) -> Bytes {
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 20, 30, 31, 32, 40, 50")]
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 20, 30, 31, 32, 40, 50")]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
     #[prost(bool, tag = "100")]
@@ -57,6 +57,9 @@ pub(crate) enum Operation {
     RemoveServer(Selected),
     #[prost(message, tag = "7")]
     TransferLeadership(Selected),
+    /// The faults that the servers see.
+    #[prost(message, tag = "8")]
+    ListConditions(()),
     /// Reads the configuration of autopilot; whether it may be stale.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
@@ -207,11 +210,13 @@ pub(crate) struct Response {
     /// The servers of the log.
     #[prost(message, repeated, tag = "9")]
     pub servers: Vec<Server>,
-    /// With changes: the version of the pool of datacenters, and the server's clock since 1970.
+    /// With changes: the version of the pool of datacenters, and the server's time of day and of the log since 1970.
     #[prost(fixed64, tag = "10")]
     pub pool: u64,
     #[prost(uint64, optional, tag = "11")]
     pub clock_ms: Option<u64>,
+    #[prost(uint64, optional, tag = "12")]
+    pub log_clock_ms: Option<u64>,
 }
 
 /// A server of the log. With changes, only its address and its vote are sent.

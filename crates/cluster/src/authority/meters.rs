@@ -7,7 +7,6 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 impl Local {
     /// Adds the metrics to a registry. A client agent has no signer.
@@ -31,7 +30,7 @@ impl fmt::Debug for Ends {
 
 impl Collector for Ends {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (view, now) = (self.0.reader.view(), SystemTime::now());
+        let (view, now) = (self.0.reader.view(), self.0.now());
         let root = view.authority().ok().flatten().and_then(|row| row.active());
         let leaves = self.0.leaves();
         let ends = leaves.values().filter_map(|it| it.issued.as_ref()).map(|it| it.not_after);

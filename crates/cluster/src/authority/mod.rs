@@ -89,11 +89,6 @@ struct Cached {
     used: Instant,
 }
 
-/// The wall clock in seconds since 1970.
-fn now() -> i64 {
-    seconds(SystemTime::now())
-}
-
 fn seconds(time: SystemTime) -> i64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs().cast_signed())
 }
@@ -110,6 +105,10 @@ impl Local {
     pub fn new(reader: Arc<dyn Reader>, server: Arc<dyn Server>, node: String) -> Arc<Local> {
         let (leaves, issued, failed) = Default::default();
         Arc::new(Local { reader, server, node, leaves, issued, failed })
+    }
+
+    fn now(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_millis(self.reader.now().0)
     }
 
     fn leaves(&self) -> MutexGuard<'_, BTreeMap<String, Cached>> {
@@ -129,7 +128,7 @@ impl Local {
                 self.server.execute(Operation::Sign(signing)).await?;
             let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
             let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
-            let (begin, not_after) = (SystemTime::now(), time(certificate.not_after));
+            let (begin, not_after) = (self.now(), time(certificate.not_after));
             // The serial number is random, so the nodes of a cluster renew at different times.
             let share =
                 0.6 + 0.3 * f64::from(certificate.serial.last().copied().unwrap_or(0)) / 255.0;
@@ -162,8 +161,7 @@ impl Local {
         let is_replaced = view.authority().is_ok_and(|row| {
             row.and_then(|row| row.active()).is_none_or(|root| root.id.as_str() != issued.root)
         });
-        SystemTime::now() >= issued.renew_at
-            || is_replaced && view.index() >= issued.authority_index
+        self.now() >= issued.renew_at || is_replaced && view.index() >= issued.authority_index
     }
 
     /// The lock of a service's entry, which is added if necessary.
@@ -184,7 +182,7 @@ impl Local {
         let renewing = self.entry(service);
         let mut failed_at = renewing.lock().await;
         let old = self.leaves().get(service).and_then(|cached| cached.issued.clone());
-        let valid = old.clone().filter(|old| SystemTime::now() < old.not_after);
+        let valid = old.clone().filter(|old| self.now() < old.not_after);
         let has_just_failed = failed_at.is_some_and(|at| at.elapsed() < RETRY);
         if let Some(valid) = valid.clone().filter(|it| has_just_failed || !self.is_due(it)) {
             return Ok((valid, true));
@@ -244,7 +242,7 @@ impl Certificates for Local {
         Box::pin(async move {
             let changes = self.reader.subscribe(&[Watch::Authority]);
             while !self.is_due(issued) {
-                let left = issued.renew_at.duration_since(SystemTime::now()).unwrap_or_default();
+                let left = issued.renew_at.duration_since(self.now()).unwrap_or_default();
                 _ = tokio::time::timeout(left.min(CLOCK_PERIOD), changes.changed()).await;
             }
         })

@@ -5,7 +5,8 @@ use super::keys::Keys;
 use super::rotation::{self, BACKDATED_SECONDS};
 use super::terms::{self, Requester};
 use super::wire::{Operation, Signed, Signing};
-use super::{AuthoritySetup, CLOCK_PERIOD, Server, now, refused, unavailable};
+use super::{AuthoritySetup, CLOCK_PERIOD, Server, refused, unavailable};
+use crate::clock::{COMPARISON_WAIT, Clock};
 use crate::network::{Handler, Messenger};
 use catalog::{Command, Outcome, Reply, Watch};
 use consensus::Consensus;
@@ -37,6 +38,7 @@ const FORCE: &str = "run `rutter connect ca rotate -force-without-cross-signing`
 pub(crate) struct Signer {
     setup: AuthoritySetup,
     access: CatalogAccess,
+    clock: Arc<Clock>,
     exchange: Exchange,
     /// Held during a change, so that concurrent first requests make one key.
     changing: tokio::sync::Mutex<()>,
@@ -46,12 +48,12 @@ impl Signer {
     pub fn new(
         setup: AuthoritySetup,
         data: Option<PathBuf>,
-        access: CatalogAccess,
+        (access, clock): (CatalogAccess, Arc<Clock>),
         consensus: Consensus,
         messenger: Option<Arc<dyn Messenger>>,
     ) -> Arc<Signer> {
         let exchange = Exchange { keys: Arc::new(Keys::open(data)), consensus, messenger };
-        Arc::new(Signer { setup, access, exchange, changing: Default::default() })
+        Arc::new(Signer { setup, access, clock, exchange, changing: Default::default() })
     }
 
     /// The authority for this node's own clients.
@@ -68,6 +70,12 @@ impl Signer {
     pub(super) fn lacks_key(&self) -> bool {
         let lacks = |root: &Root| self.exchange.keys.get(&root.key).is_none();
         self.stored().is_some_and(|row| row.active().is_some_and(lacks))
+    }
+
+    /// The time of day in seconds since 1970.
+    async fn now(&self) -> i64 {
+        let _else_by_this_clock = tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
+        (self.clock.time_of_day().0 / 1000).cast_signed()
     }
 
     fn stored(&self) -> Option<Arc<Row<Authority>>> {
@@ -132,10 +140,10 @@ impl Signer {
             let before = old.map_or_else(empty, |row| row.claim.clone());
             let (active, old_root) =
                 (self.issuer(&before).await, before.active().map(|it| it.id.clone()));
+            let now = self.now().await;
             // An RSA key takes seconds.
-            let compute = move || {
-                rotation::next(before, &wanted, active.as_ref().map_err(Clone::clone), now())
-            };
+            let compute =
+                move || rotation::next(before, &wanted, active.as_ref().map_err(Clone::clone), now);
             let (next, key) = tokio::task::spawn_blocking(compute).await.map_err(unavailable)??;
             if let Some(key) = key {
                 if old_root.is_none() {
@@ -207,7 +215,7 @@ impl Signer {
     ) -> Result<Signed, CertificateError> {
         let names = terms::names(signing, requester, &self.setup, &authority.trust_domain())?;
         let subject = PublicKey::from_der(&signing.public_key).map_err(refused)?;
-        let (issuer, now) = (self.issuer(authority).await?, now());
+        let (issuer, now) = (self.issuer(authority).await?, self.now().await);
         let Some(root) = authority.active().filter(|root| root.not_after > now) else {
             return Err(unavailable(format!("the active root has expired; {ROTATE}")));
         };
@@ -237,7 +245,8 @@ impl Signer {
                 continue;
             };
             let missing = self.issuer(&authority).await.err().map(|error| error.to_string());
-            let left = authority.active().map_or(0, |root| root.not_after - now());
+            let now = self.now().await;
+            let left = authority.active().map_or(0, |root| root.not_after - now);
             let ending = (left < WARNING_SECONDS).then(|| {
                 format!("the active root ends in {} days; {ROTATE}", left.max(0) / 86_400)
             });
@@ -254,15 +263,15 @@ impl Signer {
                 }
                 reported = Some((Instant::now(), error));
             }
-            let next_removal = self.prune(authority).await;
+            let next_removal = self.prune(authority, now).await;
             _ = tokio::time::timeout(next_removal.min(pause), changes.changed()).await;
         }
     }
 
     /// Removes former roots and their keys. Returns the time until the next root is to be removed.
-    async fn prune(&self, authority: Arc<Row<Authority>>) -> Duration {
+    async fn prune(&self, authority: Arc<Row<Authority>>, now: i64) -> Duration {
         let is_leader = self.access.reader.leadership().is_leader;
-        if let Some(next) = rotation::pruned(&authority, now()).filter(|_| is_leader)
+        if let Some(next) = rotation::pruned(&authority, now).filter(|_| is_leader)
             && let Err(error) = self.write(next, authority.modified).await
         {
             warn!(%error, "former roots not removed");
@@ -273,7 +282,7 @@ impl Signer {
             keys.prune(&authority.roots.iter().map(|it| it.key.as_str()).collect::<Vec<_>>())
         };
         _ = tokio::task::spawn_blocking(prune).await;
-        first.map_or(Duration::MAX, |until| match until - now() {
+        first.map_or(Duration::MAX, |until| match until - now {
             ..=0 => RETRY,
             left => Duration::from_secs(left.unsigned_abs()),
         })

@@ -58,7 +58,12 @@ impl Remote {
         let response = match is_repeatable {
             // Without a certificate, this agent may not be able to follow any server yet.
             true if is_for_node => {
-                let server = servers::choose(&self.members.borrow(), None, &[], follower::random());
+                let server = servers::choose(
+                    &self.members.borrow(),
+                    self.shared.cluster(),
+                    &[],
+                    follower::random(),
+                );
                 let server = server.ok_or_else(|| {
                     CertificateError::Unavailable("no server is known yet".to_owned())
                 })?;

@@ -11,6 +11,8 @@ use crate::agents::wire::{Cause, Failure, Follow, Operation, Response, encode_in
 use crate::sites::wire::millis;
 use catalog::{Interest, format};
 use gossip::Member;
+use model::Timestamp;
+use net::peers::Target;
 use seams::{Consistency, Following};
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,9 +52,9 @@ pub(super) struct Follower {
     agent: u64,
     sequence: u64,
     /// The server that has this agent's interests, and when to choose again.
-    server: Option<(String, Instant)>,
+    server: Option<(Target, Instant)>,
     /// The servers that have failed since the last pause or the last response with a leader.
-    failed: Vec<String>,
+    failed: Vec<Target>,
     /// Interests that the server has, and the agent no longer.
     released: Vec<Interest>,
     idle_time: Duration,
@@ -147,8 +149,8 @@ impl Follower {
                 // The server has restarted, or has forgotten this agent while it was stopped.
                 Err(failure) if failure.cause() == Cause::NoFeed && !is_first => self.server = None,
                 Err(failure) => {
-                    debug!(peer = server, error = failure.text, "server not followed");
-                    reason = format!("{server}: {}", failure.text);
+                    debug!(peer = server.address, error = failure.text, "server not followed");
+                    reason = format!("{}: {}", server.address, failure.text);
                     self.server = None;
                     self.failed.push(server);
                     self.lose_server();
@@ -157,6 +159,10 @@ impl Follower {
         }
         self.failed.clear();
         self.lose_server();
+        self.shared.link.contact.send_if_modified(|contact| {
+            contact.failure.clone_from(&reason);
+            false
+        });
         if Instant::now() >= self.warn_at {
             self.warn_at = Instant::now() + WARNING_PERIOD;
             warn!(
@@ -168,7 +174,7 @@ impl Follower {
     }
 
     /// The server for the next request, and whether it is new.
-    async fn next_server(&mut self) -> Option<(String, bool)> {
+    async fn next_server(&mut self) -> Option<(Target, bool)> {
         if let Some((server, until)) = &self.server {
             let is_leaderless = self.shared.link.contact.borrow().leader.is_none()
                 && self.led_at.elapsed() > LEADERLESS_LIMIT;
@@ -177,10 +183,8 @@ impl Follower {
             }
             self.failed.extend(is_leaderless.then(|| server.clone()));
         }
-        let cluster = self.shared.holding.lock().await.cluster.clone();
-        let cluster = cluster[..].try_into().ok().map(u128::from_be_bytes);
         let members = Arc::clone(&self.members.borrow_and_update());
-        let chosen = servers::choose(&members, cluster, &self.failed, random());
+        let chosen = servers::choose(&members, self.shared.cluster(), &self.failed, random());
         let present = self.server.take().map(|(server, _)| server);
         if chosen.is_none() && present.is_some() {
             self.failed.clear();
@@ -210,7 +214,7 @@ impl Follower {
 
     async fn exchange(
         &mut self,
-        server: &str,
+        server: &Target,
         is_first: bool,
         round: &Round,
     ) -> Result<Reached, Failure> {
@@ -224,6 +228,7 @@ impl Follower {
             // Such a request changes nothing at the server, and nobody waits for it.
             () = link.woken(), if waits => return Ok(Reached::Server),
         };
+        self.accept(server, &response)?;
         let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
         let mut has_more = response.has_more;
         while has_more && bytes.len() < MOST_BYTES {
@@ -235,6 +240,25 @@ impl Follower {
         let reached = if response.is_confirmed { Reached::Leader } else { Reached::Server };
         self.heard(server, response);
         Ok(reached)
+    }
+
+    /// Takes over the cluster and the time of a response, unless it is from another cluster than the expected one:
+    /// servers of older versions do not state that when they are connected.
+    fn accept(&self, server: &Target, response: &Response) -> Result<(), Failure> {
+        let cluster = super::cluster_id(&response.cluster);
+        if server.cluster.is_some() && server.cluster != cluster {
+            return Err(Failure::new(
+                Cause::Unavailable,
+                "the address now belongs to a server of another cluster",
+            ));
+        }
+        if let Some(id) = cluster.filter(|_| self.shared.site.is_none()) {
+            self.shared.set_cluster(id, "it was recovered from the former one");
+        }
+        if let Some((day, log)) = response.clock_ms.zip(response.log_clock_ms) {
+            self.shared.published.clock.follow_server([day, log].map(Timestamp));
+        }
+        Ok(())
     }
 
     /// The next request, and the interests whose rows it requests.
@@ -307,7 +331,7 @@ impl Follower {
     }
 
     /// Publishes what a response says about the cluster.
-    fn heard(&mut self, server: &str, response: Response) {
+    fn heard(&mut self, server: &Target, response: Response) {
         let now = Instant::now();
         self.warn_at = now;
         if response.leader.is_some() {
@@ -315,11 +339,11 @@ impl Follower {
             self.failed.clear();
         }
         self.shared.link.contact.send_if_modified(|contact| {
-            let is_new = contact.server.as_deref() != Some(server);
+            let is_new = contact.server.as_ref() != Some(server);
             if is_new {
-                info!(datacenter = self.shared.site, peer = server, "following a server");
+                info!(datacenter = self.shared.site, peer = server.address, "following a server");
                 self.shared.meters.servers.inc();
-                contact.server = Some(server.to_owned());
+                contact.server = Some(server.clone());
             }
             let has_changed =
                 is_new || contact.leader != response.leader || contact.pool != response.pool;

@@ -5,7 +5,7 @@ use crate::forward::route::PATIENCE;
 use crate::network::Kind;
 use catalog::Interest;
 use model::Index;
-use net::peers::Peers;
+use net::peers::{Peers, Target};
 use prost::Message;
 use seams::Consistency;
 use std::collections::BTreeSet;
@@ -39,8 +39,10 @@ pub(super) enum Route {
 /// What the last response of a server said.
 #[derive(Debug, Clone)]
 pub(super) struct Contact {
-    /// The server's address; `None` while none responds.
-    pub server: Option<String>,
+    /// The server; `None` while none responds.
+    pub server: Option<Target>,
+    /// Why the last one that was tried did not.
+    pub failure: String,
     /// The leader's address; `None` without a leader or a server.
     pub leader: Option<String>,
     pub servers: Vec<Server>,
@@ -105,6 +107,7 @@ impl Link {
         let heard = Instant::now();
         let contact = Contact {
             server: None,
+            failure: String::new(),
             leader: None,
             servers: Vec::new(),
             age,
@@ -172,7 +175,7 @@ impl Link {
     /// Sends a request to a server. After [`Cause::Unknown`] it may or may not have been executed.
     pub async fn send(
         &self,
-        server: &str,
+        server: &Target,
         operation: Operation,
         limit: Duration,
     ) -> Result<Response, Failure> {
@@ -182,7 +185,7 @@ impl Link {
     /// The same with the bytes of a request.
     pub async fn send_encoded(
         &self,
-        server: &str,
+        server: &Target,
         request: bytes::Bytes,
         limit: Duration,
     ) -> Result<Response, Failure> {
@@ -194,13 +197,18 @@ impl Link {
                 let own = own.ok_or_else(|| {
                     Failure::new(Cause::Unavailable, "no server of this datacenter responds")
                 })?;
-                let relay =
-                    Relay { datacenter: datacenter.clone(), server: server.to_owned(), request };
+                let relay = Relay {
+                    datacenter: datacenter.clone(),
+                    server: server.address.clone(),
+                    request,
+                };
                 let operation = Operation::Sites(Request { operation: Some(Relayed(relay)) });
                 return Box::pin(home.link.send(&own, operation, limit)).await;
             }
         };
-        let bytes = match timeout(limit, peers.call(server, Kind::Agent as u8, request)).await {
+        let bytes = match timeout(limit, peers.call(server.clone(), Kind::Agent as u8, request))
+            .await
+        {
             Ok(Ok(bytes)) => bytes,
             Ok(Err(error)) => {
                 return Err(match error.kind() {

@@ -7,7 +7,9 @@ use crate::membership::shown;
 use crate::tags::{ServerTags, server_address};
 use catalog::format::decode_autopilot;
 use model::{Autopilot, Index};
-use seams::{BoxFuture, LogServer, Member, Membership, MembershipError, ServerHealth, ServerRef};
+use seams::{
+    BoxFuture, Condition, LogServer, Member, Membership, MembershipError, ServerHealth, ServerRef,
+};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -77,6 +79,13 @@ impl Membership for LogServers {
         Box::pin(async move {
             let response = self.at_server(Operation::ListServers(())).await?;
             Ok(response.servers.into_iter().map(Into::into).collect())
+        })
+    }
+
+    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>> {
+        Box::pin(async move {
+            let response = self.at_server(Operation::ListConditions(())).await;
+            crate::conditions::decode(response.unwrap_or_default().bytes)
         })
     }
 

@@ -1,52 +1,66 @@
-//! The members of the datacenter as a client agent knows them, and how it finds the servers again.
+//! The members of the datacenter as a client agent knows them.
 
 use super::Shared;
-use super::follower::jittered;
 use crate::following::to_remember;
-use crate::joining::attempt;
+use crate::joining::SearchState;
 use crate::kept::Kept;
 use crate::membership::shown;
-use crate::options::Join;
-use crate::tags::ServerTags;
-use gossip::{Gossip, JoinError, Status};
+use crate::network::OwnIdentity;
+use gossip::{Affiliation, Gossip, JoinError};
 use model::{Autopilot, Index};
+use net::peers::Identity;
 use seams::{
-    BoxFuture, LogServer, Member, Membership, MembershipError, ServerHealth, ServerRef,
-    Surroundings,
+    BoxFuture, Condition, ConditionKind, LogServer, Member, Membership, MembershipError,
+    ServerHealth, ServerRef, Surroundings,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
-use tracing::{debug, warn};
+use tokio::time::timeout;
 
 /// How long `join` waits until the leader has registered this node, so that the caller can use it at once.
 const REGISTERED_LIMIT: Duration = Duration::from_secs(1);
-
-/// The first and the longest time between two attempts to find the servers again.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-
-/// How many other members of the last run are tried in one attempt, besides the servers.
-const MOST_REMEMBERED: usize = 8;
 
 /// The members of a client agent.
 pub(super) struct ClientMembers {
     pub gossip: Gossip,
     pub shared: Arc<Shared>,
-    pub kept: Kept,
+    pub kept: Arc<Kept>,
+    pub identity: OwnIdentity,
+    pub search: SearchState,
     pub log: super::log_servers::LogServers,
 }
 
 impl ClientMembers {
-    fn now(&self) -> Arc<Vec<gossip::Member>> {
+    /// Opens gossip to the nodes of this agent's cluster.
+    pub fn open(
+        gossip: Gossip,
+        shared: &Arc<Shared>,
+        kept: Arc<Kept>,
+        identity: OwnIdentity,
+    ) -> Arc<ClientMembers> {
+        let log = super::log_servers::LogServers {
+            shared: Arc::clone(shared),
+            members: gossip.members(),
+        };
+        let (shared, search) = (Arc::clone(shared), SearchState::default());
+        let members = ClientMembers { gossip, shared, kept, identity, search, log };
+        members.affiliate();
+        members.gossip.open();
+        Arc::new(members)
+    }
+
+    /// The members now.
+    pub fn now(&self) -> Arc<Vec<gossip::Member>> {
         Arc::clone(&self.gossip.members().borrow())
     }
 
-    /// Remembers the members for the next run, and publishes what anti-entropy depends on.
+    /// Remembers the cluster and the members for the next run, and publishes what anti-entropy depends on.
     pub async fn follow(self: Arc<Self>, surroundings: watch::Sender<Surroundings>) {
         let (mut members, mut own) = (self.gossip.members(), self.shared.own.subscribe());
+        let mut cluster = self.shared.cluster.subscribe();
+        cluster.mark_changed();
         loop {
             let now = Arc::clone(&members.borrow_and_update());
             let registered = own.borrow_and_update().registered;
@@ -60,54 +74,20 @@ impl ClientMembers {
             tokio::select! {
                 changed = members.changed() => if changed.is_err() { return },
                 _ = own.changed() => {}
+                _ = cluster.changed() => {
+                    self.affiliate();
+                    let (kept, id) = (Arc::clone(&self.kept), self.shared.cluster());
+                    let _ending = tokio::task::spawn_blocking(move || id.map(|id| kept.set_cluster(id))).await;
+                }
             }
         }
     }
 
-    /// Joins the servers again whenever gossip has lost all of them, or they have lost this node.
-    ///
-    /// Gossip itself tries failed members only now and then, and not at all after it has forgotten them.
-    pub async fn reconnect(self: Arc<Self>, configured: Join, remembered: Vec<SocketAddr>) {
-        let mut contact = self.shared.link.contact.subscribe();
-        let (mut changes, mut own) = (self.gossip.members(), self.shared.own.subscribe());
-        let (mut pause, mut has_joined) = (FIRST_PAUSE, false);
-        loop {
-            let members = self.now();
-            has_joined |= members.len() > 1;
-            let servers = members.iter().filter(|member| ServerTags::of(member).is_some());
-            let servers: Vec<_> = servers.filter(|member| member.status != Status::Left).collect();
-            let is_known = self.shared.own.borrow().is_alive || contact.borrow().leader.is_none();
-            if is_known && servers.iter().any(|member| member.status == Status::Alive) {
-                pause = FIRST_PAUSE;
-                tokio::select! {
-                    changed = changes.changed() => if changed.is_err() { return },
-                    _ = own.changed() => {}
-                    _ = contact.changed() => {}
-                }
-                // Not all agents join at once.
-                sleep(jittered(FIRST_PAUSE)).await;
-                continue;
-            }
-            let former = remembered.iter().take(MOST_REMEMBERED).filter(|_| servers.is_empty());
-            let known = servers.iter().map(|member| &member.address).chain(former);
-            let mut addresses: Vec<String> = known.map(SocketAddr::to_string).collect();
-            // Until then, the configured nodes are being tried anyway.
-            addresses.extend(configured.addresses.iter().filter(|_| has_joined).cloned());
-            let tried = attempt(&self.gossip, &Join { addresses, ..configured.clone() }).await;
-            debug!(nodes = tried.joined, reason = tried.problems.join("; "), "servers searched");
-            if !is_known && pause == LONGEST_PAUSE {
-                warn!("the leader does not register this node; its log says why");
-            }
-            pause = (pause * 2).min(LONGEST_PAUSE);
-            tokio::select! {
-                () = sleep(jittered(pause * 2).min(LONGEST_PAUSE)) => {}
-                // A server that responds again is joined soon, but not by all agents at once.
-                _ = contact.changed() => {
-                    pause = FIRST_PAUSE;
-                    sleep(jittered(FIRST_PAUSE)).await;
-                }
-            }
-        }
+    /// States the cluster of this agent on all connections from now on.
+    pub fn affiliate(&self) {
+        let cluster = self.shared.cluster();
+        self.gossip.set_affiliation(Affiliation { cluster, ..Affiliation::default() });
+        self.identity.rcu(|old| Identity { cluster, ..Identity::clone(old) });
     }
 }
 
@@ -118,7 +98,7 @@ impl Membership for ClientMembers {
 
     fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
-            match self.gossip.join(address).await {
+            match self.join_given(address).await {
                 Ok(()) => drop(timeout(REGISTERED_LIMIT, self.shared.registered()).await),
                 Err(JoinError::Itself) => {}
                 Err(error) => return Err(MembershipError::Refused(error.to_string())),
@@ -146,6 +126,26 @@ impl Membership for ClientMembers {
 
     fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
         self.log.servers_at_leader()
+    }
+
+    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>> {
+        Box::pin(async move {
+            let (own, contact) =
+                (self.shared.node.name.as_str(), self.shared.link.contact.borrow().clone());
+            let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
+            conditions.extend(self.shared.published.clock.conditions(own, false));
+            if contact.server.is_some() {
+                conditions.extend(self.log.conditions().await);
+                return conditions;
+            }
+            let causes: Vec<_> =
+                [contact.failure].into_iter().chain(self.search.causes()).collect();
+            conditions.push(
+                ConditionKind::NotJoined
+                    .about(own, format!("{own} has no server: {}", causes.join("; "))),
+            );
+            conditions
+        })
     }
 
     fn autopilot(

@@ -11,7 +11,7 @@
 //! | the same parts for another datacenter | `site` |
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved` |
-//! | the members, and how the servers are found again | `members` |
+//! | the members; how the servers are found again | `members`; `search` |
 //!
 //! Decision 0022.
 
@@ -25,17 +25,19 @@ mod members;
 mod meters;
 mod reader;
 mod saved;
-mod servers;
+mod search;
+pub(crate) mod servers;
 pub(crate) mod site;
 mod writer;
 
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
 use crate::duties::own_node::{self, OwnNode};
-use crate::joining::{failure_of, join};
+use crate::joining::{Pool, failure_of, join};
 use crate::kept::Kept;
 use crate::leases::Leases;
 use crate::machine::Published;
+use crate::network::OwnIdentity;
 use crate::options::ClientOptions;
 use crate::sites::learning::Learning;
 use crate::start::{StartError, secrets};
@@ -47,7 +49,7 @@ use holding::Holding;
 use link::Link;
 use members::ClientMembers;
 use model::{Node, Tenant};
-use net::peers::Peers;
+use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
 use saved::Saved;
 use seams::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
@@ -55,7 +57,7 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
-use tracing::info;
+use tracing::{info, warn};
 
 pub(crate) use holding::MOST_SHOWN;
 
@@ -84,6 +86,8 @@ struct Shared {
     /// Notified when the rows of new interests have arrived.
     fetched: Notify,
     link: Link,
+    /// The cluster of this agent, once it has followed a server; never set for another datacenter.
+    cluster: watch::Sender<Option<u128>>,
     /// What the catalog has of this node.
     own: watch::Sender<OwnNode>,
     meters: meters::Meters,
@@ -99,23 +103,22 @@ pub fn start_client(options: ClientOptions) -> BoxFuture<'static, Result<Client,
 fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let ClientOptions { data, node, acl, projections, gossip: network, .. } = options;
     let lock = data.as_deref().map(claim).transpose()?;
-    let kept = Kept::open(data.clone())?;
+    let kept = Arc::new(Kept::open(data.clone())?);
     let remembered = kept.members_to_rejoin(options.rejoins);
-    let peers = Peers::new(secrets(&network.keys, &network.tls));
-    info!(node = network.name, address = %network.advertise, "member joined");
-    let gossip = gossip::start(network, options.sockets)?;
+    let (gossip, peers, identity) = connect(network, options.sockets)?;
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
     let mut pinned = options.pinned;
     pinned.insert(Interest::Node(NodeKey::new(Tenant::DEFAULT, &node.name)));
     let mut holding = Holding::new(acl, Arc::clone(&published), pinned);
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
     let age = saved.as_ref().and_then(|saved| saved.load(&mut holding));
+    let cluster = kept.cluster().or(cluster_id(&holding.cluster));
     let shared =
         Shared::new(node, published, holding, Link::new(link::Route::Direct(peers), age), None);
+    shared.cluster.send_replace(cluster);
     let access = access(&shared);
-    let log = log_servers::LogServers { shared: Arc::clone(&shared), members: gossip.members() };
-    let members = Arc::new(ClientMembers { gossip, shared: Arc::clone(&shared), kept, log });
-    let wan = Learning::new(options.sites, &shared.node, site::Home(Arc::clone(&shared)));
+    let members = ClientMembers::open(gossip, &shared, Arc::clone(&kept), identity);
+    let wan = Learning::new(options.sites, &shared.node, site::Home(Arc::clone(&shared)), kept);
     let (failed, failure) = watch::channel(None);
     let (changed, surroundings) = watch::channel(Surroundings::default());
     let follower = Follower::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
@@ -126,9 +129,9 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         tokio::spawn(Arc::clone(&wan).run()),
         tokio::spawn(async move { own_node::follow(&of_node, &this.node, &this.own).await }),
         tokio::spawn(Arc::clone(&members).follow(changed)),
-        tokio::spawn(Arc::clone(&members).reconnect(options.join, remembered)),
+        tokio::spawn(Arc::clone(&members).search(options.join, remembered)),
         tokio::spawn(async move {
-            if let Err(reason) = join(&gossip, &configured).await {
+            if let Err(reason) = join(&gossip, &configured, Pool::OwnCluster).await {
                 failed.send_replace(Some(reason));
             }
         }),
@@ -156,6 +159,24 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         tasks,
         _lock,
     })
+}
+
+/// Starts gossip, which is closed until this agent's cluster is known, and prepares the connections to servers.
+fn connect(
+    network: gossip::Options,
+    sockets: gossip::Sockets,
+) -> Result<(Gossip, Peers, OwnIdentity), StartError> {
+    let (datacenter, node) = (network.datacenter.clone(), network.id);
+    let identity = OwnIdentity::default();
+    identity.store(Arc::new(Identity { datacenter, node, ..Identity::default() }));
+    let peers = Peers::new(secrets(&network.keys, &network.tls, &identity));
+    info!(node = network.name, address = %network.advertise, "member joined");
+    Ok((gossip::start(gossip::Options { is_open: false, ..network }, sockets)?, peers, identity))
+}
+
+/// The ID of a cluster as servers send it.
+fn cluster_id(bytes: &[u8]) -> Option<u128> {
+    bytes.try_into().ok().map(u128::from_be_bytes)
 }
 
 /// Locks the data directory, unless it is that of a server, whose cluster would lose it unnoticed.
@@ -258,17 +279,33 @@ impl Shared {
         link: Link,
         site: Option<String>,
     ) -> Arc<Shared> {
-        let (fetched, own, meters) = Default::default();
+        let (fetched, cluster, own, meters) = Default::default();
         Arc::new(Shared {
             node,
             published,
             holding: holding.into(),
             fetched,
             link,
+            cluster,
             own,
             meters,
             site,
         })
+    }
+
+    fn cluster(&self) -> Option<u128> {
+        *self.cluster.borrow()
+    }
+
+    /// Makes this the agent's cluster. If it had another, that is logged with the reason.
+    fn set_cluster(&self, id: u128, reason: &str) {
+        self.cluster.send_if_modified(|own| {
+            if let Some(former) = own.filter(|former| *former != id) {
+                let [cluster, former] = [id, former].map(|id| format!("{id:032x}"));
+                warn!(cluster, former, reason, "this agent moves to another cluster");
+            }
+            own.replace(id) != Some(id)
+        });
     }
 
     /// Waits until the catalog has this node as a member.

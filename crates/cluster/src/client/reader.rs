@@ -107,6 +107,10 @@ impl seams::Reader for Reader {
         (contact.leader.is_some(), contact.age())
     }
 
+    fn now(&self) -> model::Timestamp {
+        self.0.published.clock.time_of_day()
+    }
+
     fn following(&self) -> seams::Following {
         let contact = self.0.link.contact.borrow();
         match contact.following {

@@ -13,7 +13,7 @@ use crate::forward::route::PATIENCE;
 use crate::machine::Published;
 use crate::sites::SiteOptions;
 use crate::sites::wire::{KeyChange, Keyrings, Operation, Request};
-use crate::tags::{ServerTags, server_address};
+use crate::tags::{server_address, servers};
 use bytes::Bytes;
 use catalog::{Acl, Interests};
 use gossip::{Member, Status};
@@ -88,7 +88,7 @@ impl Followed {
         let route = match way {
             Way::Direct(secrets) => {
                 let server_name = format!("server.{name}.{}", options.domain.trim_matches('.'));
-                Route::Direct(Peers::new(secrets.clone().to_distant(server_name)))
+                Route::Direct(Peers::new(secrets.clone().to_distant(name.to_owned(), server_name)))
             }
             Way::Through(home) => Route::Through(Arc::clone(&home.0), name.to_owned()),
         };
@@ -148,15 +148,23 @@ impl Followed {
         (contact.following == Following::Active).then_some(contact.clocks_apart)
     }
 
+    /// Why its last server that was tried did not respond; empty if none has failed.
+    pub fn failure(&self) -> String {
+        self.shared.link.contact.borrow().failure.clone()
+    }
+
     /// Passes the request of a client agent on, but only to one of its servers.
     pub async fn relay(&self, server: &str, request: Bytes) -> Result<Response, Failure> {
-        let is_it = |member: &Member| {
-            ServerTags::of(member).is_some_and(|tags| server_address(member, &tags) == server)
-        };
-        if !self.servers.borrow().iter().any(is_it) {
+        let members = Arc::clone(&self.servers.borrow());
+        let at_address = servers(&members).filter(|(it, tags)| server_address(it, tags) == server);
+        let Some((member, tags)) = at_address.max_by_key(|(it, _)| it.status == Status::Alive)
+        else {
             return Err(Failure::new(Cause::Unavailable, "it is no server of that datacenter"));
-        }
-        self.shared.link.send_encoded(server, request, RELAY_LIMIT).await
+        };
+        self.shared
+            .link
+            .send_encoded(&super::servers::target(member, &tags, None), request, RELAY_LIMIT)
+            .await
     }
 }
 

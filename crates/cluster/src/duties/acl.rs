@@ -32,7 +32,7 @@ impl Runner {
     /// Makes the changes that are due. Returns whether all succeeded.
     pub(super) async fn correct_acl(&self, is_new_leader: bool) -> bool {
         let view = self.access.reader.view();
-        let changes = due(&view, &self.roster.acl, self.clock.now(view.time()), is_new_leader);
+        let changes = due(&view, &self.roster.acl, self.clock.now(), is_new_leader);
         drop(view);
         let commands: Vec<_> = changes.into_iter().map(|one| Command::Acl(Box::new(one))).collect();
         commands.is_empty() || self.write(commands).await.is_ok()
@@ -50,8 +50,7 @@ impl Runner {
             is_new_leader = false;
             let wait = {
                 let view = self.access.reader.view();
-                let (next, now) =
-                    (view.acl(Tenant::DEFAULT).expiries().next(), self.clock.now(view.time()));
+                let (next, now) = (view.acl(Tenant::DEFAULT).expiries().next(), self.clock.now());
                 next.map(|(end, _)| Duration::from_millis(end.0.saturating_sub(now.0)))
             };
             tokio::select! {

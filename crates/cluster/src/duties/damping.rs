@@ -112,7 +112,7 @@ impl Runner {
         let mut has_failed = false;
         loop {
             let (began, view) = (Instant::now(), self.access.reader.view());
-            let now = self.clock.now(view.time());
+            let now = self.clock.now();
             let plan = damper.step(&view, now);
             drop(view);
             let is_dormant = !settings.is_enabled && plan.next.is_none();

@@ -17,7 +17,7 @@ pub(crate) mod servers;
 pub(crate) mod sessions;
 pub(crate) mod tombstones;
 
-use crate::clock::Clock;
+use crate::clock::{COMPARISON_WAIT, Clock};
 use catalog::{Claim, Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
@@ -168,6 +168,8 @@ impl Runner {
         while self.access.reader.current(Consistency::Default).await.is_err() {
             tokio::time::sleep(RETRY).await;
         }
+        let _else_from_the_catalog =
+            tokio::time::timeout(COMPARISON_WAIT, self.clock.known()).await;
         // Before this server is ready, so that its first clients find the initial token.
         let has_acl = self.correct_acl(true).await;
         let servers = async {
@@ -261,7 +263,7 @@ impl Runner {
         if schedule.tombstones <= now {
             schedule.tombstones = now + tombstones::PERIOD;
             let view = self.access.reader.view();
-            if let Some(index) = tombstones::reapable(&view, self.clock.now(view.time())) {
+            if let Some(index) = tombstones::reapable(&view, self.clock.now()) {
                 // If this fails, the next run repeats it.
                 let _ = self.write(vec![Command::ReapTombstones(index)]).await;
             }
@@ -269,7 +271,7 @@ impl Runner {
         if schedule.holds <= now {
             schedule.holds = now + holds::PERIOD;
             let view = self.access.reader.view();
-            if let Some(since) = holds::expired_since(&view, self.clock.now(view.time())) {
+            if let Some(since) = holds::expired_since(&view, self.clock.now()) {
                 info!("instances held for too long, removed");
                 // If this fails, the next run repeats it.
                 let _ = self.write(vec![Command::EndHolds(since)]).await;

@@ -14,6 +14,7 @@
 
 use super::members::{LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, liveness};
 use crate::autopilot::Settings;
+use crate::membership::Members;
 use crate::tags::{ServerTags, is_client};
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;
@@ -85,6 +86,24 @@ impl Unknown {
 }
 
 impl Roster {
+    /// The roster of a running server.
+    pub fn new(
+        own: ServerRow,
+        acl: super::acl::AclSetup,
+        members: &Members,
+        forgotten_after: Duration,
+    ) -> Roster {
+        Roster {
+            own,
+            acl,
+            members: members.watch(),
+            log: Some(members.consensus.clone()),
+            autopilot: Some(Arc::clone(&members.autopilot)),
+            forgotten_after,
+            changing: Arc::clone(&members.changing),
+        }
+    }
+
     /// A server that is always alone.
     #[cfg(test)]
     pub fn alone(own: ServerRow) -> Roster {
@@ -180,8 +199,7 @@ fn agent(member: &Member, members: &[Member], view: &View) -> Held<Option<Agent>
     let is_holder =
         |one: &Member| one.status == Status::Alive && Folded::new(&one.name) == holder.node;
     if members.iter().any(is_holder) {
-        let advice =
-            "remove the file `node-id` from the data directory of one of them, and restart it";
+        let advice = seams::ConditionKind::Clone.advice();
         warn!(node = member.name, other = %holder.node, advice, "member not registered: two have the same ID");
         return Ok(None);
     }

@@ -7,6 +7,7 @@
 //! | has left in order, or gossip has forgotten it (`force-leave -prune`) | removes it |
 //! | returned under its name or address with an empty data directory | adds it in place of the former one, without waiting |
 //! | failed | removes it after [`FAILED_FOR`], if [`FEWEST_VOTERS`] and `min_quorum` remain and `cleanup_dead_servers` is set |
+//! | has the ID in the log of another one that is alive | does not move that ID to its address |
 //! | belongs to another cluster, or was removed by an operator | reports it, and does not add it |
 //!
 //! A removal is postponed if the remaining voters that are alive were not a majority.
@@ -405,7 +406,8 @@ impl Situation {
         joining.iter().find_map(|new| {
             let address = server_address(new.member, &new.tags);
             let server = Server { id: new.tags.log, address };
-            if self.voters.contains(&server) {
+            let is_cloned = joining.iter().filter(|seen| seen.tags.log == server.id).count() > 1;
+            if is_cloned || self.voters.contains(&server) {
                 return None;
             }
             let former = self.voters.iter().find(|old| !is_alive(old) && self.replaces(new, old));

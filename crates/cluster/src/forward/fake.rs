@@ -100,7 +100,12 @@ fn address(number: usize) -> Server {
 
 impl TestServer {
     fn start(number: usize, network: &Arc<Network>) -> Arc<TestServer> {
-        let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
+        let clock =
+            Arc::new(Clock::reading(Arc::new(FakeTime(Arc::clone(network), Instant::now()))));
+        let published = Arc::new(Published {
+            clock,
+            ..Published::new(Acl::Off, Vec::new(), Waiters::default())
+        });
         published.end_replay();
         let (in_flight, meters) = (Arc::<InFlight>::default(), Meters::default());
         let machine = Machine {
@@ -125,10 +130,6 @@ impl TestServer {
             node: format!("n{number}").as_str().into(),
             published,
             in_flight,
-            clock: Arc::new(Clock::reading(Arc::new(FakeTime(
-                Arc::clone(network),
-                Instant::now(),
-            )))),
             meters,
             max_entry_bytes: 1 << 20,
             client: uuid::Uuid::from_u128(number as u128 + 1),

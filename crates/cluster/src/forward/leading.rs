@@ -3,7 +3,7 @@
 
 use super::rounds::Rounds;
 use super::wire::{self, Done, Failure};
-use crate::clock::Clock;
+use crate::clock::COMPARISON_WAIT;
 use crate::duties::sessions::SessionTimers;
 use crate::formats::ClusterFormat;
 use crate::in_flight::InFlight;
@@ -11,18 +11,22 @@ use crate::log::Log;
 use crate::machine::Published;
 use crate::network::{Handler, Kind};
 use bytes::Bytes;
-use catalog::{Command, Entry, format};
+use catalog::{Command, Entry, REQUEST_WINDOW, format};
 use consensus::planted::{self, Bug};
 use consensus::{Applied, Priority, ProposeError};
-use model::{SessionId, Tenant};
+use futures_util::future::select;
+use model::{SessionId, Tenant, Timestamp};
 use seams::{BoxFuture, ReadError};
 use std::sync::Arc;
+use tokio::sync::RwLock;
 use tokio::time::Instant;
 
 /// The leader's part of a server. If another one leads, each method fails without an effect.
 pub(crate) struct Leading {
     pub log: Arc<dyn Log>,
-    pub clock: Arc<Clock>,
+    /// Held from the timestamp of an entry until it is applied; exclusively by one that sets the time, which an earlier
+    /// timestamp would undo.
+    pub stamping: RwLock<()>,
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
     pub timers: Arc<SessionTimers>,
@@ -34,8 +38,38 @@ pub(crate) struct Leading {
 }
 
 impl Leading {
-    /// Appends an entry and waits until it is applied here. Also returns the bytes that were written.
+    /// Gives an entry its timestamp, appends it and waits until it is applied here. Also returns the bytes that were written.
     pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, Failure>) {
+        self.stamp_and_append(entry, false).await
+    }
+
+    async fn stamp_and_append(
+        &self,
+        mut entry: Entry,
+        keeps_time: bool,
+    ) -> (Bytes, Result<Applied, Failure>) {
+        let clock = &self.published.clock;
+        if !clock.is_known() {
+            select(Box::pin(clock.known()), self.log.sleep(COMPARISON_WAIT)).await;
+        }
+        let (_shared, _exclusive);
+        if let [Command::SetTime(time)] = &mut entry.commands[..] {
+            _exclusive = self.stamping.write().await;
+            *time = clock.time_of_day();
+        } else {
+            _shared = self.stamping.read().await;
+        }
+        let now = clock.now();
+        // A time far ahead is from before the log's was set back. It then says nothing about earlier attempts.
+        let plausible = |time: Timestamp| {
+            if time.0 > now.0.saturating_add(REQUEST_WINDOW) { Timestamp(1) } else { time }
+        };
+        entry.first_tried = entry.first_tried.map(plausible);
+        entry.time = if keeps_time {
+            plausible(entry.time)
+        } else {
+            now.max(entry.first_tried.unwrap_or(now))
+        };
         let (bytes, priority) = (format::encode_entry(&entry), priority(&entry.commands));
         if let Err(why) = self.format.admit(format::format_of(&bytes)) {
             return (bytes, Err(Failure::Unreadable(why)));
@@ -52,16 +86,14 @@ impl Leading {
     pub async fn append_again(&self, entry: &[u8]) -> Result<Applied, Failure> {
         let unreadable = |error| Failure::Unreadable(format!("write not understood: {error}"));
         let mut entry = format::decode_entry(entry).map_err(unreadable)?;
-        if let Some(first_tried) = entry.first_tried {
-            entry.time = self.clock.now(self.published.view.load().time().max(first_tried));
-        }
+        let keeps_time = entry.first_tried.is_none();
         if planted::is(Bug::NewRequestKey) {
             entry.request = None;
         }
         if planted::is(Bug::NewFirstTry) {
             entry.first_tried = None;
         }
-        self.append(entry).await.1
+        self.stamp_and_append(entry, keeps_time).await.1
     }
 
     /// Renews a session. Returns whether it is alive, and the position in the log of the view in which it is.
@@ -94,7 +126,7 @@ impl Leading {
                 let (is_alive, index) = renewed.map_err(read_error)?;
                 (index, Bytes::copy_from_slice(&[u8::from(is_alive)]))
             }
-            Kind::Log | Kind::Operate | Kind::Agent | Kind::RootKey => {
+            _ => {
                 return Err(Failure::Unreadable(format!("{kind:?} is handled elsewhere")));
             }
         };

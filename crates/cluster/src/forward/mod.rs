@@ -19,7 +19,6 @@ pub(crate) mod rounds;
 pub(crate) mod route;
 pub(crate) mod wire;
 
-use crate::clock::Clock;
 use crate::duties::sessions::SessionTimers;
 use crate::in_flight::InFlight;
 use crate::leases::Leases;
@@ -52,8 +51,6 @@ pub(crate) struct Parts {
     pub published: Arc<Published>,
     /// The entries in flight, which the state machine shares.
     pub in_flight: Arc<InFlight>,
-    /// The clock for the timestamps of entries.
-    pub clock: Arc<Clock>,
     /// The metrics.
     pub meters: Meters,
     /// The most bytes of an entry.
@@ -76,11 +73,11 @@ pub(crate) struct Connected {
 
 /// Connects the parts of a server. Starts no task.
 pub(crate) fn connect(parts: Parts) -> Connected {
-    let Parts { log, messenger, own, node, published, in_flight, clock, .. } = parts;
+    let Parts { log, messenger, own, node, published, in_flight, .. } = parts;
     let timers = Arc::new(SessionTimers::default());
     let route = Arc::new(Route::new(Arc::clone(&log), messenger, own));
     let leading = Arc::new(Leading {
-        clock,
+        stamping: Default::default(),
         in_flight,
         own,
         published,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How long a round waits for the leader's response. Then the next round sends the request again.
+/// How long a round waits for the leader's response, or four round trips. Then the next round sends the request again.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs one round; returns the index of the last write that was acknowledged before it.
@@ -109,7 +109,7 @@ async fn confirm_at_leader(route: &Route) -> Result<u64, ReadError> {
         done = route.call(server, Kind::Read, &[]) => {
             done.map(|done| done.index).map_err(|_| ReadError::NoLeader)
         }
-        () = route.log.sleep(ROUND_LIMIT) => Err(ReadError::NoLeader),
+        () = route.log.sleep(ROUND_LIMIT.max(route.log.heartbeat() * 4)) => Err(ReadError::NoLeader),
     }
 }
 

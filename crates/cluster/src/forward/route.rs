@@ -100,11 +100,11 @@ impl Route {
             }
             Err(_) => return Err(ProposeError::Unknown.into()),
         };
-        self.newest_time.fetch_max(done.time.0, Ordering::Relaxed);
+        self.newest_time.store(done.time.0, Ordering::Relaxed);
         Ok(done)
     }
 
-    /// The newest time of the catalog that the leader reported, which may be newer than this server's view.
+    /// The time of the catalog that the leader reported last, which may be newer than this server's view.
     pub fn newest_time(&self) -> Timestamp {
         Timestamp(self.newest_time.load(Ordering::Relaxed))
     }

@@ -15,18 +15,22 @@ const SEARCHED: u64 = 2000;
 /// A seed that finds the fault.
 fn recorded(bug: Bug) -> u64 {
     match bug {
-        Bug::EarlyAcknowledgement => 70,
-        Bug::LeaseReads => 130,
+        Bug::EarlyAcknowledgement => 24,
+        Bug::LeaseReads => 351,
         Bug::EveryoneFounds => 0,
         Bug::EarlyReadiness => 0,
-        Bug::SlowClock => 102,
-        Bug::NewRequestKey => 7,
-        Bug::NewFirstTry => 169,
-        Bug::RefusedAlthoughUnknown => 82,
-        Bug::UnconfirmedRead => 28,
+        Bug::SlowClock => 253,
+        Bug::NewRequestKey => 17,
+        Bug::NewFirstTry => 1131,
+        Bug::RefusedAlthoughUnknown => 21,
+        Bug::UnconfirmedRead => 120,
         Bug::UnappliedRead => 5,
         Bug::UnequalObject => 0,
         Bug::UnpublishedSnapshot => 0,
+        Bug::HeartbeatsWithoutQuorum => 5,
+        Bug::AddressAsIdentity => 5,
+        Bug::UnnoticedClone => 2,
+        Bug::TrustedClock => 2,
     }
 }
 

@@ -6,7 +6,7 @@
 use super::invariants::{Fate, Invariants, Op, Response};
 use super::server::Server;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply, View};
-use consensus::sim::{Random, Running, SERVERS, note, sleep, spawn, within};
+use consensus::sim::{Random, Running, note, sleep, spawn, within};
 use model::{Author, Index, KvKey, Owner, Tenant};
 use seams::{Committed, Consistency, Proposal, ReadError, WriteError};
 use std::collections::BTreeMap;
@@ -55,8 +55,8 @@ impl Client {
     }
 
     fn choose(&mut self) -> Option<Server> {
-        let nth = self.random.below(SERVERS as u64) as usize;
-        let server = self.running.lock().unwrap()[nth].clone();
+        let running = self.running.lock().unwrap();
+        let server = running[self.random.below(running.len() as u64) as usize].clone();
         server.filter(|server| server.is_ready())
     }
 
@@ -178,7 +178,7 @@ impl Client {
     }
 }
 
-fn put(key: &str, value: u64, condition: KvCondition) -> Proposal {
+pub(super) fn put(key: &str, value: u64, condition: KvCondition) -> Proposal {
     let (key, value) = (KvKey::new(key.as_bytes()), Arc::from(value.to_be_bytes()));
     let commands = vec![Command::KvPut(KvWrite { key, value, flags: 0, condition })];
     Proposal::explicit(Author::default(), Owner::http(), commands)

@@ -11,15 +11,18 @@
 //! | to find | look in |
 //! |---|---|
 //! | what a server consists of | `server` |
-//! | what clients do | `clients` |
+//! | what clients do, at servers and at an agent | `clients`, `agent` |
+//! | links, reused addresses, clones and a wrong clock, in every third seed | `cloud` |
 //! | one run, and the tests | `world` |
 //! | what must always hold | `invariants/`, one file each; one leader a term is in `consensus` |
 //! | whether memory and disk stay flat for hours | `churn` |
 //! | whether the simulation finds a fault | `bugs` |
 
+mod agent;
 mod bugs;
 mod churn;
 mod clients;
+mod cloud;
 mod invariants;
 mod server;
 mod world;

@@ -1,7 +1,10 @@
 //! A whole server on a simulated machine.
 
+use super::agent::AgentPort;
 use super::invariants::Invariants;
+use crate::clock::comparison::Comparison;
 use crate::clock::{Clock, Time};
+use crate::clones::{Claim, Clones};
 use crate::forward::leading::Answering;
 use crate::network::{Answers, Handler, Kind, LogTransport, Messenger};
 use crate::start::Core;
@@ -17,7 +20,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// The wall clock's time at the start of each world.
-const EPOCH: Duration = Duration::from_secs(1_700_000_000);
+pub(super) const EPOCH: Duration = Duration::from_secs(1_700_000_000);
 
 /// A running server, as its clients see it.
 #[derive(Clone)]
@@ -116,16 +119,32 @@ impl Time for Clocks {
     }
 }
 
+/// Stops a server when it has yielded to one with the same identity.
+async fn stop_as_clone(clones: Arc<Clones>, consensus: Consensus, is_on: Arc<AtomicBool>) {
+    let mut leadership = consensus.leadership();
+    tokio::select! {
+        biased;
+        _stopped = async { leadership.wait_for(|_| false).await.is_err() } => {}
+        _ = clones.until_yielded() => {
+            is_on.store(false, Relaxed);
+            consensus.shutdown().await;
+        }
+    }
+}
+
 /// Starts a server, as [`start`](crate::start()) does without gossip and duties.
 pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, StartError> {
     let Machine { nth, address, disk, port, clock_ahead_ms, origin, is_on } = machine;
     let Setup { limits, timing, invariants } = setup;
     let same_state = |all: &Invariants| Arc::new(all.same_state.clone()) as Arc<dyn Projection>;
-    let core = Core::new(Acl::Off, invariants.iter().map(same_state).collect());
+    let clock = Clock::reading(Arc::new(Clocks { ahead_ms: clock_ahead_ms }));
+    let core = Core::new(Acl::Off, invariants.iter().map(same_state).collect(), clock);
+    let claim = Claim { run: nth as u64, address: address.clone(), ..Claim::default() };
     let messenger: Arc<dyn Messenger> = Arc::new(Sender(port.clone()));
     let max_entry_bytes = limits.max_entry_bytes;
     let options = Options {
         data: None,
+        owner: None,
         format: format::FORMAT,
         format_of: format::format_of,
         address,
@@ -136,14 +155,20 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
     };
     let consensus = sim::start(disk, options, Box::new(core.machine())).await?;
     core.published.end_replay();
-    let clock = Arc::new(Clock::reading(Arc::new(Clocks { ahead_ms: clock_ahead_ms })));
-    let (log, node) = (Arc::new(consensus.clone()), format!("node-{nth}").as_str().into());
-    let connected = core.connect(log, Some(messenger), clock, max_entry_bytes, node);
+    let comparison = Comparison::new(core.clock(), consensus.clone(), Arc::clone(&messenger));
+    let clones = Clones::new(claim, consensus.clone(), Arc::clone(&messenger), core.clock());
+    sim::spawn(comparison.run());
+    sim::spawn(stop_as_clone(Arc::clone(&clones), consensus.clone(), Arc::clone(&is_on)));
+    let node = format!("node-{nth}").as_str().into();
+    let connected = core.connect(consensus.clone(), Some(messenger), max_entry_bytes, node);
     let answers = Answers {
         consensus: consensus.clone(),
         forward: Arc::new(Answering(connected.leading)),
         servers: Arc::new(NoOperator),
-        agents: Arc::new(NoOperator),
+        agents: Arc::new(AgentPort { nth, consensus: consensus.clone(), writer: connected.writer }),
+        clock: core.clock(),
+        clones,
+        addresses: Arc::default(),
         root_keys: Arc::new(NoOperator),
     };
     port.listen(Arc::new(move |kind, request| {

@@ -1,11 +1,12 @@
-//! One run of three servers with their clients and faults, and the tests with many runs.
+//! One run of three or five servers with their clients and faults, and the tests with many runs.
 
 use super::clients::{Client, write_last};
+use super::cloud::Cloud;
 use super::invariants::Invariants;
 use super::server::{Server, Setup, start};
 use consensus::planted::{Bug, select};
 use consensus::sim::{
-    Events, Fleet, Random, Violations, in_parallel, now, number, run, sleep, spawn, within,
+    Events, Fleet, Random, SERVERS, Violations, in_parallel, now, number, run, sleep, spawn, within,
 };
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -46,16 +47,14 @@ impl Drop for Leaving {
     }
 }
 
-async fn one_world(mut random: Random, violations: Violations) -> Counts {
-    let invariants = Invariants::new(violations.clone());
-    let shared = invariants.clone();
-    let mut fleet: Fleet<Server> = Fleet::new(
-        random.split(),
-        violations.clone(),
-        Box::new(move |machine| Box::pin(start(machine, Setup::checked(shared.clone())))),
-    );
-    fleet.start_all().await;
-    let (stop, busy) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+/// Starts the clients. They end after `stop`; the result counts those that have not yet.
+fn start_clients(
+    fleet: &Fleet<Server>,
+    invariants: &Invariants,
+    random: &mut Random,
+    stop: &Arc<AtomicBool>,
+) -> Arc<AtomicUsize> {
+    let busy = Arc::default();
     for number in 1..=2 + random.below(3) {
         let client = Client {
             number,
@@ -67,19 +66,43 @@ async fn one_world(mut random: Random, violations: Violations) -> Counts {
             seen: BTreeMap::new(),
             requests: 0,
         };
-        let leaving = Leaving::new(&busy, &violations);
+        let leaving = Leaving::new(&busy, &invariants.violations);
         spawn(async move {
             client.run().await;
             drop(leaving);
         });
     }
-    sleep(Duration::from_millis(random.below(500))).await;
-    fleet.join().await;
-    for _ in 0..2 + random.below(4) {
-        if violations.first().is_some() {
-            return Counts::default();
+    busy
+}
+
+async fn one_world(seed: u64, mut random: Random, violations: Violations) -> Counts {
+    let (invariants, stop) = (Invariants::new(violations.clone()), Arc::<AtomicBool>::default());
+    let shared = invariants.clone();
+    let mut fleet: Fleet<Server> = Fleet::of(
+        if seed % 6 == 5 { 5 } else { SERVERS },
+        random.split(),
+        violations.clone(),
+        Box::new(move |machine| Box::pin(start(machine, Setup::checked(shared.clone())))),
+    );
+    let busy = start_clients(&fleet, &invariants, &mut random, &stop);
+    let faults = (0..2 + random.below(4)).take_while(|_| violations.first().is_none());
+    if seed % 3 == 2 {
+        let mut cloud =
+            Cloud { fleet: &mut fleet, invariants: &invariants, random, wrong_clock: (0, 0) };
+        cloud.start().await;
+        for _ in faults {
+            cloud.disturb().await;
         }
-        fleet.disturb().await;
+    } else {
+        fleet.start_all().await;
+        sleep(Duration::from_millis(random.below(500))).await;
+        fleet.join().await;
+        for _ in faults {
+            fleet.disturb().await;
+        }
+    }
+    if violations.first().is_some() {
+        return Counts::default();
     }
     fleet.heal();
     fleet.restart_all().await;
@@ -116,7 +139,7 @@ pub(super) fn run_seed(seed: u64, bug: Option<Bug>) -> Result<Counts, String> {
     let _selected = select(bug);
     let mut random = Random(seed);
     let violations = Violations::default();
-    let world = one_world(random.split(), violations.clone());
+    let world = one_world(seed, random.split(), violations.clone());
     let result = catch_unwind(AssertUnwindSafe(|| run(&mut random, LONGEST, world)));
     match (violations.first(), result) {
         (Some(problem), _) => Err(problem),

@@ -1,11 +1,13 @@
 //! The other datacenters on a client agent, which is not in their pool. Each response of its server says which version of
 //! the pool that has, and the agent requests the members when it changes.
 
-use super::Sites;
 use super::wire::{Operation, Pool, Replicated};
+use super::{Sites, order};
 use crate::client::site::{Home, Way};
 use crate::coordinates::convert;
+use crate::kept::Kept;
 use crate::membership::shown;
+use gossip::Status;
 use seams::{BoxFuture, MembershipError, Replication, Site, Wan, WanMember};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,27 +20,41 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Learning {
     pub sites: Sites,
     pub home: Home,
+    kept: Arc<Kept>,
 }
 
 impl Learning {
-    pub fn new(options: super::SiteOptions, node: &model::Node, home: Home) -> Arc<Learning> {
-        Arc::new(Learning {
-            sites: Sites::new(options, node.clone(), Way::Through(home.clone())),
-            home,
-        })
+    /// Begins with the datacenters of the last run.
+    pub fn new(
+        options: super::SiteOptions,
+        node: &model::Node,
+        home: Home,
+        kept: Arc<Kept>,
+    ) -> Arc<Learning> {
+        let sites = Sites::new(options, node.clone(), Way::Through(home.clone()));
+        let members = kept.wan_members();
+        sites.update(&members, &order::by_distance(&members, "", (None, &Default::default())));
+        Arc::new(Learning { sites, home, kept })
     }
 
     /// Follows the pool for ever.
     pub async fn run(self: Arc<Self>) {
-        let mut known = 0;
+        // A pool without other datacenters has the version 0, and any other an odd one.
+        let mut known = if self.sites.sites().is_empty() { 0 } else { 2 };
         loop {
             let version = self.home.other_version(known).await;
             match self.home.request::<Pool>(Operation::Members(())).await {
                 Ok(pool) => {
-                    let members: Vec<_> =
+                    let mut members: Vec<_> =
                         pool.members.iter().filter_map(|it| it.member()).collect();
                     self.sites.update(&members, &pool.order);
                     known = version;
+                    let is_other = |name: &str| pool.order.iter().any(|other| *other == name);
+                    members
+                        .retain(|it| it.status != Status::Left && is_other(order::datacenter(it)));
+                    let kept = Arc::clone(&self.kept);
+                    let _ending =
+                        tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;
                 }
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | which datacenters there are, and how near | `order` |
 //! | a server's gossip with the servers of all datacenters, and what it does for agents | `pool` |
+//! | how a server finds lost ones again | `search` |
 //! | how a client agent learns of them | `learning` |
 //! | how one of them is followed | `client/site` |
 //! | the copy of the primary's ACLs | `replication` |
@@ -15,6 +16,7 @@ pub(crate) mod learning;
 mod order;
 pub(crate) mod pool;
 mod replication;
+pub(crate) mod search;
 pub(crate) mod wire;
 
 use crate::client::site::{Followed, Way};
@@ -84,7 +86,14 @@ impl Sites {
                 info!(datacenter = name, "datacenter joined");
                 (Arc::new(Followed::start(name, &self.node, &self.way, &self.options)), None)
             });
+            let former = *chosen;
             site.set_servers(order::servers_of(members, name, chosen));
+            if former.is_some() && former != *chosen {
+                tracing::warn!(
+                    datacenter = name,
+                    "the datacenter is another cluster now, which has joined in place of the former one"
+                );
+            }
             list.push(Arc::clone(&site.site));
         }
         self.list.send_if_modified(|old| {
@@ -118,7 +127,11 @@ impl Sites {
         let mut problems = lock(&self.twins).clone();
         for (name, (site, _)) in lock(&self.followed).iter() {
             if site.site.access.reader.following() == seams::Following::Lost {
-                problems.push(format!("no server of the datacenter {name} responds; check the link to its ports 8300 and 8302"));
+                let cause = Some(site.failure())
+                    .filter(|it| !it.is_empty())
+                    .map(|it| format!(" ({it})"))
+                    .unwrap_or_default();
+                problems.push(format!("no server of the datacenter {name} responds{cause}; check the link to its ports 8300 and 8302"));
             }
             if let Some(apart) = site.clocks_apart().filter(|apart| *apart >= CLOCKS_APART) {
                 let seconds = apart.as_secs();

@@ -57,7 +57,7 @@ pub(super) fn servers_of(members: &[Member], name: &str, chosen: &mut Option<u12
     let alive: BTreeSet<u128> =
         all().filter(|it| it.status == Status::Alive).filter_map(cluster).collect();
     if chosen.is_none_or(|id| !alive.contains(&id)) {
-        *chosen = alive.first().copied().or(*chosen);
+        *chosen = alive.first().copied().or(*chosen).or_else(|| all().find_map(cluster));
     }
     let suffix = format!(".{name}");
     let own_name = |it: &Member| Member {

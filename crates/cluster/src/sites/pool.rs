@@ -3,13 +3,13 @@
 //! It joins the other servers of its own datacenter there by itself, so one `join -wan` connects two datacenters.
 
 use super::wire::{KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request};
-use super::{Sites, learning, lock, order, replication};
+use super::{Sites, learning, lock, order, replication, search};
 use crate::agents::wire::{self as agents, Cause, Failure, Response};
-use crate::joining::join;
+use crate::joining::{self, SearchState, join};
 use crate::membership::{Members, all};
 use crate::network::Kind;
 use crate::options::Join;
-use gossip::{Gossip, JoinError, Key, Member, Status};
+use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
 use prost::Message;
 use seams::{BoxFuture, CatalogAccess, MembershipError, Replication, Site, Wan, WanMember};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -42,12 +42,13 @@ pub(crate) struct ServerWan {
     /// Changes with what agents must know of the pool; 0 while there is no other datacenter.
     pub version: AtomicU64,
     pub replication: Mutex<Replication>,
+    search: SearchState,
 }
 
 impl ServerWan {
     pub fn new(sites: Sites, members: Arc<Members>, access: &CatalogAccess) -> Arc<ServerWan> {
-        let (version, replication) = Default::default();
-        Arc::new(ServerWan { sites, members, access: access.clone(), version, replication })
+        let (version, replication, search) = Default::default();
+        Arc::new(ServerWan { sites, members, access: access.clone(), version, replication, search })
     }
 
     /// Starts the tasks. `failed` gets the reason if the configured servers cannot be joined.
@@ -60,17 +61,23 @@ impl ServerWan {
             return Vec::new();
         };
         wan.enable_coordinates();
+        let (kept, this) = (&self.members.kept, Arc::clone(self));
+        let known = kept.wan_members();
+        let addresses =
+            (configured.clone(), if known.is_empty() { kept.wan_addresses() } else { Vec::new() });
+        wan.recall(known);
+        // Before any client is served: the names of a known datacenter do not cease to exist.
+        self.look(&wan);
+        let of_search = wan.clone();
         let mut tasks = vec![
             tokio::spawn(Arc::clone(self).follow(wan.clone())),
             tokio::spawn(join_own_servers(lan, wan.clone(), self.members.own.id)),
-            tokio::spawn(Arc::clone(self).rejoin(wan.clone(), self.members.kept.wan_members())),
             tokio::spawn(async move {
-                if let Err(reason) = join(&wan, &configured).await {
-                    failed.send_replace(Some(
-                        reason
-                            .replace("-retry-max", "-retry-max-wan")
-                            .replace("-retry-join", "-retry-join-wan"),
-                    ));
+                search::run(&of_search, this.own_name(), addresses, &this.search).await
+            }),
+            tokio::spawn(async move {
+                if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
+                    failed.send_replace(Some(reason));
                 }
             }),
         ];
@@ -105,7 +112,7 @@ impl ServerWan {
         let (mut changes, mut has_joined) = (wan.members(), false);
         loop {
             changes.mark_unchanged();
-            let others: Vec<_> = self.look(&wan).iter().map(|member| member.address).collect();
+            let others = self.look(&wan);
             // Until then the file has those of the last run.
             has_joined |= !others.is_empty();
             if has_joined {
@@ -118,20 +125,6 @@ impl ServerWan {
                 changed = changes.changed() => if changed.is_err() { return },
                 () = sleep(ORDER_PERIOD), if self.sites.sites().len() > 1 => {}
             }
-        }
-    }
-
-    /// Joins the servers that the last run knew, until any other datacenter is known.
-    async fn rejoin(self: Arc<Self>, wan: Gossip, remembered: Vec<SocketAddr>) {
-        let mut pause = PAUSES.0;
-        while !remembered.is_empty() {
-            for address in &remembered {
-                if !self.sites.sites().is_empty() || wan.join(*address).await.is_ok() {
-                    return;
-                }
-            }
-            sleep(pause).await;
-            pause = PAUSES.1.min(pause * 2);
         }
     }
 
@@ -238,7 +231,10 @@ async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
                     wan.set_tags(in_wan(&member.tags)).map_err(|it| it.to_string())
                 }
                 None if member.id != own => {
-                    wan.join((member.address.ip(), port).into()).await.map_err(|it| it.to_string())
+                    let address = (member.address.ip(), port).into();
+                    wan.join_expecting(address, &Expected::Exactly(member.id))
+                        .await
+                        .map_err(|it| it.to_string())
                 }
                 _ => Ok(()),
             };
@@ -299,7 +295,14 @@ impl Wan for ServerWan {
     }
 
     fn problems(&self) -> Vec<String> {
-        self.sites.problems()
+        let unjoined = self.search.causes().map(|causes| {
+            format!("another datacenter cannot be joined ({causes}); check its servers, and -retry-join-wan")
+        });
+        // An outdated address matters only while a datacenter is missing.
+        let sites = self.sites.sites();
+        let is_lost = |site: &Arc<Site>| site.access.reader.following() == seams::Following::Lost;
+        let unjoined = unjoined.filter(|_| sites.is_empty() || sites.iter().any(is_lost));
+        self.sites.problems().into_iter().chain(unjoined).collect()
     }
 
     fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {

@@ -89,7 +89,7 @@ async fn round(wan: &ServerWan, primary: &Site) -> Result<Index, String> {
             "it has no ACLs yet; enable them there, and run `rutter acl bootstrap`".to_owned()
         );
     }
-    let now = own.time().max(Timestamp(super::wire::millis(SystemTime::now())));
+    let now = own.time().max(wan.access.reader.now());
     let compare = |view: &View| Ok((differences(view, &own, now)?, view.acl(TENANT).index()));
     let (changes, index) = seams::evaluate(there, view, FETCH_LIMIT, compare)
         .await

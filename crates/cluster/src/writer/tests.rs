@@ -124,7 +124,6 @@ impl Bench {
             node: "n1".into(),
             published: Arc::clone(&published),
             in_flight,
-            clock: Arc::new(Clock::new()),
             meters: Meters::default(),
             max_entry_bytes: 1 << 20,
             client: Uuid::new_v4(),
@@ -242,7 +241,7 @@ async fn a_retry_whose_first_outcome_was_forgotten_is_reported_as_unknown() {
 #[tokio::test]
 async fn a_writer_whose_clock_is_slow_continues_from_the_time_of_the_catalog() {
     let bench = Bench::new(0);
-    let ahead = Timestamp(Clock::new().now(Timestamp(0)).0 + 3_600_000);
+    let ahead = Timestamp(Clock::new().now().0 + 3_600_000);
     // More entries than are remembered, as a leader with a fast clock left them.
     let entries = (0..=catalog::REQUESTS_KEPT as u64).map(|sequence| Entry {
         request: Some(RequestKey { client: Uuid::from_u128(1), sequence }),

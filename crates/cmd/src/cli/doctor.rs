@@ -59,6 +59,7 @@ fn text(found: &Value) -> String {
             Some("clocks") => {
                 "Clocks were not compared; that needs operator:read and an agent of the datacenter\n"
             }
+            Some("catalog") => "The catalog was not examined; that needs a leader, or -stale\n",
             _ => "Names were not examined; that needs an agent of the datacenter that serves DNS\n",
         };
     }
@@ -70,6 +71,7 @@ fn text(found: &Value) -> String {
 
 fn subject(finding: &Value) -> String {
     match ["Service", "Instance", "Node"].map(|name| cell(&finding[name])) {
+        [service, _, node] if service.is_empty() && node.is_empty() => "cluster".to_owned(),
         [service, _, node] if service.is_empty() => format!("node {node}"),
         [service, _, node] if node.is_empty() => format!("service {service}"),
         [service, instance, node] => format!("{instance} of {service} on {node}"),

@@ -6,6 +6,7 @@ mod health;
 mod history;
 mod raft;
 mod recover;
+mod reset_time;
 mod secure;
 
 use super::failure::Outcome;
@@ -30,6 +31,8 @@ enum Command {
     History(history::History),
     /// Inspect and change the servers of the replicated log
     Raft(raft::Raft),
+    /// Set the cluster's time to that of the servers' clocks
+    ResetTime(reset_time::ResetTime),
     /// Give a running cluster TLS, a gossip key and ACLs
     Secure(secure::Secure),
 }
@@ -43,6 +46,7 @@ impl Operator {
             Command::Health(command) => command.run().await,
             Command::History(command) => command.run().await,
             Command::Raft(command) => command.run().await,
+            Command::ResetTime(command) => command.run().await,
             Command::Secure(command) => command.run().await,
         }
     }

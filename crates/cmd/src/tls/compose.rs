@@ -16,11 +16,14 @@ pub(super) struct Inputs {
     pub own: Own,
     pub steps: Steps,
     pub server_name: String,
+    /// The seconds by which the cluster's time is ahead of this machine's clock.
+    pub clock_correction_s: i64,
 }
 
 /// The settings of the ports: HTTP, HTTPS, DNS, and those between nodes.
 pub(super) fn settings(inputs: &Inputs, now: u64) -> [Settings; 4] {
-    let Inputs { config, files: [https, dns, nodes], own, steps, server_name } = inputs;
+    let Inputs { config, files: [https, dns, nodes], own, steps, server_name, .. } = inputs;
+    let now = now.saturating_add_signed(inputs.clock_correction_s);
     // With one that has ended, servers would not even accept the request for the next.
     let issued = own.identity().filter(|it| it.chain.ends().first().is_some_and(|end| *end > now));
     let has_authorities = own.roots().is_some();
@@ -30,6 +33,7 @@ pub(super) fn settings(inputs: &Inputs, now: u64) -> [Settings; 4] {
         verifies_incoming: port.verifies_incoming,
         requires_1_3: port.requires_1_3,
         suites: port.suites.clone(),
+        clock_correction_s: inputs.clock_correction_s,
         ..Settings::default()
     };
     // Every service can get a certificate under the roots, so they admit clients only where no authority is configured.

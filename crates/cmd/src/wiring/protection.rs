@@ -36,7 +36,7 @@ impl Secrets {
     /// Keeps them current from now on. Returns what takes the steps, unless the node has no gossip.
     pub fn maintain(&self, config: &Config, cluster: &Role) -> Option<Arc<dyn Securing>> {
         let Secrets { keys, tls: protection, switches } = self.clone();
-        tokio::spawn(Arc::clone(&protection).follow_files());
+        tokio::spawn(Arc::clone(&protection).follow_files(Arc::clone(&cluster.access().reader)));
         let renewal = Renewal::new(config, Arc::clone(&protection), cluster.certificates());
         if Renewal::is_wanted(config) {
             tokio::spawn(renewal.clone().run(None));

@@ -73,6 +73,7 @@ fn fleet(random: Random, received: Received) -> Fleet<Log> {
         let format_of: fn(&[u8]) -> u32 = |_| 1;
         let options = Options {
             data: None,
+            owner: None,
             format: 1,
             format_of,
             address,

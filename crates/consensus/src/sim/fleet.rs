@@ -1,4 +1,4 @@
-//! Three servers on simulated machines, and the faults that happen to them.
+//! Servers on simulated machines, and the faults that happen to them.
 //!
 //! It is generic over what runs on a machine: this crate's tests run a log, those of other crates whole
 //! servers.
@@ -19,7 +19,7 @@ use crate::error::ChangeError;
 use crate::handle::{Consensus, Server};
 use crate::options::Origin;
 
-/// The number of machines.
+/// The usual number of machines.
 pub const SERVERS: usize = 3;
 
 /// How long a change of the cluster's servers is retried on a sound network.
@@ -122,27 +122,69 @@ pub struct Fleet<S> {
     stopped_when_full: Arc<AtomicU64>,
 }
 
-fn address(nth: usize) -> String {
+/// The address of a machine.
+pub fn address(nth: usize) -> String {
     format!("server-{nth}:8300")
 }
 
 impl<S: Simulated> Fleet<S> {
     /// Machines with empty disks, on which no server runs.
-    pub fn new(mut random: Random, violations: Violations, start: Start<S>) -> Fleet<S> {
+    pub fn new(random: Random, violations: Violations, start: Start<S>) -> Fleet<S> {
+        Fleet::of(SERVERS, random, violations, start)
+    }
+
+    /// The same with so many.
+    pub fn of(
+        size: usize,
+        mut random: Random,
+        violations: Violations,
+        start: Start<S>,
+    ) -> Fleet<S> {
         Fleet {
             network: SimNetwork::new(random.split()),
             leaders: OneLeader::new(violations.clone()),
             violations,
-            running: Arc::new(Mutex::new(vec![None; SERVERS])),
+            running: Arc::new(Mutex::new(vec![None; size])),
             start,
-            disks: (0..SERVERS).map(|_| SimDisk::new(random.split())).collect(),
-            clocks: (0..SERVERS).map(|_| Arc::default()).collect(),
-            are_on: (0..SERVERS).map(|_| Arc::default()).collect(),
+            disks: (0..size).map(|_| SimDisk::new(random.split())).collect(),
+            clocks: (0..size).map(|_| Arc::default()).collect(),
+            are_on: (0..size).map(|_| Arc::default()).collect(),
             is_founded_together: false,
             events: Events::default(),
             stopped_when_full: Arc::default(),
             random,
         }
+    }
+
+    /// The number of machines.
+    pub fn size(&self) -> usize {
+        self.disks.len()
+    }
+
+    /// A machine outside of the fleet, on the same network.
+    pub fn other_machine(&self, address: String, disk: SimDisk, origin: Origin) -> Machine {
+        let (port, is_on) = (self.network.port(&address), Arc::new(AtomicBool::new(true)));
+        Machine {
+            nth: self.size(),
+            address,
+            disk,
+            port,
+            clock_ahead_ms: Arc::default(),
+            origin,
+            is_on,
+        }
+    }
+
+    /// A copy of a machine's disk, for which its server is killed.
+    pub fn copy_disk(&mut self, nth: usize) -> SimDisk {
+        let disk = self.disks[nth].clone();
+        self.crash(nth, false);
+        disk.after_kill()
+    }
+
+    /// Sets the wall clock of a machine.
+    pub fn set_clock(&self, nth: usize, ahead_ms: i64) {
+        self.clocks[nth].store(ahead_ms, Relaxed);
     }
 
     fn running(&self) -> MutexGuard<'_, Vec<Option<S>>> {
@@ -221,11 +263,21 @@ impl<S: Simulated> Fleet<S> {
     pub async fn start_all(&mut self) {
         self.is_founded_together = self.random.one_in(2);
         if self.random.one_in(2) {
-            (0..SERVERS).for_each(|nth| self.jump(nth));
+            (0..self.size()).for_each(|nth| self.jump(nth));
         }
+        self.start_and_found().await;
+    }
+
+    /// Starts the servers as one cluster, with the clocks as they are.
+    pub async fn start_together(&mut self) {
+        self.is_founded_together = true;
+        self.start_and_found().await;
+    }
+
+    async fn start_and_found(&mut self) {
         let first = if self.is_founded_together { Origin::Wait } else { Origin::Found };
         self.start(0, first).await;
-        for nth in 1..SERVERS {
+        for nth in 1..self.size() {
             self.start(nth, Origin::Wait).await;
         }
         if let Err(error) = self.found().await {
@@ -239,7 +291,7 @@ impl<S: Simulated> Fleet<S> {
         if !self.is_founded_together || !self.running().iter().flatten().all(is_waiting) {
             return Ok(());
         }
-        let servers: Vec<_> = (0..SERVERS).filter_map(|nth| self.server(nth)).collect();
+        let servers: Vec<_> = (0..self.size()).filter_map(|nth| self.server(nth)).collect();
         let Some(first) = self.running()[0].clone() else { return Ok(()) };
         first.consensus().found(servers).await
     }
@@ -247,7 +299,7 @@ impl<S: Simulated> Fleet<S> {
     /// Makes all servers members of one cluster, unless they are.
     pub async fn join(&mut self) {
         if !self.is_founded_together {
-            for nth in 1..SERVERS {
+            for nth in 1..self.size() {
                 self.add(nth).await;
             }
         }
@@ -290,7 +342,7 @@ impl<S: Simulated> Fleet<S> {
 
     /// Starts all servers that do not run, and replaces those that have failed.
     pub async fn restart_all(&mut self) {
-        for nth in 0..SERVERS {
+        for nth in 0..self.size() {
             if self.disks[nth].cut_in().is_some() {
                 self.crash(nth, false);
             }
@@ -309,7 +361,7 @@ impl<S: Simulated> Fleet<S> {
             let now = running[*nth].as_ref()?.consensus().leadership().borrow().clone();
             now.is_leader.then_some(now.term)
         };
-        (0..SERVERS).filter(|nth| led(nth).is_some()).max_by_key(led)
+        (0..self.size()).filter(|nth| led(nth).is_some()).max_by_key(led)
     }
 
     /// The server on that machine.
@@ -384,7 +436,7 @@ impl<S: Simulated> Fleet<S> {
     /// Lets something fail for some time.
     pub async fn disturb(&mut self) {
         // Most of what can go wrong needs a change of the leader.
-        let any = self.random.below(SERVERS as u64) as usize;
+        let any = self.random.below(self.disks.len() as u64) as usize;
         let nth = self.leading().filter(|_| self.random.one_in(3)).unwrap_or(any);
         let fault = self.random.below(15);
         note(|| format!("fault {fault} for server {nth}"));
@@ -395,7 +447,7 @@ impl<S: Simulated> Fleet<S> {
             3 | 4 => self.network.disturb(4, Duration::from_millis(40)),
             5 => self.crash(nth, true),
             6 => self.crash(nth, false),
-            7 => (0..SERVERS).for_each(|nth| self.crash(nth, true)),
+            7 => (0..self.size()).for_each(|nth| self.crash(nth, true)),
             8 => self.disks[nth].fill_after(self.random.below(30)),
             9 => self.fill_nearly(nth),
             10 => self.jump(nth),
@@ -416,13 +468,13 @@ impl<S: Simulated> Fleet<S> {
     /// Cuts a server off while the others restart, so that they forget when they last had contact with it.
     async fn restart_without(&mut self, nth: usize) {
         self.cut(nth, true, true);
-        (0..SERVERS).filter(|other| *other != nth).for_each(|other| self.crash(other, false));
+        (0..self.size()).filter(|other| *other != nth).for_each(|other| self.crash(other, false));
         self.restart_all().await;
     }
 
     /// Lets a server execute the requests of another one, which receives no response, and then crash.
     async fn lose_responses(&mut self, nth: usize) {
-        self.network.cut(&address(nth), &address((nth + 1) % SERVERS));
+        self.network.cut(&address(nth), &address((nth + 1) % self.size()));
         sleep(Duration::from_millis(self.random.below(500))).await;
         self.crash(nth, true);
     }
@@ -436,7 +488,7 @@ impl<S: Simulated> Fleet<S> {
 
     /// Cuts the connections from a machine, to it, or both.
     pub fn cut(&self, nth: usize, from: bool, to: bool) {
-        for other in (0..SERVERS).filter(|other| *other != nth) {
+        for other in (0..self.size()).filter(|other| *other != nth) {
             if from {
                 self.network.cut(&address(nth), &address(other));
             }

@@ -170,6 +170,7 @@ impl FsmSnapshot for SavedState {
 fn alone() -> Options {
     Options {
         data: None,
+        owner: None,
         format: 1,
         format_of: |_| 1,
         address: "sim:8300".into(),

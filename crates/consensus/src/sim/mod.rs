@@ -33,7 +33,7 @@ mod life;
 mod power;
 
 pub use disk::SimDisk;
-pub use fleet::{Events, Fleet, Machine, Running, SERVERS, Simulated, Start};
+pub use fleet::{Events, Fleet, Machine, Running, SERVERS, Simulated, Start, address};
 pub use network::{Handler, LOG, Port, SimNetwork};
 pub use runtime::{Violations, note, now, run, sleep, spawn, within};
 pub use seeds::{Guard, Random, in_parallel, number};

@@ -55,12 +55,7 @@ pub(super) fn open(
     let Options { format, format_of, address, origin, transport, timing, limits, .. } = options;
     let disk_here: Arc<dyn Disk> = Arc::new(disk.clone());
     let mut random = disk.random();
-    let fresh = Identity {
-        format: 1,
-        cluster: u128::from(random.next_u64()),
-        node: random.next_u64(),
-        is_waiting: origin == Origin::Wait,
-    };
+    let fresh = Identity::new(random.next_u64().into(), random.next_u64(), origin == Origin::Wait);
     let identity = identify(disk_here.clone(), fresh, format)?;
     let space = Space::new(disk_here.clone(), limits.disk_reserve_bytes);
     space.prepare().map_err(fail("prepare"))?;

@@ -94,6 +94,7 @@ pub fn options(data: Option<&Path>, limits: Limits) -> Options {
     let data = data.map(Path::to_owned);
     Options {
         data,
+        owner: None,
         format: 1,
         format_of: |_| 1,
         address: "127.0.0.1:8300".into(),

@@ -83,7 +83,7 @@ async fn respond(
     shapes::validate(call.endpoint.pattern, &input)?;
     let input = Input(&input);
     let (view, age) = view(&*call.here().reader, freshness).await.map_err(Problem::from)?;
-    let now = model::Timestamp(now.as_millisecond().unsigned_abs()).max(view.time());
+    let now = call.here().reader.now().max(view.time());
     let tenant = authorizer.tenant();
     let directory = view.cloud_map(tenant).map_err(Problem::from)?;
     let settings = &*settings;

@@ -134,7 +134,7 @@ fn at(call: &Call) -> Result<Option<At>, Problem> {
     let Some(text) = call.query.given("at") else { return Ok(None) };
     let path = call.endpoint.pattern.trim_start_matches("/v1/");
     let has_history = WITH_HISTORY.iter().any(|prefix| path.starts_with(prefix));
-    has_history.then(|| At::of_parameter("at", text)).transpose()
+    has_history.then(|| At::of_parameter(call, "at", text)).transpose()
 }
 
 /// Consul's name for the consistency.

@@ -46,8 +46,12 @@ impl At {
     }
 
     /// Parses the value of a parameter, in which times without an offset are UTC.
-    pub(crate) fn of_parameter(name: &str, text: &str) -> Result<At, Problem> {
-        let now = jiff::Timestamp::now().to_zoned(TimeZone::UTC);
+    pub(crate) fn of_parameter(
+        call: &crate::call::Call,
+        name: &str,
+        text: &str,
+    ) -> Result<At, Problem> {
+        let now = call.now().to_zoned(TimeZone::UTC);
         At::parse(text, &now).map_err(|why| Problem::Bad(format!("Invalid {name}: {why}")))
     }
 

@@ -1,7 +1,8 @@
-//! `GET /v1/rutter/doctor`: registrations and clocks that are wrong, before a client meets them.
+//! `GET /v1/rutter/doctor`: registrations, clocks and connections between nodes that are wrong, before a client meets them.
 //!
 //! The rules about rows are in `catalog::doctor`. Those about DNS query the code that answers packets.
 
+use super::health::{self, Kind, Report};
 use crate::answer::{Answer, json};
 use crate::call::Call;
 use crate::consul::{blocking::with_meta, params};
@@ -9,7 +10,7 @@ use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadOutput};
 use catalog::doctor::{Finding, Severity, examine};
 use catalog::{Authorizer, Held, View};
-use seams::{NameQuestion, Names};
+use seams::{ConditionKind, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -31,24 +32,34 @@ const SRV: u16 = 33;
 pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     let reader = &*call.requested_datacenter()?.reader;
     let mut options = params::read_options(&call)?;
-    let view = options.view(reader).await?;
-    let rights = view.authorizer(&call.token);
+    let rights = call.authorizer();
     // The members and names of another datacenter are known only there.
     let is_own = call.site.is_none();
-    let of_clocks = match call.context.pool.as_ref().filter(|_| is_own) {
-        // It contacts all members, so it is for operators.
-        Some(pool) if rights.operator_read() => Some(clocks(pool.clocks().await)),
-        _ => None,
+    // It contacts all members, so it is for operators.
+    let pool = call.context.pool.as_ref().filter(|_| is_own && rights.operator_read());
+    let of_members = async {
+        let (of_clocks, report) = tokio::join!(pool?.clocks(), health::report(&call));
+        let mut findings = of_cluster(report, clocks(of_clocks));
+        findings.retain(|it| it.node.is_empty() || rights.node_read(&it.node));
+        Some(findings)
     };
+    let (view, of_members) = match tokio::join!(options.view(reader), of_members) {
+        (Ok(view), of_members) => (view, of_members),
+        // They say why there is no view.
+        (Err(_), Some(findings)) if !findings.is_empty() => {
+            return Ok(Answer::json(&shape(findings, &["catalog"])));
+        }
+        (Err(error), _) => return Err(error.into()),
+    };
+    let rights = view.authorizer(&call.token);
     let names = call.context.names.as_deref().filter(|_| is_own);
     let report = |view: &View| -> Result<ReadOutput, Stop> {
-        let mut findings = examine(view, &rights, crate::access::now())?;
+        let mut findings = examine(view, &rights, reader.now())?;
         findings.extend(
             names.map(|names| of_dns(names, view, &rights)).transpose()?.into_iter().flatten(),
         );
-        let readable = of_clocks.iter().flatten().filter(|it| rights.node_read(&it.node));
-        findings.extend(readable.cloned());
-        let skipped = [("dns", names.is_none()), ("clocks", of_clocks.is_none())];
+        findings.extend(of_members.iter().flatten().cloned());
+        let skipped = [("dns", names.is_none()), ("clocks", of_members.is_none())];
         let skipped =
             skipped.into_iter().filter_map(|(name, is_skipped)| is_skipped.then_some(name));
         let body = Body::Json(json(&shape(findings, &skipped.collect::<Vec<_>>())));
@@ -141,6 +152,24 @@ fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
     (by_udp.records < by_tcp).then(|| Finding::new("answer-size", text, advice))
 }
 
+/// Adds the servers that are missing, and the faults between nodes.
+fn of_cluster(report: Report, mut findings: Vec<Finding>) -> Vec<Finding> {
+    for (kind, text) in report.findings {
+        if matches!(kind, Kind::NoLeader | Kind::ServerDown | Kind::ServerSilent | Kind::Datacenter)
+        {
+            findings.push(Finding::new(kind.word(), text, "see `rutter operator health`"));
+        }
+    }
+    // The clocks of all members are among the findings already.
+    for it in report.conditions.into_iter().filter(|it| it.kind != ConditionKind::Clock) {
+        findings.push(Finding {
+            node: it.node,
+            ..Finding::new(it.kind.word(), it.text, it.kind.advice())
+        });
+    }
+    findings
+}
+
 /// The members whose clock differs from the median of all.
 fn clocks(members: Vec<(String, Result<i64, String>)>) -> Vec<Finding> {
     let mut known: Vec<i64> = members.iter().filter_map(|(_, it)| it.clone().ok()).collect();
@@ -155,11 +184,7 @@ fn clocks(members: Vec<(String, Result<i64, String>)>) -> Vec<Finding> {
                 let seconds = ahead.unsigned_abs().saturating_add(500) / 1000;
                 let side = if ahead > 0 { "ahead of" } else { "behind" };
                 let text = format!("its clock is {seconds} s {side} those of the other members");
-                Finding::new(
-                    "clock",
-                    text,
-                    "synchronize the clocks of all hosts, for example by NTP",
-                )
+                Finding::new("clock", text, ConditionKind::Clock.advice())
             }
             Err(why) => {
                 let advice = "see that this agent reaches its gossip port over TCP";

@@ -64,7 +64,7 @@ type Subject<'v> = Vec<&'v Arc<Row<Instance>>>;
 /// `PUT`: begins to drain the instances. Those that drain already keep their reason.
 pub async fn begin(call: Call) -> Result<Answer, Problem> {
     let reason = call.query.given("reason").unwrap_or("drained by an operator").to_owned();
-    let began = Timestamp::now().to_string();
+    let began = call.now().to_string();
     change(&call, |view, row| match view.is_draining(Tenant::DEFAULT, row) {
         true => Vec::new(),
         false => vec![Command::PutCheck(Box::new(drain::check(row, &reason, &began)))],
@@ -221,7 +221,7 @@ fn dns_use(
         );
     }
     let began: Timestamp = drain::began(check?)?.parse().ok()?;
-    let elapsed = Duration::try_from(Timestamp::now().duration_since(began)).unwrap_or_default();
+    let elapsed = Duration::try_from(call.now().duration_since(began)).unwrap_or_default();
     let left = presence.ttl.checked_sub(elapsed).filter(|left| !left.is_zero())?;
     let text = format!(
         "clients may use an earlier DNS response with {} for {} more seconds",

@@ -7,25 +7,24 @@ use crate::call::Call;
 use crate::consul::autopilot::{Server, examine, tolerance};
 use crate::consul::members::{self, is_server};
 use crate::problem::Problem;
-use seams::{DiskSpace, LogServer, Member, MemberStatus, ServerHealth};
-use serde::Serialize;
+use seams::{Condition, ConditionKind, DiskSpace, LogServer, Member, MemberStatus, ServerHealth};
 use serde_json::{Value, json};
 
 /// With less than this above its reserve, the space on a disk is low.
 const LOW_DISK: u64 = 1 << 30;
 
-/// The most failed members that are named; the others are counted.
+/// The most nodes that one finding names; the others are counted.
 const NAMED_MAX: usize = 5;
 
 /// What can need attention, the worst first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-enum Kind {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
     NoLeader,
     DiskFull,
     NoTolerance,
     ServerDown,
     ServerSilent,
+    Condition(ConditionKind),
     ServerBehind,
     DiskLow,
     NoVote,
@@ -37,26 +36,76 @@ enum Kind {
 /// A finding with its advice.
 type Finding = (Kind, String);
 
-/// Returns the state of the cluster; 200 whatever it is.
-pub async fn health(call: Call) -> Result<Answer, Problem> {
-    Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
+/// The state of the cluster.
+pub(super) struct Report {
+    members: Vec<Member>,
+    servers: Vec<Server>,
+    pub findings: Vec<Finding>,
+    /// What the nodes have seen, as far as no finding has it as its cause.
+    pub conditions: Vec<Condition>,
+}
+
+impl Kind {
+    /// Its word for programs.
+    pub fn word(self) -> &'static str {
+        match self {
+            Kind::NoLeader => "no-leader",
+            Kind::DiskFull => "disk-full",
+            Kind::NoTolerance => "no-tolerance",
+            Kind::ServerDown => "server-down",
+            Kind::ServerSilent => "server-silent",
+            Kind::Condition(kind) => kind.word(),
+            Kind::ServerBehind => "server-behind",
+            Kind::DiskLow => "disk-low",
+            Kind::NoVote => "no-vote",
+            Kind::NotInLog => "not-in-log",
+            Kind::MembersFailed => "members-failed",
+            Kind::Datacenter => "datacenter",
+        }
+    }
+}
+
+/// Examines the servers, and collects what they see.
+pub(super) async fn report(call: &Call) -> Report {
     let members = members::of_datacenter(&call.context);
     let has_leader = call.here().reader.leadership().leader.is_some();
-    let examined = if has_leader { examine(&call).await.ok() } else { None };
-    let has_leader = examined.is_some();
+    let examined = async { if has_leader { examine(call).await.ok() } else { None } };
+    let conditions = async { Some(call.context.membership.as_ref()?.conditions().await) };
+    let (examined, conditions) = tokio::join!(examined, conditions);
+    let (has_leader, mut conditions) = (examined.is_some(), conditions.unwrap_or_default());
+    // Several nodes see the same. The sort is stable, so the words of the nearest one stay.
+    conditions.sort_by(|one, other| (one.kind, &one.node).cmp(&(other.kind, &other.node)));
+    conditions.dedup_by(|one, other| (one.kind, &one.node) == (other.kind, &other.node));
     let servers = examined.unwrap_or_else(|| {
         let known = members::servers(&call.context).into_iter();
         known.map(|server| unexamined(server, &members)).collect()
     });
-    let mut findings = Vec::from_iter(of_majority(&servers, has_leader));
-    findings.extend(servers.iter().filter_map(|server| of_server(server, has_leader)));
+    let mut findings = Vec::from_iter(of_majority(&servers, has_leader, &conditions));
+    for server in &servers {
+        let finding = of_server(server, has_leader);
+        findings.extend(finding.map(|it| with_cause(it, name(server), &mut conditions)));
+    }
     findings.extend(servers.iter().filter_map(of_disk));
     findings.extend(of_members(&members, &servers, has_leader));
     let of_wan = call.context.datacenters.wan().map(|wan| wan.problems()).unwrap_or_default();
     findings.extend(of_wan.into_iter().map(|text| (Kind::Datacenter, text)));
+    Report { members, servers, findings, conditions }
+}
+
+/// Returns the state of the cluster; 200 whatever it is.
+pub async fn health(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
+    let Report { members, servers, mut findings, conditions } = report(&call).await;
+    for of_kind in conditions.chunk_by(|one, other| one.kind == other.kind) {
+        let (kind, texts) = (of_kind[0].kind, of_kind.iter().map(|it| it.text.as_str()).collect());
+        findings.push((
+            Kind::Condition(kind),
+            format!("{}. Remedy: {}.", first_of(texts, "; "), kind.advice()),
+        ));
+    }
     findings.sort();
     let count = |status| members.iter().filter(|member| member.status == status).count();
-    let finding = |(kind, text): &Finding| json!({ "Kind": kind, "Text": text });
+    let finding = |(kind, text): &Finding| json!({ "Kind": kind.word(), "Text": text });
     Ok(Answer::json(&json!({
         "Leader": servers.iter().find(|one| one.known.server.is_leader).map(name),
         "FailureTolerance": tolerance(&servers),
@@ -106,7 +155,7 @@ fn shape(server: &Server) -> Value {
     })
 }
 
-fn of_majority(servers: &[Server], has_leader: bool) -> Option<Finding> {
+fn of_majority(servers: &[Server], has_leader: bool, conditions: &[Condition]) -> Option<Finding> {
     let voters = servers.iter().filter(|one| one.known.server.has_vote);
     let (all, alive) = (voters.clone().count(), voters.filter(|one| is_alive(one)).count());
     let needed = all / 2 + 1;
@@ -125,6 +174,10 @@ fn of_majority(servers: &[Server], has_leader: bool) -> Option<Finding> {
         }
         false if all == 0 => {
             "This node knows no server of a cluster. Check -retry-join and -bootstrap-expect".into()
+        }
+        // A recovery would drop the data of servers that run.
+        false if conditions.iter().any(|it| it.kind == ConditionKind::Rejected) => {
+            "Servers run, but reject each other's connections".to_owned()
         }
         false if alive < needed => format!(
             "{alive} of {all} voters are alive, and {needed} are needed. Start the others; if they are lost, see \
@@ -171,6 +224,17 @@ fn of_server(server: &Server, has_leader: bool) -> Option<Finding> {
     Some((kind, format!("Server {name} {text}.")))
 }
 
+/// Adds to the finding about a server why others do not reach it.
+fn with_cause((kind, text): Finding, name: &str, conditions: &mut Vec<Condition>) -> Finding {
+    let position = |kind| conditions.iter().position(|it| it.kind == kind && it.node == name);
+    match (position(ConditionKind::Rejected), position(ConditionKind::Unreachable)) {
+        _ if kind == Kind::NoVote => (kind, text),
+        (Some(_), _) => (kind, format!("Server {name} runs, but its connections are rejected.")),
+        (None, Some(at)) => (kind, format!("{text} Cause: {}.", conditions.remove(at).text)),
+        (None, None) => (kind, text),
+    }
+}
+
 fn of_disk(server: &Server) -> Option<Finding> {
     let DiskSpace { free, reserve } = server.known.disk?;
     let kind = match free.checked_sub(reserve) {
@@ -204,14 +268,18 @@ fn of_members(members: &[Member], servers: &[Server], has_leader: bool) -> Vec<F
     let failed = others.filter(|member| member.status == MemberStatus::Failed);
     let failed: Vec<&str> = failed.map(|member| member.name.as_str()).collect();
     if !failed.is_empty() {
-        let (named, rest) = failed.split_at(failed.len().min(NAMED_MAX));
-        let more =
-            if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+        let named = first_of(failed, ", ");
         let text = format!(
-            "Failed members: {}{more}. Start them, or remove them with `rutter force-leave`.",
-            named.join(", ")
+            "Failed members: {named}. Start them, or remove them with `rutter force-leave`."
         );
         findings.push((Kind::MembersFailed, text));
     }
     findings
+}
+
+/// The first few texts, and the number of the others.
+fn first_of(texts: Vec<&str>, separator: &str) -> String {
+    let (named, rest) = texts.split_at(texts.len().min(NAMED_MAX));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    named.join(separator) + &more
 }

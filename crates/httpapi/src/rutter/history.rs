@@ -146,7 +146,12 @@ pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 fn since(input: &ReadInput) -> Result<Option<At>, Problem> {
-    input.call.query.given("since").map(|text| At::of_parameter("since", text)).transpose()
+    input
+        .call
+        .query
+        .given("since")
+        .map(|text| At::of_parameter(input.call, "since", text))
+        .transpose()
 }
 
 fn fields_of(version: Option<&Version>) -> Fields {

@@ -13,6 +13,7 @@ mod health;
 mod history;
 mod import;
 mod overview;
+mod reset_time;
 mod response;
 mod rows;
 mod secure;
@@ -59,11 +60,12 @@ pub static ROUTES: &[Route] = &[
     Route::new("/v1/rutter/doctor", Bulk, &[(Get, wait!(doctor::doctor))]),
     Route::new("/v1/rutter/drain/", Read, &[(Get, wait!(drain::uses)), (Put, act!(drain::begin)), (Delete, act!(drain::end))]),
     Route::new("/v1/rutter/flapping/", Write, &[(Delete, act!(flapping::release))]),
-    Route::new("/v1/rutter/health", Read, &[(Get, act!(health::health))]),
+    Route::new("/v1/rutter/health", Read, &[(Get, wait!(health::health))]),
     Route::new("/v1/rutter/import", Bulk, &[(Get, IMPORT)]),
     Route::new("/v1/rutter/import/managed", Bulk, &[(Get, search(import::managed))]),
     Route::new("/v1/rutter/import/record", Write, &[(Put, act!(import::write)), (Delete, act!(import::forget))]),
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]),
+    Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),

@@ -19,6 +19,7 @@ struct ThreeServers {
     requested: Mutex<Vec<String>>,
     failed: Mutex<Option<String>>,
     free_mib: Mutex<u64>,
+    conditions: Mutex<Vec<seams::Condition>>,
     refusal: Mutex<Option<MembershipError>>,
 }
 
@@ -57,6 +58,10 @@ impl Membership for ThreeServers {
             Member { name, address: [10, 0, 0, n].into(), port: 8301, tags, status }
         };
         (1..=3).map(member).collect()
+    }
+
+    fn conditions(&self) -> BoxFuture<'_, Vec<seams::Condition>> {
+        Box::pin(std::future::ready(self.conditions.lock().unwrap().clone()))
     }
 
     fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
@@ -293,4 +298,23 @@ async fn what_needs_attention_is_listed_with_the_worst_first() {
     assert_eq!(findings().await, Vec::from_iter(full.chain(["no-tolerance", "server-down"])));
     face.catalog.set_leadership(Leadership::default());
     assert_eq!(findings().await, ["no-leader", "server-down"]);
+}
+
+#[tokio::test]
+async fn a_missing_server_is_named_with_the_cause() {
+    use seams::ConditionKind::{NoUdp, Rejected, Unreachable};
+    let (face, servers) = three();
+    *servers.failed.lock().unwrap() = Some("n3".to_owned());
+    face.catalog.set_leadership(Leadership::default());
+    let texts = async |conditions: &[(seams::ConditionKind, &str)]| {
+        let about =
+            |(kind, text): &(seams::ConditionKind, &str)| kind.about("n3", (*text).to_owned());
+        *servers.conditions.lock().unwrap() = conditions.iter().map(about).collect();
+        face.json("/v1/rutter/health").await["Findings"].to_string()
+    };
+    let dead = texts(&[(Unreachable, "refused"), (NoUdp, "silent"), (Unreachable, "again")]).await;
+    assert!(dead.contains("force-leave n3`. Cause: refused.") && !dead.contains("again"), "{dead}");
+    assert!(dead.contains("silent. Remedy: allow UDP"), "{dead}");
+    let running = texts(&[(Rejected, "expired")]).await;
+    assert!(running.contains("expired. Remedy") && !running.contains("force-leave"), "{running}");
 }

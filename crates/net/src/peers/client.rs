@@ -1,10 +1,10 @@
-//! Requests to other servers. A task for each address owns its connection and connects again when it is needed.
+//! Requests to other servers. A task for each server owns its connection and connects again when it is needed.
 
+use super::dial::{self, Proven};
 use super::frames::{Frame, LARGEST_MESSAGE_BYTES, PIECE_BYTES};
-use super::greeting::{self, Rejection};
-use super::link::{Event, Link, PING_PERIOD, prepare};
-use super::{BUDGET, BoxFuture, Secret, Secrets, cost};
-use crate::tls::Expected;
+use super::greeting::Rejection;
+use super::link::{Event, Link, PING_PERIOD};
+use super::{BUDGET, BoxFuture, Secrets, Target, cost};
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
@@ -12,20 +12,17 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, error, info, warn};
 
-/// The time for a TCP connection. Shorter than the kernel's first repetition, so that a server that comes back is
-/// reached by the next attempt.
-const CONNECT_LIMIT: Duration = Duration::from_millis(500);
+/// How long requests wait for a TCP connection, and then for its handshake. They fail after that, so that their callers
+/// can try another server, and the attempt goes on for later ones. Both grow if connections have taken longer.
+const CONNECT_WAIT: Duration = dial::REPEAT_INTERVAL;
+const HANDSHAKE_WAIT: Duration = Duration::from_secs(1);
 
-/// The time for the handshake of TLS, and again for the greeting and the proof.
-const GREETING_LIMIT: Duration = Duration::from_secs(1);
-
-/// How much longer both may take to another datacenter, where one lost packet should not end the attempt.
+/// How much longer they wait for another datacenter.
 const DISTANT_FACTOR: u32 = 3;
 
 /// The least time between two attempts to connect. Much shorter than an election, which must not wait for it.
@@ -44,11 +41,15 @@ pub struct Peers(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     secrets: Secrets,
-    peers: Mutex<HashMap<SocketAddr, Peer>>,
+    peers: Mutex<HashMap<Target, Peer>>,
+    /// How long the last handshake took, in milliseconds.
+    connect_ms: AtomicU64,
+    /// Whether failed attempts are logged.
+    logs: bool,
     next_request: AtomicU64,
 }
 
-/// The task of an address.
+/// The task of a server.
 #[derive(Debug, Clone)]
 struct Peer {
     commands: UnboundedSender<Command>,
@@ -84,44 +85,55 @@ impl Drop for Waiting<'_> {
 impl Peers {
     /// Connections that prove knowledge of a key, if there are any.
     pub fn new(secrets: Secrets) -> Peers {
+        Peers::with(secrets, true)
+    }
+
+    /// The same for servers that are usually not there: failed attempts are not logged.
+    pub fn quiet(secrets: Secrets) -> Peers {
+        Peers::with(secrets, false)
+    }
+
+    fn with(secrets: Secrets, logs: bool) -> Peers {
         Peers(Arc::new(Shared {
             secrets,
+            logs,
+            connect_ms: AtomicU64::new(0),
             peers: Mutex::default(),
             next_request: AtomicU64::new(1),
         }))
     }
 
-    /// Sends a request to the server at `to`, which is `ip:port`, and returns its response.
+    /// Sends a request to a server and returns its response. No other server at its address receives it.
     ///
     /// Connects if necessary. An error of the kind `NotConnected` means that nothing of the request was sent; after
     /// other errors, it may or may not have been handled. The caller limits the time by dropping the future, which
     /// cancels the request. Must be polled within a tokio runtime.
     pub fn call(
         &self,
-        to: &str,
+        to: Target,
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
         let shared = Arc::clone(&self.0);
-        let address = to.parse::<SocketAddr>();
-        let invalid = format!("{to:?} is not an address with a port");
         Box::pin(async move {
-            let address =
-                address.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, invalid))?;
+            let address = to.address.parse().map_err(|_| {
+                let invalid = format!("{:?} is not an address with a port", to.address);
+                io::Error::new(io::ErrorKind::InvalidInput, invalid)
+            })?;
             if request.len() > LARGEST_MESSAGE_BYTES {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, "the request is too long"));
             }
-            let peer = shared.peer(address);
+            let peer = shared.peer(to, address);
             peer.call(shared.next_request.fetch_add(1, Ordering::Relaxed), kind, request).await
         })
     }
 }
 
 impl Shared {
-    /// The task of this address, which is started if there is none.
-    fn peer(self: &Arc<Self>, address: SocketAddr) -> Peer {
+    /// The task of this server, which is started if there is none.
+    fn peer(self: &Arc<Self>, target: Target, address: SocketAddr) -> Peer {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(peer) = peers.get(&address)
+        if let Some(peer) = peers.get(&target)
             && !peer.commands.is_closed()
         {
             return peer.clone();
@@ -129,8 +141,9 @@ impl Shared {
         let (commands, received) = unbounded_channel();
         let budget = || Arc::new(Semaphore::new(BUDGET / 2));
         let peer = Peer { commands, short: budget(), long: budget() };
-        peers.insert(address, peer.clone());
-        let task = Task { shared: Arc::clone(self), address, commands: received, last: None };
+        peers.insert(target.clone(), peer.clone());
+        let task =
+            Task { shared: Arc::clone(self), target, address, commands: received, last: None };
         tokio::spawn(task.run());
         peer
     }
@@ -152,29 +165,53 @@ impl Peer {
     }
 }
 
-/// The owner of the connection to an address.
+/// The owner of the connection to a server.
 struct Task {
     shared: Arc<Shared>,
+    target: Target,
     address: SocketAddr,
     commands: UnboundedReceiver<Command>,
     /// The last attempt to connect.
-    last: Option<Attempt>,
+    last: Option<Result<(), Obstacle>>,
 }
 
-/// How an attempt to connect ended.
+/// Why there is no connection to a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Attempt {
-    Connected,
+pub enum Obstacle {
+    /// Nothing responds.
     Unreachable,
-    /// The server was reached, but the two do not work together.
+    /// One of both is not the node that the other expects at its address.
+    OtherNode,
+    /// The server was reached, but the keys, certificates or versions of the two do not fit.
     Rejected,
+}
+
+/// The cause within an error of the kind `NotConnected`.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{1}")]
+struct NotConnected(Obstacle, String);
+
+impl Obstacle {
+    /// The cause of an error of [`Peers::call`].
+    pub fn of(error: &io::Error) -> Obstacle {
+        let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<NotConnected>());
+        inner.map_or(Obstacle::Unreachable, |inner| inner.0)
+    }
+}
+
+impl From<Rejection> for NotConnected {
+    fn from(rejection: Rejection) -> NotConnected {
+        let obstacle = match rejection {
+            Rejection::Io(_) => Obstacle::Unreachable,
+            Rejection::Identity(_) => Obstacle::OtherNode,
+            _ => Obstacle::Rejected,
+        };
+        NotConnected(obstacle, rejection.to_string())
+    }
 }
 
 /// The requests that wait for a response.
 type Requests = HashMap<u64, ResponseSender>;
-
-/// With which key a connection was made, whether with TLS, and whether with a certificate.
-type Proven = (Option<Secret>, (bool, bool));
 
 /// Why a connection that has not failed gets no further requests.
 enum Ended {
@@ -191,10 +228,13 @@ impl Task {
             if waiting.is_none() {
                 waiting = timeout(IDLE_LIMIT, self.commands.recv()).await.ok().flatten();
             }
-            let Some(first) = waiting.take() else { break };
+            let mut first = waiting.take();
+            if first.is_none() {
+                break;
+            }
             sleep_until(next_attempt).await;
             next_attempt = Instant::now() + CONNECT_PERIOD;
-            match self.connect().await {
+            match self.connect(&mut first).await {
                 Ok((mut link, proven)) => {
                     let mut requests = Requests::new();
                     let error = match self.exchange(&mut link, proven, first, &mut requests).await {
@@ -216,18 +256,19 @@ impl Task {
                         let _ = response.send(Err(io::Error::new(kind, error.to_string())));
                     }
                 }
-                Err(failure) => self.reject_waiting(first, &failure.to_string()),
+                Err(failure) => self.reject_waiting(first, &failure),
             }
         }
         self.end();
     }
 
     /// Responds to the requests that have waited for a connection in vain.
-    fn reject_waiting(&mut self, first: Command, reason: &str) {
-        let mut next = Some(first);
+    fn reject_waiting(&mut self, first: Option<Command>, reason: &NotConnected) {
+        let mut next = first.or_else(|| self.commands.try_recv().ok());
         while let Some(command) = next {
             if let Command::Send { response, .. } = command {
-                let _ = response.send(Err(io::Error::new(io::ErrorKind::NotConnected, reason)));
+                let _ =
+                    response.send(Err(io::Error::new(io::ErrorKind::NotConnected, reason.clone())));
             }
             next = self.commands.try_recv().ok();
         }
@@ -237,25 +278,56 @@ impl Task {
     fn end(mut self) {
         self.commands.close();
         let mut peers = self.shared.peers.lock().unwrap_or_else(PoisonError::into_inner);
-        if peers.get(&self.address).is_some_and(|peer| peer.commands.is_closed()) {
-            peers.remove(&self.address);
+        if peers.get(&self.target).is_some_and(|peer| peer.commands.is_closed()) {
+            peers.remove(&self.target);
         }
     }
 
+    /// Runs a step of connecting, and meanwhile rejects the requests that have waited for too long.
+    async fn during<T>(
+        &mut self,
+        step: impl Future<Output = T>,
+        first: &mut Option<Command>,
+        (wait, cause): (Duration, &str),
+    ) -> T {
+        let factor = if self.shared.secrets.distant.is_some() { DISTANT_FACTOR } else { 1 };
+        let last = Duration::from_millis(self.shared.connect_ms.load(Ordering::Relaxed));
+        let mut step = std::pin::pin!(step);
+        loop {
+            match timeout(wait * factor + last, &mut step).await {
+                Ok(done) => return done,
+                Err(_) => self.reject_waiting(
+                    first.take(),
+                    &NotConnected(Obstacle::Unreachable, cause.to_owned()),
+                ),
+            }
+        }
+    }
+
+    async fn dial(&mut self, first: &mut Option<Command>) -> Result<(Link, Proven), Rejection> {
+        let (shared, target) = (Arc::clone(&self.shared), self.target.clone());
+        let opening = dial::open(self.address);
+        let stream = self.during(opening, first, (CONNECT_WAIT, dial::NO_ANSWER)).await?;
+        let (began, handshake) =
+            (Instant::now(), dial::handshake(stream, &shared.secrets, &target));
+        let connected = self.during(handshake, first, (HANDSHAKE_WAIT, dial::NO_HANDSHAKE)).await?;
+        shared.connect_ms.store(began.elapsed().as_millis() as u64, Ordering::Relaxed);
+        Ok(connected)
+    }
+
     /// Connects, and logs if it ended differently than the last attempt.
-    async fn connect(&mut self) -> Result<(Link, Proven), Rejection> {
-        let connected = connect(self.address, &self.shared.secrets).await;
-        let attempt = match &connected {
-            Ok(_) => Attempt::Connected,
-            Err(Rejection::Io(_)) => Attempt::Unreachable,
-            Err(_) => Attempt::Rejected,
-        };
+    async fn connect(
+        &mut self,
+        first: &mut Option<Command>,
+    ) -> Result<(Link, Proven), NotConnected> {
+        let connected = self.dial(first).await.map_err(NotConnected::from);
+        let attempt = connected.as_ref().map(drop).map_err(|error| error.0);
         let last = self.last.replace(attempt);
         match &connected {
-            _ if last == Some(attempt) => {}
+            _ if last == Some(attempt) || !self.shared.logs => {}
             Ok(_) if last.is_some() => info!(peer = %self.address, "server reached again"),
             Ok(_) => debug!(peer = %self.address, "connected to a server"),
-            Err(error) if attempt == Attempt::Rejected => {
+            Err(error) if attempt == Err(Obstacle::Rejected) => {
                 error!(peer = %self.address, %error, "cannot work with a server");
             }
             Err(error) => warn!(peer = %self.address, %error, "cannot connect to a server"),
@@ -268,10 +340,12 @@ impl Task {
         &mut self,
         link: &mut Link,
         proven: Proven,
-        first: Command,
+        first: Option<Command>,
         requests: &mut Requests,
     ) -> io::Result<Ended> {
-        begin(link, first, requests);
+        first.into_iter().for_each(|first| begin(link, first, requests));
+        // Over a slow link, the first sign of life would be late otherwise.
+        link.outgoing.push(Frame::Ping);
         let (mut idle_periods, secrets) = (0, &self.shared.secrets);
         let is_outdated = || (secrets.primary(), secrets.tls.outgoing()) != proven;
         loop {
@@ -342,21 +416,4 @@ fn receive(frame: Frame, requests: &mut Requests) -> io::Result<()> {
         let _ = waiting.send(response);
     }
     Ok(())
-}
-
-async fn connect(address: SocketAddr, secrets: &Secrets) -> Result<(Link, Proven), Rejection> {
-    let too_late = |what| move |_| io::Error::new(io::ErrorKind::TimedOut, what);
-    let (expected, factor) = secrets
-        .distant
-        .as_deref()
-        .map_or((Expected::Server, 1), |name| (Expected::Distant(name), DISTANT_FACTOR));
-    let connecting = timeout(CONNECT_LIMIT * factor, TcpStream::connect(address));
-    let stream = connecting.await.map_err(too_late("the server does not answer"))??;
-    prepare(&stream)?;
-    let tls = secrets.tls.outgoing();
-    let handshake = timeout(GREETING_LIMIT * factor, secrets.tls.connect(stream, expected));
-    let mut stream = handshake.await.map_err(too_late("the server accepts no connections"))??;
-    let greeting = timeout(GREETING_LIMIT * factor, greeting::as_client(&mut stream, secrets));
-    let secret = greeting.await.map_err(too_late("the server accepts no connections"))??;
-    Ok((Link::new(stream), (secret, tls)))
 }

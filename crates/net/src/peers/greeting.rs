@@ -17,7 +17,10 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The version of the frames and of this greeting.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
+
+/// From this version on, the identities follow the greeting.
+const FIRST_WITH_IDENTITIES: u8 = 2;
 
 const MAGIC: &[u8; 6] = b"rutter";
 const START_BYTES: usize = 8;
@@ -44,6 +47,8 @@ pub(super) enum Rejection {
     )]
     RequiresCertificate,
     #[error("{0}")]
+    Identity(String),
+    #[error("{0}")]
     Tls(Refusal),
     #[error("{0}")]
     Io(io::Error),
@@ -65,7 +70,7 @@ impl From<io::Error> for Rejection {
     }
 }
 
-async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
     stream.write_all(bytes).await?;
     stream.flush().await
 }
@@ -82,17 +87,30 @@ pub(super) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(
 
 type Greeting = [u8; GREETING_BYTES];
 
-/// Greets a server to which this one has connected. Returns the key that both have proven.
+/// The result of a greeting.
+#[derive(Debug)]
+pub(super) struct Greeted {
+    /// The key that both ends have proven.
+    pub secret: Option<Secret>,
+    /// Whether the other end states its identity next.
+    pub has_identity: bool,
+}
+
+fn greeted(theirs: &Greeting, secret: Option<&Secret>) -> Greeted {
+    Greeted { secret: secret.cloned(), has_identity: theirs[6] >= FIRST_WITH_IDENTITIES }
+}
+
+/// Greets a server to which this one has connected.
 pub(super) async fn as_client<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     secrets: &Secrets,
-) -> Result<Option<Secret>, Rejection> {
+) -> Result<Greeted, Rejection> {
     let secrets = &Vec::from_iter(secrets.primary());
     let own = own_greeting(secrets)?;
     send(stream, &own).await?;
     let theirs = read_greeting(stream).await?;
     check_keys(&theirs, secrets)?;
-    let Some(secret) = secrets.first() else { return Ok(None) };
+    let Some(secret) = secrets.first() else { return Ok(greeted(&theirs, None)) };
     let key = Key::new(HMAC_SHA256, secret);
     send(stream, sign(&key, &statement("client", &own, &theirs)).as_ref()).await?;
     if stream.read_u8().await? != 1 {
@@ -101,14 +119,14 @@ pub(super) async fn as_client<S: AsyncRead + AsyncWrite + Unpin>(
     let mut proof = [0; PROOF_BYTES];
     stream.read_exact(&mut proof).await?;
     verify(&key, &statement("server", &own, &theirs), &proof).map_err(|_| Rejection::OtherKey)?;
-    Ok(Some(secret.clone()))
+    Ok(greeted(&theirs, Some(secret)))
 }
 
-/// Greets a client that has connected to this server. Returns the key that both have proven.
+/// Greets a client that has connected to this server.
 pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     secrets: &Secrets,
-) -> Result<Option<Secret>, Rejection> {
+) -> Result<Greeted, Rejection> {
     let theirs = read_greeting(stream).await?;
     let is_without = theirs[7] == 0 && secrets.accepts(None);
     let secrets: &Vec<_> =
@@ -117,7 +135,7 @@ pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
     send(stream, &own).await?;
     check_keys(&theirs, secrets)?;
     if secrets.is_empty() {
-        return Ok(None);
+        return Ok(greeted(&theirs, None));
     }
     let mut proof = [0; PROOF_BYTES];
     stream.read_exact(&mut proof).await?;
@@ -132,7 +150,7 @@ pub(super) async fn as_server<S: AsyncRead + AsyncWrite + Unpin>(
     let mut accepted = vec![1];
     accepted.extend_from_slice(sign(&key, &statement("server", &theirs, &own)).as_ref());
     send(stream, &accepted).await?;
-    Ok(Some(secret.clone()))
+    Ok(greeted(&theirs, Some(secret)))
 }
 
 fn own_greeting(secrets: &[Secret]) -> io::Result<Greeting> {
@@ -184,7 +202,7 @@ mod tests {
         let secrets = |keys: &[&str]| Secrets::new(keys.iter().map(|key| key.as_bytes().to_vec()));
         let (client, server) = (secrets(client), secrets(server));
         let (mut near, mut far) = duplex(1024);
-        let text = |result: Result<Option<Secret>, Rejection>| {
+        let text = |result: Result<Greeted, Rejection>| {
             result.map_or_else(|error| error.to_string(), |_| "ok".into())
         };
         let (client, server) =

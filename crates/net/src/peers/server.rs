@@ -1,9 +1,10 @@
 //! Accepts the connections of other servers and answers their requests.
 
+use super::dial::HANDSHAKE_TIMEOUT;
 use super::frames::{Frame, LARGEST_MESSAGE_BYTES};
 use super::greeting::{self, Rejection};
 use super::link::{Event, Link, prepare};
-use super::{Answer, BUDGET, BoxFuture, Secrets, cost};
+use super::{Answer, BUDGET, BoxFuture, Secrets, cost, identity};
 use crate::connections::{Connections, Permit};
 use crate::tls::Role;
 use bytes::Bytes;
@@ -18,9 +19,6 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
-
-/// The time for the greeting and the proof.
-const GREETING_LIMIT: Duration = Duration::from_secs(2);
 
 /// The most connections that have not proven anything yet, from one address and in total. Others are closed at
 /// once. They do not count as servers' connections, so they do not prevent these.
@@ -134,15 +132,22 @@ impl Shared {
             let (mut stream, presented) = tls.accept_node(stream).await?;
             match tls.role(presented) {
                 Ok(role) => {
-                    let secret = greeting::as_server(&mut stream, &self.secrets).await?;
-                    Ok((stream, secret, presented, role))
+                    let greeted = greeting::as_server(&mut stream, &self.secrets).await?;
+                    let own = (self.secrets.identity)();
+                    let admit = |node: &_| self.answer.admit(node);
+                    let node = match greeted.has_identity {
+                        true => Some(identity::as_server(&mut stream, &own, admit).await?),
+                        false => None,
+                    };
+                    Ok((stream, (greeted.secret, node), presented, role))
                 }
                 Err(refusal) => {
                     greeting::refuse(&mut stream, &refusal).await.and(Err(refusal.into()))
                 }
             }
         };
-        let (stream, secret, presented, role) = match timeout(GREETING_LIMIT, greeting).await {
+        let greeted = timeout(HANDSHAKE_TIMEOUT, greeting).await;
+        let (stream, (secret, node), presented, role) = match greeted {
             Ok(Ok(greeted)) => greeted,
             Ok(Err(Rejection::Tls(refusal))) => return tls.refuse(client, &refusal),
             Ok(Err(Rejection::Io(error))) => return debug!(%client, %error, "no greeting"),
@@ -159,6 +164,7 @@ impl Shared {
         let is_removed = || {
             !self.secrets.accepts(secret.as_ref())
                 || !tls.role(presented).is_ok_and(|now| now >= role)
+                || node.as_ref().is_some_and(|node| self.answer.admit(node).is_err())
         };
         let Err(error) = answer_all(Link::new(stream), (&self.answer, role), is_removed).await;
         debug!(%client, %error, "connection of a server ended");
@@ -271,7 +277,7 @@ async fn answer_all(
                 Event::Period => {
                     removed_periods = if is_removed() { removed_periods + 1 } else { 0 };
                     if removed_periods >= REMOVED_PERIODS {
-                        return Err(io::Error::other("its key or its TLS is no longer accepted"));
+                        return Err(io::Error::other("the client is no longer accepted"));
                     }
                 }
             },

@@ -63,13 +63,17 @@ fn start(address: SocketAddr, secrets: Secrets) -> (Server, watch::Receiver<usiz
     )
 }
 
+fn at(address: impl ToString) -> Target {
+    Target { address: address.to_string(), ..Target::default() }
+}
+
 fn any() -> SocketAddr {
     ([127, 0, 0, 1], 0).into()
 }
 
 async fn check(peers: &Peers, to: SocketAddr, request: Vec<u8>) {
     let request = Bytes::from(request);
-    let response = peers.call(&to.to_string(), ECHO, request.clone()).await.unwrap();
+    let response = peers.call(at(to), ECHO, request.clone()).await.unwrap();
     assert!(response == request, "a response of {} bytes", response.len());
 }
 
@@ -91,9 +95,9 @@ async fn many_requests_of_all_sizes_share_a_connection() {
     calls.join_all().await;
     check(&peers, server.address(), vec![1; LARGEST_MESSAGE_BYTES]).await;
     let too_long =
-        peers.call(&server.address().to_string(), ECHO, vec![1; LARGEST_MESSAGE_BYTES + 1].into());
+        peers.call(at(server.address()), ECHO, vec![1; LARGEST_MESSAGE_BYTES + 1].into());
     assert_eq!(too_long.await.unwrap_err().kind(), ErrorKind::InvalidInput);
-    let unknown = peers.call(&server.address().to_string(), 99, Bytes::new());
+    let unknown = peers.call(at(server.address()), 99, Bytes::new());
     assert_eq!(unknown.await.unwrap_err().kind(), ErrorKind::Unsupported);
     server.shutdown().await;
 }
@@ -102,7 +106,8 @@ async fn many_requests_of_all_sizes_share_a_connection() {
 async fn a_dropped_call_ends_the_work_for_it() {
     let (server, mut waiting) = start(any(), Secrets::default());
     let (peers, to) = (Peers::new(Secrets::default()), server.address().to_string());
-    let calls: Vec<_> = (0..3).map(|_| tokio::spawn(peers.call(&to, WAIT, Bytes::new()))).collect();
+    let calls: Vec<_> =
+        (0..3).map(|_| tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()))).collect();
     reaches(&mut waiting, 3).await;
     calls[0].abort();
     reaches(&mut waiting, 2).await;
@@ -123,12 +128,12 @@ async fn a_connection_ends_when_its_key_is_removed_and_the_next_has_the_new_one(
     let ((accepted, of_server), (used, of_client)) = (changing("old"), changing("old"));
     let (server, mut waiting) = start(any(), of_server);
     let (peers, to) = (Peers::new(of_client), server.address().to_string());
-    let call = tokio::spawn(peers.call(&to, WAIT, Bytes::new()));
+    let call = tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()));
     reaches(&mut waiting, 1).await;
     accepted.send_replace(vec![b"new".to_vec()]);
     reaches(&mut waiting, 0).await;
     assert!(call.await.unwrap().is_err());
-    let rejected = peers.call(&to, ECHO, Bytes::new()).await.unwrap_err();
+    let rejected = peers.call(at(&to), ECHO, Bytes::new()).await.unwrap_err();
     assert_eq!(rejected.to_string(), "it has another gossip key (encrypt)");
     used.send_replace(vec![b"new".to_vec()]);
     check(&peers, server.address(), vec![1]).await;
@@ -141,7 +146,7 @@ async fn a_restarted_server_is_reached_at_once() {
     check(&peers, address, vec![1, 2]).await;
     server.shutdown().await;
     let error = loop {
-        match peers.call(&address.to_string(), ECHO, Bytes::new()).await.unwrap_err() {
+        match peers.call(at(address), ECHO, Bytes::new()).await.unwrap_err() {
             // The connection was still closing.
             error if error.kind() == ErrorKind::ConnectionReset => {}
             error => break error,
@@ -157,9 +162,10 @@ async fn a_restarted_server_is_reached_at_once() {
 async fn a_server_that_falls_silent_is_given_up() {
     let listener = TcpListener::bind(any()).await.unwrap();
     let (peers, to) = (Peers::new(Secrets::default()), listener.local_addr().unwrap().to_string());
-    let call = tokio::spawn(peers.call(&to, ECHO, Bytes::from_static(b"request")));
+    let call = tokio::spawn(peers.call(at(&to), ECHO, Bytes::from_static(b"request")));
     let (mut stream, _) = listener.accept().await.unwrap();
     greeting::as_server(&mut stream, &Secrets::default()).await.unwrap();
+    identity::as_server(&mut stream, &Identity::default(), |_| Ok(())).await.unwrap();
     stream.read_u8().await.unwrap();
     // Nothing else happens, so the clock jumps from timer to timer.
     tokio::time::pause();
@@ -180,8 +186,7 @@ async fn a_server_with_another_key_is_rejected_and_others_are_not() {
         (secrets("other"), "it has another gossip key (encrypt)"),
         (Secrets::default(), "it requires a gossip key, and this server has none (encrypt)"),
     ] {
-        let error =
-            Peers::new(secrets).call(&to.to_string(), ECHO, Bytes::new()).await.unwrap_err();
+        let error = Peers::new(secrets).call(at(to), ECHO, Bytes::new()).await.unwrap_err();
         assert_eq!(
             (error.kind(), error.to_string()),
             (ErrorKind::NotConnected, expected.to_owned())
@@ -238,7 +243,36 @@ async fn invalid_and_silent_clients_do_not_disturb_servers() {
 async fn an_invalid_address_is_an_error() {
     for address in ["", "localhost:1", "127.0.0.1"] {
         let error =
-            Peers::new(Secrets::default()).call(address, ECHO, Bytes::new()).await.unwrap_err();
+            Peers::new(Secrets::default()).call(at(address), ECHO, Bytes::new()).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::InvalidInput, "{address}");
+    }
+}
+
+#[tokio::test]
+async fn a_handshake_that_outlasts_its_first_request_serves_the_next() {
+    let (server, _) = start(any(), secrets("key"));
+    let (slow, peers) = (TcpListener::bind(any()).await.unwrap(), Peers::new(secrets("key")));
+    let to = slow.local_addr().unwrap();
+    let error = peers.call(at(to), ECHO, Bytes::new()).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::NotConnected);
+    let (mut near, _) = slow.accept().await.unwrap();
+    drop(slow);
+    let mut far = TcpStream::connect(server.address()).await.unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+    check(&peers, to, vec![1]).await;
+    server.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_request_is_not_sent_to_another_cluster_at_the_address() {
+    for secrets in [Secrets::default(), secrets("key")] {
+        let identity = || Identity { cluster: Some(7), ..Identity::default() };
+        let (server, _) = start(any(), secrets.clone().with_identity(identity));
+        let peers = Peers::new(secrets);
+        let to = |cluster| Target { cluster: Some(cluster), ..at(server.address()) };
+        peers.call(to(7), ECHO, Bytes::new()).await.unwrap();
+        let error = peers.call(to(8), ECHO, Bytes::new()).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::NotConnected, "{error}");
+        server.shutdown().await;
     }
 }

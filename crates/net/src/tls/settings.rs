@@ -3,11 +3,14 @@
 use super::certificates::{Certificates, Identity};
 use super::listed::Listed;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::time_provider::TimeProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SupportedCipherSuite};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The settings of one port.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -24,6 +27,8 @@ pub struct Settings {
     pub requires_1_3: bool,
     /// The suites for TLS 1.2 by their standard names; all if empty.
     pub suites: Vec<String>,
+    /// The seconds to add to this machine's clock when a certificate is verified.
+    pub clock_correction_s: i64,
     /// For the ports between nodes.
     pub between_nodes: Option<BetweenNodes>,
 }
@@ -47,6 +52,17 @@ pub struct Prepared {
     pub(super) settings: Settings,
     pub(super) server: Option<Arc<ServerConfig>>,
     pub(super) client: Option<Arc<ClientConfig>>,
+}
+
+/// This machine's clock and so many seconds.
+#[derive(Debug)]
+struct Corrected(i64);
+
+impl TimeProvider for Corrected {
+    fn current_time(&self) -> Option<UnixTime> {
+        let seconds = UnixTime::now().as_secs().saturating_add_signed(self.0);
+        Some(UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
+    }
 }
 
 /// Whether this program has the suite of TLS 1.2 with this standard name.
@@ -100,7 +116,10 @@ impl Settings {
         roots: &RootCertStore,
         provider: &Arc<CryptoProvider>,
     ) -> Result<Arc<ServerConfig>, String> {
-        let builder = ServerConfig::builder_with_provider(Arc::clone(provider));
+        let builder = ServerConfig::builder_with_details(
+            Arc::clone(provider),
+            Arc::new(Corrected(self.clock_correction_s)),
+        );
         let builder =
             builder.with_protocol_versions(self.versions()).map_err(|error| error.to_string())?;
         if !self.verifies_incoming {
@@ -125,8 +144,11 @@ impl Settings {
         let verifier = Listed::new(roots, Arc::clone(&provider));
         let verifier =
             verifier.map_err(|_| "verify_outgoing needs ca_file or ca_path")?.for_any_name();
-        let builder =
-            ClientConfig::builder_with_provider(provider).with_protocol_versions(self.versions());
+        let builder = ClientConfig::builder_with_details(
+            provider,
+            Arc::new(Corrected(self.clock_correction_s)),
+        )
+        .with_protocol_versions(self.versions());
         let builder = builder.map_err(|error| error.to_string())?;
         let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match own {

@@ -1,0 +1,145 @@
+//! How a client agent finds its servers again, and when it moves to another cluster.
+//!
+//! It moves only if no server of its own is alive, and only to a cluster that responds at an address that an operator has
+//! given: that is a cluster that was rebuilt or restored. Decision 0037.
+
+use super::follower::jittered;
+use super::members::ClientMembers;
+use super::servers::has_living;
+use crate::joining::{Attempt, FIRST_PAUSE, most_common};
+use crate::options::Join;
+use crate::tags::servers;
+use gossip::{Expected, JoinError, Status};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+/// How many members of the last run are tried in one attempt; the servers come first.
+const MAX_REMEMBERED: usize = 8;
+
+/// How long an agent waits for its own servers if another cluster has at most half of the configured addresses. They
+/// may only be restarting, and one address outdated.
+const MOVE_DELAY: Duration = Duration::from_secs(20);
+
+/// How often an agent says that the leader does not register it.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+
+impl ClientMembers {
+    /// For ever: joins the servers whenever this agent has lost all of them, or they have lost it.
+    ///
+    /// Gossip itself tries failed members only now and then, and not at all after it has forgotten them.
+    pub async fn search(self: Arc<Self>, configured: Join, remembered: Vec<SocketAddr>) {
+        let mut contact = self.shared.link.contact.subscribe();
+        let (mut changes, mut own) = (self.gossip.members(), self.shared.own.subscribe());
+        let (mut pause, mut lost_at, mut warned_at) = (FIRST_PAUSE, Instant::now(), Instant::now());
+        // At the start, the configured nodes are being joined anyway.
+        let mut given = None;
+        loop {
+            let is_known = own.borrow().is_alive || contact.borrow().leader.is_none();
+            if is_known && self.follows_server() && has_living(&self.now(), self.shared.cluster()) {
+                self.search.end();
+                tokio::select! {
+                    changed = changes.changed() => if changed.is_err() { return },
+                    _ = own.changed() => {}
+                    _ = contact.changed() => {}
+                }
+                (pause, lost_at, warned_at) = (FIRST_PAUSE, Instant::now(), Instant::now());
+                // Not all agents join at once.
+                sleep(jittered(FIRST_PAUSE)).await;
+                continue;
+            }
+            if self.search_once(given.replace(&configured), &remembered, lost_at).await {
+                pause = FIRST_PAUSE;
+            }
+            if !is_known && warned_at.elapsed() >= WARNING_INTERVAL {
+                warned_at = Instant::now();
+                warn!("the leader does not register this node; its log says why");
+            }
+            pause = configured.next_pause(pause);
+            tokio::select! {
+                () = sleep(jittered(pause)) => {}
+                // A server that responds again is joined soon, but not by all agents at once.
+                _ = contact.changed() => {
+                    pause = FIRST_PAUSE;
+                    sleep(jittered(FIRST_PAUSE)).await;
+                }
+            }
+        }
+    }
+
+    /// Makes one attempt. Returns whether another cluster is at the configured addresses.
+    async fn search_once(
+        &self,
+        configured: Option<&Join>,
+        remembered: &[SocketAddr],
+        lost_at: Instant,
+    ) -> bool {
+        let (members, mut attempt) = (self.now(), Attempt::default());
+        attempt.add_members(
+            servers(&members).map(|(it, _)| it).filter(|it| it.status != Status::Left),
+        );
+        if attempt.targets.is_empty() {
+            attempt.add_remembered(remembered.iter().copied().take(MAX_REMEMBERED));
+        }
+        let given = attempt.add_configured(configured.unwrap_or(&Join::default())).await;
+        attempt.keep_one_cluster(&self.gossip).await;
+        attempt.run(&self.gossip).await;
+        self.search.record(&attempt);
+        let other_at = |at: &SocketAddr| {
+            attempt.foreign.get(at).copied().or_else(|| self.other_cluster_at(*at))
+        };
+        let Some((id, count)) = most_common(given.iter().filter_map(other_at)) else {
+            return false;
+        };
+        let has_own = self.follows_server() || has_living(&self.now(), self.shared.cluster());
+        if !has_own && (count * 2 > given.len() || lost_at.elapsed() >= MOVE_DELAY) {
+            self.move_to(
+                id,
+                "it responds at the addresses of -retry-join, and no server of the former one does",
+            );
+            let targets = given.iter().map(|at| (*at, Expected::Configured)).collect();
+            Attempt { targets, ..Attempt::default() }.run(&self.gossip).await;
+        }
+        true
+    }
+
+    /// Joins the node at the address that an operator has given, and its cluster if this agent has lost its own.
+    pub async fn join_given(&self, address: SocketAddr) -> Result<(), JoinError> {
+        let joined = self.gossip.join_expecting(address, &Expected::Configured).await;
+        let other = match &joined {
+            Err(JoinError::OtherCluster(_, reason)) if self.follows_server() => {
+                let remedy = "To move this agent, run `rutter leave` on it, start it without -retry-join, and join again";
+                return Err(JoinError::Refused(format!("{reason}. {remedy}")));
+            }
+            Err(JoinError::OtherCluster(id, _)) => Some(*id),
+            _ => self.other_cluster_at(address).filter(|_| !self.follows_server()),
+        };
+        let Some(id) = other else { return joined };
+        self.move_to(id, "an operator has joined it");
+        self.gossip.join_expecting(address, &Expected::Configured).await
+    }
+
+    fn follows_server(&self) -> bool {
+        self.shared.link.contact.borrow().server.is_some()
+    }
+
+    /// The other cluster of a member at this address: one that had none when it was joined, or of an older version.
+    fn other_cluster_at(&self, address: SocketAddr) -> Option<u128> {
+        let (own, members) = (self.shared.cluster()?, self.now());
+        let (_, tags) = servers(&members)
+            .find(|(it, _)| it.address == address && it.status == Status::Alive)?;
+        tags.cluster.filter(|id| *id != own)
+    }
+
+    fn move_to(&self, cluster: u128, reason: &str) {
+        // The other members decide for themselves.
+        if !has_living(&self.now(), Some(cluster)) {
+            self.gossip.begin_again();
+        }
+        self.shared.set_cluster(cluster, reason);
+        self.affiliate();
+        self.shared.link.wake();
+    }
+}

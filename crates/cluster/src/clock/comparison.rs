@@ -1,0 +1,166 @@
+//! Reads the clocks of the other servers that have a vote.
+//!
+//! The request is empty. The response is the wall clock and the settled time of day, or 0, in milliseconds since 1970
+//! and 8 bytes each.
+
+use super::Clock;
+use super::agreement::{Own, Sample, agree};
+use crate::network::{Handler, Kind, Messenger};
+use bytes::{Buf, Bytes};
+use consensus::planted::{self, Bug};
+use consensus::{Consensus, Server};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use model::Timestamp;
+use seams::{BoxFuture, Condition, ConditionKind};
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::{info, warn};
+
+/// The time between two comparisons, and the same until the first has succeeded.
+const INTERVAL: Duration = Duration::from_secs(5);
+const FIRST_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The time for a response.
+const TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// From this difference between the time of the log and the time of day on, an operator should set the former.
+const LOG_TOLERANCE_MS: u64 = 60_000;
+
+/// The task of a server that compares its clock.
+pub(crate) struct Comparison {
+    clock: Arc<Clock>,
+    consensus: Consensus,
+    messenger: Arc<dyn Messenger>,
+    /// The last response of each server; `None` if its version is older, so that its clock counts as this one.
+    samples: BTreeMap<u64, Option<Sample>>,
+}
+
+impl Comparison {
+    /// Must be called before the server appends an entry.
+    pub fn new(
+        clock: Arc<Clock>,
+        consensus: Consensus,
+        messenger: Arc<dyn Messenger>,
+    ) -> Comparison {
+        let comparison = Comparison { clock, consensus, messenger, samples: BTreeMap::new() };
+        if !planted::is(Bug::TrustedClock) {
+            comparison.clock.doubt();
+            comparison.conclude(true);
+        }
+        comparison
+    }
+
+    /// Compares until the log stops.
+    pub async fn run(mut self) {
+        let (mut leadership, mut was_wrong) = (self.consensus.leadership(), false);
+        while !planted::is(Bug::TrustedClock) {
+            self.compare().await;
+            let error = describe(self.clock.wall(), self.clock.time_of_day(), super::TOLERANCE_MS);
+            match (std::mem::replace(&mut was_wrong, error.is_some()), error) {
+                (false, Some(error)) => warn!(
+                    error,
+                    "this clock differs from those of the other servers; theirs are used"
+                ),
+                (true, None) => info!("this clock agrees with those of the other servers again"),
+                _ => {}
+            }
+            tokio::select! {
+                biased;
+                changed = leadership.changed() => if changed.is_err() { return },
+                () = self.consensus.sleep(if self.clock.is_known() { INTERVAL } else { FIRST_INTERVAL }) => {}
+            }
+        }
+    }
+
+    async fn compare(&mut self) {
+        let status = self.consensus.status();
+        self.samples.retain(|id, _| status.voters.iter().any(|voter| voter.id == *id));
+        let others = status.voters.into_iter().filter(|voter| voter.id != status.node_id);
+        let mut requests: FuturesUnordered<_> = others.map(|server| self.read(server)).collect();
+        while let Some(response) = requests.next().await {
+            self.samples.extend(response);
+            self.conclude(false);
+        }
+        self.conclude(true);
+    }
+
+    fn read(&self, server: Server) -> BoxFuture<'static, Option<(u64, Option<Sample>)>> {
+        let (id, clock, sent) = (server.id, Arc::clone(&self.clock), self.clock.monotonic());
+        let (call, end) =
+            (self.messenger.call(server, Kind::Clock, Bytes::new()), self.consensus.sleep(TIMEOUT));
+        Box::pin(async move {
+            // After a stall, both are ready, and the response is old.
+            let mut response = tokio::select! {
+                biased;
+                () = end => return None,
+                response = call => match response {
+                    Err(error) if error.kind() == ErrorKind::Unsupported => return Some((id, None)),
+                    response => response.ok()?,
+                },
+            };
+            let age = super::milliseconds(clock.monotonic().saturating_sub(sent) / 2);
+            let offset = |time| clock.offset(Timestamp(time)).saturating_add(age);
+            let (wall, settled) = (response.try_get_u64().ok()?, response.try_get_u64().ok()?);
+            Some((
+                id,
+                Some(Sample {
+                    wall: offset(wall),
+                    settled: (settled > 0).then(|| offset(settled)),
+                }),
+            ))
+        })
+    }
+
+    /// Applies the samples if they are of a majority; a result that is not certain only if no more are coming.
+    fn conclude(&self, is_complete: bool) {
+        let (clock, status) = (&self.clock, self.consensus.status());
+        let is_read = |it: &&Server| it.id == status.node_id || self.samples.contains_key(&it.id);
+        if status.voters.iter().filter(is_read).count() <= status.voters.len() / 2 {
+            return;
+        }
+        let (wall, log) = (clock.offset(clock.wall()), clock.offset(clock.now()));
+        let samples = self.samples.values().map(|it| it.unwrap_or(Sample { wall, settled: None }));
+        let agreement =
+            agree(Own { wall, log, is_settled: clock.is_settled() }, &samples.collect::<Vec<_>>());
+        if is_complete || agreement.is_certain {
+            clock.agree(agreement);
+        }
+    }
+}
+
+impl Handler for Clock {
+    fn answer(&self, _: Kind, _: Bytes) -> BoxFuture<'static, Bytes> {
+        let settled = if self.is_settled() { self.time_of_day().0 } else { 0 };
+        Box::pin(std::future::ready([self.wall().0, settled].map(u64::to_be_bytes).concat().into()))
+    }
+}
+
+impl Clock {
+    /// What is wrong with the times of this node.
+    pub fn conditions(&self, node: &str, is_leader: bool) -> impl Iterator<Item = Condition> {
+        let day = self.time_of_day();
+        let of_wall = describe(self.wall(), day, super::TOLERANCE_MS).map(|error| {
+            ConditionKind::Clock.about(
+                node,
+                format!("the clock of {node} is {error}; it uses the time of the servers instead"),
+            )
+        });
+        let of_log =
+            describe(self.now(), day, LOG_TOLERANCE_MS).filter(|_| is_leader && self.is_known());
+        of_wall.into_iter().chain(of_log.map(|error| {
+            ConditionKind::LogTime.about(
+                node,
+                format!("the cluster's time is {error}, compared with the servers' clocks"),
+            )
+        }))
+    }
+}
+
+/// How a time differs from the right one; `None` if by less than the tolerance.
+fn describe(time: Timestamp, right: Timestamp, tolerance_ms: u64) -> Option<String> {
+    let (apart, side) = (time.0.abs_diff(right.0), if time > right { "ahead" } else { "behind" });
+    (apart >= tolerance_ms).then(|| format!("{} s {side}", apart.saturating_add(500) / 1000))
+}

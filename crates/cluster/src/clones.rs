@@ -1,0 +1,242 @@
+//! Stops one of two servers that have the same ID in the log, because a data directory was copied.
+//!
+//! Both would cast the same vote, and both could lead. So a server sends its claim to each address at which its identity
+//! may live too, the other responds with its own, and both apply the same order:
+//!
+//! | the one goes on that | because |
+//! |---|---|
+//! | has a leader together with other servers | the cluster works with it |
+//! | has run clearly longer | it may have acknowledged writes since the copy was made |
+//! | is at the address that the log had at its start | the copy is on another machine |
+//! | has the higher random number | – |
+//!
+//! Decision 0037.
+
+use crate::clock::Clock;
+use crate::network::{Handler, Kind, Messenger};
+use crate::tags::{server_address, servers};
+use bytes::Bytes;
+use consensus::planted::{self, Bug};
+use consensus::{Consensus, Server};
+use futures_util::future::{Either, select};
+use gossip::{Gossip, Status};
+use prost::Message;
+use seams::{BoxFuture, Condition, ConditionKind};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tracing::warn;
+
+/// The time between two claims to an address.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// The time for a response. The start of a server at a new address waits for as long.
+const TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// For how long after its start a server looks at its former address.
+const FORMER_ADDRESS_TIME: Duration = Duration::from_secs(600);
+
+/// How often an address from gossip is tried.
+const MAX_ATTEMPTS: usize = 5;
+
+/// By how much longer a server must have run for that to count.
+const CLEARLY_LONGER_MS: u64 = 10_000;
+
+/// For how long a clone that was stopped is reported.
+const REPORTED_TIME: Duration = Duration::from_secs(60);
+
+/// Why a server should be the one that goes on.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Claim {
+    /// A random number of the process.
+    #[prost(fixed64, tag = "1")]
+    pub run: u64,
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(string, tag = "3")]
+    pub address: String,
+    #[prost(bool, tag = "4")]
+    pub has_yielded: bool,
+    #[prost(bool, tag = "5")]
+    pub works_with_others: bool,
+    #[prost(uint64, tag = "6")]
+    pub uptime_ms: u64,
+    #[prost(bool, tag = "7")]
+    pub has_moved: bool,
+}
+
+impl Claim {
+    fn yields_to(&self, other: &Claim) -> bool {
+        let rank = |one: &Claim, other: &Claim| {
+            let is_older = one.uptime_ms.saturating_sub(other.uptime_ms) > CLEARLY_LONGER_MS;
+            (!one.has_yielded, one.works_with_others, is_older, !one.has_moved, one.run)
+        };
+        rank(self, other) < rank(other, self)
+    }
+}
+
+/// A server's search for clones of itself.
+pub(crate) struct Clones {
+    /// The parts of its claim that never change.
+    own: Claim,
+    consensus: Consensus,
+    /// It must send to the given address, not to that of the member.
+    messenger: Arc<dyn Messenger>,
+    clock: Arc<Clock>,
+    started: Duration,
+    /// The server to which this one has yielded.
+    winner: watch::Sender<Option<Claim>>,
+    /// The last one that has yielded to this one, and when.
+    loser: watch::Sender<Option<(Claim, Duration)>>,
+}
+
+impl Clones {
+    pub fn new(
+        own: Claim,
+        consensus: Consensus,
+        messenger: Arc<dyn Messenger>,
+        clock: Arc<Clock>,
+    ) -> Arc<Clones> {
+        let (started, (winner, loser)) = (clock.monotonic(), Default::default());
+        Arc::new(Clones { own, consensus, messenger, clock, started, winner, loser })
+    }
+
+    /// Looks at the addresses that the log has or had for this server. Returns the server that goes on in its place.
+    pub async fn look(&self) -> Option<String> {
+        let status = self.consensus.status();
+        let recorded = crate::membership::all(&status).find(|it| it.id == status.node_id);
+        let recorded = recorded.map(|it| it.address.clone()).filter(|it| *it != self.own.address);
+        let former = status.former_address.filter(|_| self.uptime() < FORMER_ADDRESS_TIME);
+        if let Some(address) = recorded.or(former) {
+            self.challenge(address).await;
+        }
+        self.winner.borrow().as_ref().map(|it| format!("{} at {}", it.name, it.address))
+    }
+
+    /// Does so until this server has yielded, here or to a request.
+    pub async fn until_yielded(&self) -> String {
+        let mut changes = self.winner.subscribe();
+        loop {
+            if let Some(winner) = self.look().await {
+                return winner;
+            }
+            select(Box::pin(changes.changed()), self.consensus.sleep(INTERVAL)).await;
+        }
+    }
+
+    /// For ever: challenges the nodes that have this one's node ID, and the members that have its ID in the log.
+    pub async fn follow_gossip(self: Arc<Self>, gossip: Gossip) {
+        let (mut duplicate, mut members) = (gossip.duplicate(), gossip.members());
+        let (own, mut attempts) = (self.consensus.status().node_id, MAX_ATTEMPTS);
+        let advertised = self.own.address.parse::<std::net::SocketAddr>();
+        let is_advertised_elsewhere = advertised.is_ok_and(|it| !net::host::is_own(it.ip()));
+        loop {
+            let now = Arc::clone(&members.borrow_and_update());
+            let same =
+                servers(&now).filter(|(it, tags)| tags.log == own && it.status == Status::Alive);
+            let mut suspects: Vec<_> = same.map(|(it, tags)| server_address(it, &tags)).collect();
+            suspects.extend((attempts > 0).then(|| duplicate.borrow().clone()));
+            suspects.retain(|address| !address.is_empty() && *address != self.own.address);
+            // The configuration of a copy may still advertise the address of the original.
+            let is_suspect = is_advertised_elsewhere && self.uptime() < FORMER_ADDRESS_TIME;
+            suspects.extend(is_suspect.then(|| self.own.address.clone()));
+            attempts = attempts.saturating_sub(1);
+            for address in &suspects {
+                self.challenge(address.clone()).await;
+            }
+            tokio::select! {
+                Ok(()) = duplicate.changed() => attempts = MAX_ATTEMPTS,
+                Ok(()) = members.changed() => {}
+                () = self.consensus.sleep(INTERVAL), if !suspects.is_empty() => {}
+                else => return,
+            }
+        }
+    }
+
+    /// A clone that was stopped recently.
+    pub fn condition(&self) -> Option<Condition> {
+        let (Claim { name, address, .. }, at) = self.loser.borrow().clone()?;
+        let text = format!(
+            "{name} at {address} is a clone of the server {}, and has stopped",
+            self.own.name
+        );
+        (self.uptime() < at + REPORTED_TIME).then(|| ConditionKind::Clone.about(&name, text))
+    }
+
+    async fn challenge(&self, address: String) {
+        let mut own = self.claim();
+        // If another process responds at this server's own address, this one is not there.
+        own.has_moved |= address == own.address;
+        if own.has_yielded || planted::is(Bug::UnnoticedClone) {
+            return;
+        }
+        let to = Server { id: self.consensus.status().node_id, address };
+        let call = self.messenger.call(to, Kind::Claim, own.encode_to_vec().into());
+        if let Either::Left((Ok(response), _)) = select(call, self.consensus.sleep(TIMEOUT)).await {
+            self.decide(&own, response);
+        }
+    }
+
+    fn decide(&self, own: &Claim, other: Bytes) {
+        // The address may be a second one of this process.
+        let Some(other) = Claim::decode(other).ok().filter(|it| it.run != own.run) else { return };
+        if own.yields_to(&other) {
+            self.winner.send_replace(Some(other));
+        } else {
+            warn!(
+                node = other.name,
+                address = other.address,
+                "a clone of this server was found, and stops"
+            );
+            self.loser.send_replace(Some((other, self.uptime())));
+        }
+    }
+
+    fn claim(&self) -> Claim {
+        let status = self.consensus.status();
+        let has_leader = self.consensus.leadership().borrow().leader.is_some();
+        Claim {
+            has_yielded: self.winner.borrow().is_some(),
+            works_with_others: has_leader && status.voters.len() > 1,
+            uptime_ms: crate::agents::wire::millis(self.uptime()),
+            has_moved: status.former_address.is_some(),
+            ..self.own.clone()
+        }
+    }
+
+    fn uptime(&self) -> Duration {
+        self.clock.monotonic().saturating_sub(self.started)
+    }
+}
+
+impl Handler for Clones {
+    fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
+        let own = self.claim();
+        self.decide(&own, request);
+        Box::pin(std::future::ready(own.encode_to_vec().into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_one_of_two_servers_yields() {
+        let claim = |run, uptime_s: u64, has_moved| Claim {
+            run,
+            uptime_ms: uptime_s * 1000,
+            has_moved,
+            ..Claim::default()
+        };
+        for (winner, loser) in [
+            (claim(2, 0, true), claim(1, 5, true)),
+            (claim(1, 0, false), claim(2, 5, true)),
+            (claim(1, 60, true), claim(2, 5, false)),
+            (Claim { works_with_others: true, ..claim(1, 0, true) }, claim(2, 60, false)),
+            (claim(1, 0, true), Claim { has_yielded: true, ..claim(2, 60, false) }),
+        ] {
+            assert!(loser.yields_to(&winner) && !winner.yields_to(&loser), "{winner:?} {loser:?}");
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The faults that each server sees, for `operator health` and `doctor`. No leader is needed for them.
+//!
+//! A server tries its connection to each other one when it is requested to, so no finding outlives its cause.
+
+use crate::membership::{Members, all};
+use crate::network::{Kind, Messenger};
+use bytes::Bytes;
+use consensus::Server;
+use futures_util::future::join_all;
+use gossip::{Gossip, Notice, NoticeKind};
+use net::peers::Obstacle;
+use prost::Message;
+use seams::{Condition, ConditionKind};
+use std::io::ErrorKind;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// The time for a round trip, and for the findings of another server.
+const LINK_TIMEOUT: Duration = Duration::from_millis(1500);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How many round trips in a row must be slow. The first may have to connect, and the machine may be busy.
+const SLOW_ROUND_TRIPS: usize = 3;
+
+#[derive(Message)]
+struct Report {
+    #[prost(message, repeated, tag = "1")]
+    conditions: Vec<Listed>,
+}
+
+#[derive(Message)]
+struct Listed {
+    #[prost(string, tag = "1")]
+    kind: String,
+    #[prost(string, tag = "2")]
+    node: String,
+    #[prost(string, tag = "3")]
+    text: String,
+}
+
+/// Encodes conditions for another node.
+pub(crate) fn encode(conditions: Vec<Condition>) -> Bytes {
+    let listed =
+        |Condition { kind, node, text }| Listed { kind: kind.word().to_owned(), node, text };
+    Report { conditions: conditions.into_iter().map(listed).collect() }.encode_to_vec().into()
+}
+
+/// Decodes those of the kinds that this version knows.
+pub(crate) fn decode(bytes: Bytes) -> Vec<Condition> {
+    let known = |it: Listed| Some(ConditionKind::named(&it.kind)?.about(&it.node, it.text));
+    Report::decode(bytes).unwrap_or_default().conditions.into_iter().filter_map(known).collect()
+}
+
+/// What this server sees, and then what those see that it reaches.
+pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
+    let status = members.consensus.status();
+    let others = all(&status).filter(|server| server.id != status.node_id).map(async |server| {
+        let call = members.messenger.as_ref()?.call(server.clone(), Kind::Conditions, Bytes::new());
+        Some(decode(timeout(REPORT_TIMEOUT, call).await.ok()?.ok()?))
+    });
+    let (own, others) = tokio::join!(of_this(members), join_all(others));
+    own.into_iter().chain(others.into_iter().flatten().flatten()).collect()
+}
+
+/// What this server sees.
+pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
+    let (status, own) = (members.consensus.status(), members.own.name.as_str());
+    let mut links = Vec::new();
+    for (server, shown) in all(&status).zip(members.list(&status)) {
+        let messenger = members.messenger.as_deref().filter(|_| server.id != status.node_id);
+        let name = shown.name.unwrap_or(shown.address);
+        links.extend(messenger.map(|it| of_link(members, it, server, name)));
+    }
+    let mut conditions: Vec<_> = join_all(links).await.into_iter().flatten().collect();
+    conditions.extend(members.clock.conditions(own, status.is_leader));
+    conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
+    conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
+    conditions.extend(
+        members
+            .search
+            .condition(own)
+            .filter(|_| members.consensus.leadership().borrow().leader.is_none()),
+    );
+    conditions
+}
+
+async fn of_link(
+    members: &Members,
+    messenger: &dyn Messenger,
+    to: &Server,
+    name: String,
+) -> Option<Condition> {
+    let (own, mut fastest) = (&members.own.name, Duration::MAX);
+    for _ in 0..SLOW_ROUND_TRIPS {
+        let sent = Instant::now();
+        let response =
+            timeout(LINK_TIMEOUT, messenger.call(to.clone(), Kind::Clock, Bytes::new())).await;
+        let error = response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into())).err();
+        // An older version does not know the request, which is a response too.
+        if let Some(error) = error.filter(|error| error.kind() != ErrorKind::Unsupported) {
+            let text = format!("{own} cannot connect to {name}: {error}");
+            return Some(kind_of(&error).about(&name, text));
+        }
+        fastest = fastest.min(sent.elapsed());
+        if fastest < members.consensus.heartbeat() {
+            return None;
+        }
+    }
+    let (took, allowed) = (fastest.as_millis(), members.consensus.heartbeat().as_millis());
+    let text = format!(
+        "a round trip from {own} to {name} takes {took} ms, and a heartbeat has {allowed} ms"
+    );
+    Some(ConditionKind::SlowLink.about(&name, text))
+}
+
+/// The kind of a failed request to a server.
+pub(crate) fn kind_of(error: &std::io::Error) -> ConditionKind {
+    match Obstacle::of(error) {
+        Obstacle::Unreachable => ConditionKind::Unreachable,
+        Obstacle::OtherNode => ConditionKind::AddressReused,
+        Obstacle::Rejected => ConditionKind::Rejected,
+    }
+}
+
+/// What the gossip of the node `own` has noticed.
+pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Condition> {
+    let condition = |Notice { kind, node, address }| {
+        let (kind, what) = match kind {
+            NoticeKind::NoUdp => {
+                (ConditionKind::NoUdp, format!("responds to {own} over TCP but not over UDP"))
+            }
+            NoticeKind::DuplicateId => (
+                ConditionKind::Clone,
+                "was rejected as a clone: a living member has its ID".to_owned(),
+            ),
+            NoticeKind::Loopback => (
+                ConditionKind::Loopback,
+                "advertises a loopback address to other machines".to_owned(),
+            ),
+        };
+        kind.about(&node, format!("{node} at {address} {what}"))
+    };
+    gossip.notices().into_iter().map(condition).collect()
+}

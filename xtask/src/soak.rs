@@ -22,7 +22,7 @@ pub struct Soak {
     /// The number of clusters that share these kills, and run at the same time
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     jobs: u64,
-    /// Kill or upgrade to this program instead of building one
+    /// Run this program instead of building one
     #[arg(long)]
     binary: Option<PathBuf>,
     /// The commit from whose program the upgrade begins
@@ -34,6 +34,9 @@ pub struct Soak {
     /// The simulated hours of churn
     #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u32).range(12..))]
     hours: u32,
+    /// The minutes of partitions, for three servers and again for five
+    #[arg(long, default_value_t = 5)]
+    minutes: u64,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -52,6 +55,8 @@ enum Part {
     Churn,
     /// Upgrade three servers and an agent from the last release, one after another and under load, and go back
     Upgrade,
+    /// Check that keys, transactions and locks are linearizable while links are cut and servers change
+    Partitions,
 }
 
 impl Soak {
@@ -73,21 +78,34 @@ impl Soak {
             Part::Churn => {
                 run(test("cluster", "sim::churn").env("RUTTER_CHURN_HOURS", self.hours.to_string()))
             }
-            Part::Upgrade => self.upgrade(),
+            Part::Upgrade => {
+                let older = program_of(&self.from)?;
+                run(self.black_box("upgrade::three_servers")?.env("RUTTER_OLDER_BIN", older))
+            }
+            Part::Partitions => ["3", "5"].into_iter().try_for_each(|count| self.partition(count)),
         })
     }
 
-    /// Needs no optimised build, so it uses that of `make dev`.
-    fn upgrade(&self) -> Result<()> {
-        let older = program_of(&self.from)?;
-        let newer = match &self.binary {
+    fn partition(&self, servers: &str) -> Result<()> {
+        let seed = UNIX_EPOCH.elapsed()?.as_secs().to_string();
+        println!("RUTTER_SOAK_SERVERS={servers} RUTTER_SEED={seed}");
+        let mut test = self.black_box("servers::linearizable")?;
+        test.env("RUTTER_SOAK_SECONDS", (self.minutes * 60).to_string());
+        run(test
+            .env("RUTTER_SOAK_SERVERS", servers)
+            .env("RUTTER_SEED", seed)
+            .env("REQUIRE_ALL", "1"))
+    }
+
+    /// The command for a test that needs no optimised build, and so uses that of `make dev`.
+    fn black_box(&self, name: &str) -> Result<Command> {
+        let program = match &self.binary {
             Some(program) => std::path::absolute(program)?,
             None => crate::commands::build_for_development()?,
         };
-        let mut test =
-            cargo(&["test", "--package=blackbox", "--test=it", "--", "upgrade::three_servers"]);
-        test.args(["--ignored", "--nocapture"]);
-        run(test.env("RUTTER_OLDER_BIN", older).env("RUTTER_BIN", newer))
+        let mut test = cargo(&["test", "--package=blackbox", "--test=it", "--", name]);
+        test.args(["--ignored", "--nocapture"]).env("RUTTER_BIN", program);
+        Ok(test)
     }
 
     /// Runs a kill test once for each job, with seeds that no other job has.

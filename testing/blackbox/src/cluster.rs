@@ -5,9 +5,11 @@
 
 mod loopback;
 mod readers;
+mod workload;
 
 pub use loopback::{three_on_loopback, three_on_loopback_with};
 pub use readers::while_reading;
+pub use workload::Workload;
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -17,6 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use crate::clock::WallClock;
 use crate::commands::Cli;
 use crate::disk::Disk;
 use crate::http::Http;
@@ -122,6 +125,15 @@ impl Cluster {
 
     /// Waits until the running servers are the voters, are healthy and have the same catalog. Returns the leader.
     pub fn settled(&self) -> Result<usize> {
+        self.wait_for_servers(true)
+    }
+
+    /// The same while clients write, so that the catalogs are never equal.
+    pub fn whole(&self) -> Result<usize> {
+        self.wait_for_servers(false)
+    }
+
+    fn wait_for_servers(&self, compares: bool) -> Result<usize> {
         let running = self.running();
         let nodes = || running.iter().map(|nth| &self.nodes[*nth]);
         let names: Vec<&str> = nodes().map(|node| node.name.as_str()).collect();
@@ -130,9 +142,11 @@ impl Cluster {
             for node in nodes() {
                 let (voters, healthy) = (node.voters()?, node.passing("consul")?);
                 ensure!(voters == names && healthy == names, "{voters:?} vote, {healthy:?} pass");
-                digests.insert(node.http().get_json("/v1/rutter/digest?stale")?.to_string());
+                if compares {
+                    digests.insert(node.http().get_json("/v1/rutter/digest?stale")?.to_string());
+                }
             }
-            ensure!(digests.len() == 1, "{digests:?}");
+            ensure!(digests.len() <= 1, "{digests:?}");
             Ok(())
         })?;
         self.leader_of(&running)
@@ -140,9 +154,16 @@ impl Cluster {
 
     /// Drops all packets from one host to another.
     pub fn cut(&self, from: usize, to: usize) -> Result<()> {
+        self.cut_matching(from, to, "")
+    }
+
+    /// The same for those that match an expression of nftables.
+    pub fn cut_matching(&self, from: usize, to: usize, matches: &str) -> Result<()> {
         let chain = "chain input { type filter hook input priority 0;";
         let from = self.nodes[from].address;
-        self.nodes[to].host.nft(&format!("table ip cut {{ {chain} ip saddr {from} drop; }}; }}"))
+        self.nodes[to]
+            .host
+            .nft(&format!("table ip cut {{ {chain} ip saddr {from} {matches} drop; }}; }}"))
     }
 
     /// Drops all packets between a host and the two others.
@@ -188,6 +209,13 @@ impl Node {
     pub fn use_client_agent(&mut self) {
         self.flags.retain(|flag| !flag.starts_with("-bootstrap-expect"));
         self.is_server = false;
+    }
+
+    /// Gives the server a wall clock of its own from its next start on. Its disk then cannot lose power.
+    pub fn use_clock(&mut self) -> Result<WallClock> {
+        let clock = WallClock::new()?;
+        self.env.extend(clock.env()?.map(|(name, value)| (name, value.display().to_string())));
+        Ok(clock)
     }
 
     /// The data directory.
@@ -251,6 +279,13 @@ impl Node {
         self.take().kill()?;
         self.disk = Disk::new()?;
         Ok(())
+    }
+
+    /// Renames the data directory of a server that does not run, and returns where it is now.
+    pub fn move_data_away(&self) -> Result<PathBuf> {
+        let away = tempfile::TempDir::new_in(self.disk.path())?.keep();
+        std::fs::rename(self.data(), &away)?;
+        Ok(away)
     }
 
     /// A client of the server's HTTP API.

@@ -6,7 +6,7 @@ use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
 use blackbox::files::copy_directory;
 use blackbox::own_machine::on_own_machine;
 
-use super::{has, has_no_leader, register_web, write};
+use super::{has, has_no_leader, logs, register_web, write};
 use crate::older_data::{fixture, is_served};
 
 const JOIN: &str = "-join=10.0.77.1";
@@ -18,10 +18,6 @@ fn start_as_consul(node: &mut Node, flags: &[&str]) -> Result<()> {
     let link = launch.dir().join("consul");
     std::os::unix::fs::symlink(rutter(), &link)?;
     node.start_by(&launch.program(&link))
-}
-
-fn logs(node: &Node, words: &[&str]) -> Result<()> {
-    node.server().process.wait_for_output(words).map(drop)
 }
 
 #[test]
@@ -52,7 +48,12 @@ fn k3_k4_a_second_bootstrap_server_is_refused_and_loses_nothing() -> Result<()> 
                 ensure!(node.voters()? == [node.name.clone()], "{:?}", node.voters());
                 ensure!(node.passing("consul")? == [node.name.clone()], "the other has rows");
             }
-            Ok(())
+            // The remedy of the message.
+            cluster.nodes[1].take().stop()?;
+            cluster.nodes[1].move_data_away()?;
+            cluster.nodes[1].start_with(&[JOIN])?;
+            cluster.settled()?;
+            has(&cluster.nodes[1], "owner", "n1")
         })
     })
 }

@@ -102,7 +102,7 @@ pub struct Status {
     /// The cluster's random ID, which is the same on all servers; `None` while the server waits for a
     /// cluster.
     pub cluster_id: Option<u128>,
-    /// The ID that its cluster had before [`recover`](crate::recover).
+    /// The ID that its cluster had before [`recover`](crate::recover()).
     pub former_cluster: Option<u128>,
     /// The address that the log had for this server at its start, if that is another one.
     pub former_address: Option<String>,

@@ -13,7 +13,7 @@
 
 use gossip::{Member, Status};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -196,13 +196,7 @@ impl Kept {
         if fs::read(data.join(name)).is_ok_and(|old| old == text) {
             return Ok(());
         }
-        consensus::make_directories(data)?;
-        let new = data.join(format!("{name}.new"));
-        let mut file = File::create(&new)?;
-        file.write_all(text)?;
-        file.sync_all()?;
-        fs::rename(&new, data.join(name))?;
-        File::open(data)?.sync_all()
+        net::files::replace(&data.join(name), text)
     }
 }
 

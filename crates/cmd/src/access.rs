@@ -78,7 +78,7 @@ impl Tokens {
             let mut kept = self.kept.clone();
             kept.retain(|name, _| !of.names().contains(&name.as_str()));
             kept.insert(of.names()[0].to_owned(), secret.0.to_string());
-            crate::private_file::replace(file, &serde_json::json!(kept).to_string())
+            net::files::replace(file, serde_json::json!(kept).to_string())
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
             self.kept = kept;
         }
@@ -100,7 +100,7 @@ impl AuditLog for AuditFiles {
 /// The settings for the HTTP APIs. Opens the audit files.
 pub fn settings(access: &AccessControl, tokens: AgentTokens) -> anyhow::Result<AccessSettings> {
     let open = |(path, rotation): &(PathBuf, _)| {
-        let file = RotatingFile::open(path, "audit.json", *rotation);
+        let file = RotatingFile::open_private(path, "audit.json", *rotation);
         file.with_context(|| format!("cannot create the audit file {}", path.display()))
     };
     let files = access.audit.iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;

@@ -2,9 +2,9 @@
 
 use crate::config::Config;
 use anyhow::Context;
-use std::fs::{self, File};
-use std::io::{self, Write};
+use net::files::{self, Draft};
 use std::path::Path;
+use std::{fs, io};
 use uuid::Uuid;
 
 /// The file in the data directory, as Consul names it.
@@ -17,16 +17,16 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
     let Some(data) = config.data.as_deref() else { return Ok(config.node_id) };
     let file = data.join(FILE);
     let shown = file.display();
-    consensus::make_directories(data).with_context(|| format!("cannot make {}", data.display()))?;
+    crate::data_directory::prepare(data)
+        .with_context(|| format!("cannot make {}", data.display()))?;
     check_owner(config, data)?;
+    let line = format!("{}\n", config.node_id);
     if config.node_id_given {
-        keep(data, &file, config.node_id, |new| fs::rename(new, &file))
-            .with_context(|| format!("cannot write {shown}"))?;
+        files::replace(&file, line).with_context(|| format!("cannot write {shown}"))?;
         return Ok(config.node_id);
     }
     if !file.exists() {
-        keep(data, &file, config.node_id, |new| give_name(new, &file))
-            .with_context(|| format!("cannot write {shown}"))?;
+        create(&file, &line).with_context(|| format!("cannot write {shown}"))?;
     }
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {shown}"))?;
     Uuid::parse_str(text.trim())
@@ -53,29 +53,12 @@ fn check_owner(config: &Config, data: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes the id to a temporary file, syncs it, renames it and syncs the directory: after a crash it exists completely
-/// or not at all.
-fn keep(
-    data: &Path,
-    file: &Path,
-    id: Uuid,
-    name: impl FnOnce(&Path) -> io::Result<()>,
-) -> io::Result<()> {
-    let new = file.with_extension(format!("{}.new", std::process::id()));
-    let mut writing = File::create(&new)?;
-    writeln!(writing, "{id}")?;
-    writing.sync_all()?;
-    name(&new)?;
-    File::open(data)?.sync_all()
-}
-
-/// Renames the file, unless another process was first.
-fn give_name(new: &Path, file: &Path) -> io::Result<()> {
-    match fs::hard_link(new, file) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-        _ => {}
+/// Creates the file, unless another process was first.
+fn create(file: &Path, line: &str) -> io::Result<()> {
+    match Draft::beside(file)?.with(line)?.commit_new(file) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => files::sync_name(file),
+        created => created,
     }
-    fs::remove_file(new)
 }
 
 #[cfg(test)]

@@ -9,11 +9,11 @@
 //! Source: Consul, `agent/keyring.go`.
 
 use crate::config::{Config, decode_key};
-use crate::private_file::replace;
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gossip::{Key, Keyring, Keys};
+use net::files::replace;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tracing::warn;

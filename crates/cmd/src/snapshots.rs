@@ -3,10 +3,10 @@
 mod schedule;
 
 use cluster::{Archive, ArchiveError};
-use std::fs::{self, File, OpenOptions};
+use net::files::Draft;
+use std::fs::File;
 use std::io::{self, BufReader, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 pub use schedule::{Schedule, Scheduled};
 
@@ -16,48 +16,32 @@ pub fn inspect(file: File) -> Result<Archive, ArchiveError> {
 }
 
 /// An archive that is being written. It is removed if it is dropped.
-pub struct Unverified {
-    path: PathBuf,
-    file: File,
-}
+pub struct Unverified(Draft);
 
 impl Unverified {
     /// Creates `PATH.unverified`. Only its owner may read it, because it has all secrets of the catalog.
     pub fn beside(path: &Path) -> io::Result<Unverified> {
-        let path = path.with_added_extension("unverified");
-        // A process that was killed has left it. If it cannot be removed, creating it fails too.
-        let _ = fs::remove_file(&path);
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        Ok(Unverified { path, file })
+        Draft::at(path.with_added_extension("unverified")).map(Unverified)
     }
 
     /// Syncs the file and reads it back.
     pub fn verify(&self) -> Result<Archive, ArchiveError> {
-        self.file.sync_all()?;
-        inspect(File::open(&self.path)?)
+        self.0.file().sync_all()?;
+        inspect(File::open(self.0.path())?)
     }
 
     /// Renames it durably, within its directory.
     pub fn keep_as(self, path: &Path) -> io::Result<()> {
-        fs::rename(&self.path, path)?;
-        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+        self.0.commit(path)
     }
 }
 
 impl Write for Unverified {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes)
+        self.0.file().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
-}
-
-impl Drop for Unverified {
-    fn drop(&mut self) {
-        // After `keep_as` it does not exist.
-        let _ = fs::remove_file(&self.path);
+        self.0.file().flush()
     }
 }

@@ -18,9 +18,9 @@
 //! the server, and a higher format before the first entry or snapshot in that format is written. So
 //! an older program can open the directory until then.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -237,13 +237,14 @@ impl Drop for Lock {
 
 /// Creates the directory if it does not exist, and locks it.
 pub fn claim(directory: &Path) -> Result<Lock, StartError> {
-    make_directories(directory).map_err(|source| StartError::Io {
+    net::files::create_directory(directory).map_err(|source| StartError::Io {
         doing: "make the data directory",
         path: directory.to_owned(),
         source,
     })?;
     let path = directory.join("lock");
-    let open = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
+    let open =
+        net::files::private().read(true).write(true).create(true).truncate(false).open(&path);
     let fail = |source| StartError::Io { doing: "lock", path: path.clone(), source };
     let file = open.map_err(fail)?;
     match file.try_lock() {
@@ -312,34 +313,6 @@ fn refuse_orphans(disk: &dyn Disk) -> Result<(), StartError> {
         }
     }
     Ok(())
-}
-
-/// Creates a directory and its parents durably.
-///
-/// The parent is synced even if the directory exists: a process that created it may have been
-/// killed before it synced the parent.
-///
-/// # Errors
-/// The error of the operating system. Directories that were already created remain.
-pub fn make_directories(directory: &Path) -> io::Result<()> {
-    let parent = match directory.parent() {
-        Some(parent) if parent.as_os_str().is_empty() => PathBuf::from("."),
-        Some(parent) => parent.to_owned(),
-        None => return Ok(()),
-    };
-    if !directory.is_dir() {
-        make_directories(&parent)?;
-        match fs::create_dir(directory) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-            _ => {}
-        }
-    }
-    match File::open(&parent) {
-        Ok(parent) => parent.sync_all(),
-        // A parent that this process may not read was not created by it.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
-        Err(error) => Err(error),
-    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! record every call. The simulation has its own implementation of the trait.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Cursor, Read, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -37,7 +37,7 @@ pub(crate) trait DiskFile: Write + Send {
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// Replaces the file at `path` atomically and durably.
+/// Replaces the file at `path` atomically and durably: `net::files::replace` for a disk that may be simulated.
 pub(crate) fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = format!("{path}.tmp");
     let mut file = disk.create(&temporary)?;
@@ -94,11 +94,16 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &str) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(File::create(self.locate(path))?))
+        let file = net::files::private()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .open(self.locate(path))?;
+        Ok(Box::new(file))
     }
 
     fn append(&self, path: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = OpenOptions::new().append(true).create(true).open(self.locate(path))?;
+        let file = net::files::private().append(true).create(true).open(self.locate(path))?;
         Ok(Box::new(file))
     }
 

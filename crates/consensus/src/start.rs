@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use openraft::TokioRuntime;
 use tokio::sync::Notify;
 
-use crate::data_directory::{self, Identity, IdentityFile, claim, identify};
+use crate::data_directory::{Identity, IdentityFile, claim, identify};
 use crate::disk::{Disk, RealDisk};
 use crate::engine::{Host, Parts, run};
 use crate::error::StartError;
@@ -92,7 +92,7 @@ fn open_files(
     let identity = identify(disk.clone(), fresh, format)?;
     let (log, snapshots) = (directory.join("log"), directory.join("snapshots"));
     for path in [&log, &snapshots] {
-        data_directory::make_directories(path).map_err(|source| StartError::Io {
+        net::files::create_directory(path).map_err(|source| StartError::Io {
             doing: "make the directory",
             path: path.clone(),
             source,

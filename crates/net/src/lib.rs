@@ -1,10 +1,11 @@
-//! Sockets: TCP and UDP listeners, UDP batches, dialling, TLS and an HTTP server; also child programs.
+//! Sockets: TCP and UDP listeners, UDP batches, dialling, TLS and an HTTP server; also child programs and durable files.
 pub mod child;
 pub mod client;
 pub mod connections;
 mod counts;
 pub mod dial;
 pub mod docker;
+pub mod files;
 pub mod host;
 pub mod http;
 mod listen;

@@ -7,10 +7,10 @@
 
 use super::frame;
 use super::{Done, GROWTH, Loss, SMALL};
-use std::fs::{self, File};
+use net::files::Draft;
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -97,11 +97,10 @@ pub struct OpenedFile {
 impl StoreFile {
     /// Opens the file; creates it and its directory if they do not exist.
     pub fn open(&self) -> io::Result<OpenedFile> {
-        fs::create_dir_all(&self.directory)?;
+        net::files::create_directory(&self.directory)?;
         let path = self.directory.join(self.file);
         if !path.exists() {
-            write_file(&self.unfinished(), &[])?;
-            fs::rename(self.unfinished(), &path)?;
+            self.replace(&[])?;
         }
         // Also if the entries existed: the process that created them may have been killed before it
         // synced them.
@@ -115,8 +114,21 @@ impl StoreFile {
         Ok(OpenedFile { bytes, handle })
     }
 
-    fn unfinished(&self) -> PathBuf {
-        self.directory.join(format!("{}.new", self.file))
+    /// Replaces the file; returns it, opened for appending, and its length. The caller syncs the directory.
+    fn replace(&self, payloads: &[Vec<u8>]) -> io::Result<(File, u64)> {
+        let mut bytes = frame::HEADER.to_vec();
+        for payload in payloads {
+            let position = bytes.len() as u64;
+            frame::write(&mut bytes, position, 0, payload);
+        }
+        // The file is renamed only after it was synced, so its last frame may already say so.
+        let length = bytes.len() as u64;
+        frame::write(&mut bytes, length, length, &[]);
+        let path = self.directory.join(self.file);
+        let draft = Draft::at(path.with_added_extension("new"))?.with(&bytes)?;
+        let handle = draft.file().try_clone()?;
+        draft.rename(&path)?;
+        Ok((handle, bytes.len() as u64))
     }
 }
 
@@ -351,8 +363,7 @@ impl Writer {
     /// Writes and renames a new file. Everything that is needed after the rename is opened before.
     fn write_compacted(&self, payloads: &[Vec<u8>]) -> io::Result<(File, u64, File)> {
         let directory = File::open(&self.location.directory)?;
-        let (handle, length) = write_file(&self.location.unfinished(), payloads)?;
-        fs::rename(self.location.unfinished(), self.location.directory.join(self.location.file))?;
+        let (handle, length) = self.location.replace(payloads)?;
         Ok((handle, length, directory))
     }
 
@@ -365,22 +376,4 @@ impl Writer {
         self.measure_length();
         self.meters.limit.store(SMALL.max(shortest * GROWTH), Ordering::Relaxed);
     }
-}
-
-/// Writes and syncs a complete file and returns it, opened for appending.
-fn write_file(path: &Path, payloads: &[Vec<u8>]) -> io::Result<(File, u64)> {
-    let mut bytes = frame::HEADER.to_vec();
-    for payload in payloads {
-        let position = bytes.len() as u64;
-        frame::write(&mut bytes, position, 0, payload);
-    }
-    // The file is renamed only after it was synced, so its last frame may already say so.
-    let length = bytes.len() as u64;
-    frame::write(&mut bytes, length, length, &[]);
-    // Checks may have secrets in their headers.
-    let mut handle = File::options().append(true).create(true).mode(0o600).open(path)?;
-    handle.set_len(0)?;
-    handle.write_all(&bytes)?;
-    handle.sync_all()?;
-    Ok((handle, bytes.len() as u64))
 }

@@ -5,9 +5,8 @@
 
 use pki::Key;
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs;
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -68,16 +67,8 @@ impl Keys {
             return Err(io::Error::other(format!("this server has {MOST_KEYS} keys already")));
         }
         if let Some(directory) = &self.directory {
-            DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-            let new = directory.join(format!("{}.new", uuid::Uuid::new_v4()));
-            let mut file =
-                OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
-            let written = file.write_all(pem.as_bytes()).and_then(|()| file.sync_all());
-            let named =
-                written.and_then(|()| fs::rename(&new, directory.join(format!("{name}.pem"))));
-            named.inspect_err(|_| _ = fs::remove_file(&new))?;
-            File::open(directory)?.sync_all()?;
-            File::open(directory.join(".."))?.sync_all()?;
+            net::files::create_directory(directory)?;
+            net::files::replace(&directory.join(format!("{name}.pem")), &pem)?;
         }
         self.known().insert(name, (pem, Instant::now()));
         Ok(())

@@ -8,10 +8,10 @@ use super::holding::Holding;
 use crate::agents::wire::{decode_interests, encode_interests};
 use bytes::Bytes;
 use catalog::{Replica, format};
+use net::files::Draft;
 use prost::Message;
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -126,12 +126,8 @@ fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime)
     let interests = encode_interests(replica.interests().iter());
     let rows = format::encode_changes(&replica.as_changes()).into();
     let bytes = Contents { cluster, interests, rows }.encode_to_vec();
-    let new = path.with_extension("new");
-    let mut file =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    file.write_all(&crc32fast::hash(&bytes).to_be_bytes())?;
-    file.write_all(&bytes)?;
-    file.set_modified(current_at)?;
-    file.sync_all()?;
-    fs::rename(&new, path)
+    let draft = Draft::at(path.with_extension("new"))?;
+    let draft = draft.with(crc32fast::hash(&bytes).to_be_bytes())?.with(&bytes)?;
+    draft.file().set_modified(current_at)?;
+    draft.commit(path)
 }

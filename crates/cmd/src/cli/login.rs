@@ -6,11 +6,10 @@ use super::flags::ConnectionFlags;
 use super::{kv, output};
 use clap::Args;
 use http::Method;
+use net::files::Draft;
 use serde_json::{Map, Value, json};
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::{fs, io};
 
 /// Logs in with an auth method.
 #[derive(Args)]
@@ -50,14 +49,16 @@ impl Login {
             format!("Error writing token to file sink: {sink}: {}", output::file_error(&error))
         };
         // Before the login, so that no token is created that cannot be stored.
-        let sink = Sink::create(Path::new(sink)).map_err(unwritten)?;
+        let path = Path::new(sink);
+        path.parent().map_or(Ok(()), fs::create_dir_all).map_err(unwritten)?;
+        let draft = Draft::beside(path).map_err(unwritten)?;
         let query = self.connection.write();
         let response = client.request(Method::POST, "/v1/acl/login", &query, body.to_string());
         let token = response.await.and_then(|response| response.json());
         let token = token.map_err(|error| format!("Error logging in: {error}"))?;
         let secret =
             token["SecretID"].as_str().ok_or("Error logging in: the response has no token")?;
-        Ok(sink.finish(secret).map_err(unwritten)?)
+        Ok(draft.with(secret).and_then(|draft| draft.commit(path)).map_err(unwritten)?)
     }
 
     fn proof(&self) -> Result<String, String> {
@@ -74,35 +75,6 @@ impl Login {
             None => Err(format!("Missing \"=\" value in argument: {text}")),
         };
         self.meta.iter().map(pair).collect()
-    }
-}
-
-/// A file that appears under its name completely or not at all.
-struct Sink {
-    file: File,
-    temporary: PathBuf,
-    path: PathBuf,
-}
-
-impl Sink {
-    fn create(path: &Path) -> io::Result<Sink> {
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let mut temporary = path.as_os_str().to_owned();
-        temporary.push(format!("-{}.tmp", uuid::Uuid::new_v4()));
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        Ok(Sink { file, temporary: temporary.into(), path: path.to_owned() })
-    }
-
-    fn finish(mut self, secret: &str) -> io::Result<()> {
-        self.file.write_all(secret.as_bytes())?;
-        self.file.sync_all()?;
-        fs::rename(&self.temporary, &self.path)
-    }
-}
-
-impl Drop for Sink {
-    fn drop(&mut self) {
-        let _already_renamed = fs::remove_file(&self.temporary);
     }
 }
 

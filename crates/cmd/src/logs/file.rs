@@ -29,6 +29,7 @@ pub struct RotatingFile {
     stem: String,
     ending: String,
     rotation: Rotation,
+    mode: u32,
     file: File,
     began: Instant,
     written: u64,
@@ -38,8 +39,27 @@ pub struct RotatingFile {
 
 impl RotatingFile {
     /// Creates a log file. A path that ends in `/` is a directory, in which the file is named after `name`; a name
-    /// without an extension gets `.log`.
+    /// without an extension gets `.log`. Its owner and group may read it.
     pub fn open(path: &Path, name: &str, rotation: Rotation) -> io::Result<RotatingFile> {
+        RotatingFile::with_mode(path, name, rotation, 0o640)
+    }
+
+    /// The same for a log that only its owner may read, including the files of earlier runs.
+    pub fn open_private(path: &Path, name: &str, rotation: Rotation) -> io::Result<RotatingFile> {
+        let opened = RotatingFile::with_mode(path, name, rotation, 0o600)?;
+        for (_, earlier) in opened.files() {
+            // It may belong to another user.
+            let _ = net::files::restrict(&earlier);
+        }
+        Ok(opened)
+    }
+
+    fn with_mode(
+        path: &Path,
+        name: &str,
+        rotation: Rotation,
+        mode: u32,
+    ) -> io::Result<RotatingFile> {
         let is_directory = path.as_os_str().as_encoded_bytes().ends_with(b"/") || path.is_dir();
         let (directory, file) = match is_directory {
             true => (path, None),
@@ -54,10 +74,19 @@ impl RotatingFile {
             true => PathBuf::from("."),
             false => directory.to_owned(),
         };
-        let (stamp, file) = begin(&directory, &stem, &ending, 0)?;
+        let (stamp, file) = begin(&directory, &stem, &ending, 0, mode)?;
         let began = Instant::now();
-        let opened =
-            RotatingFile { directory, stem, ending, rotation, file, began, written: 0, stamp };
+        let opened = RotatingFile {
+            directory,
+            stem,
+            ending,
+            rotation,
+            mode,
+            file,
+            began,
+            written: 0,
+            stamp,
+        };
         opened.remove_old();
         Ok(opened)
     }
@@ -67,7 +96,8 @@ impl RotatingFile {
     pub fn write(&mut self, line: &[u8]) {
         let full = self.rotation.bytes.is_some_and(|most| self.written >= most);
         if (full || self.began.elapsed() >= self.rotation.after)
-            && let Ok((stamp, file)) = begin(&self.directory, &self.stem, &self.ending, self.stamp)
+            && let Ok((stamp, file)) =
+                begin(&self.directory, &self.stem, &self.ending, self.stamp, self.mode)
         {
             (self.file, self.stamp) = (file, stamp);
             (self.began, self.written) = (Instant::now(), 0);
@@ -104,12 +134,18 @@ impl RotatingFile {
     }
 }
 
-/// Creates a file with a higher number than all others; only its owner and group may read it.
-fn begin(directory: &Path, stem: &str, ending: &str, after: u128) -> io::Result<(u128, File)> {
+/// Creates a file with a higher number than all others.
+fn begin(
+    directory: &Path,
+    stem: &str,
+    ending: &str,
+    after: u128,
+    mode: u32,
+) -> io::Result<(u128, File)> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
     let stamp = now.max(after + 1);
     let path = directory.join(format!("{stem}-{stamp}.{ending}"));
-    let file = OpenOptions::new().create(true).append(true).mode(0o640).open(path)?;
+    let file = OpenOptions::new().create(true).append(true).mode(mode).open(path)?;
     Ok((stamp, file))
 }
 
@@ -182,5 +218,18 @@ mod tests {
     fn a_missing_log_directory_is_an_error() {
         let rotation = Rotation { bytes: None, after: DAY, keep: None };
         assert!(RotatingFile::open(Path::new("/nowhere/at/all"), "rutter", rotation).is_err());
+    }
+
+    #[test]
+    fn a_private_log_restricts_its_earlier_files_too() {
+        use std::os::unix::fs::MetadataExt;
+        let directory = tempfile::tempdir().unwrap();
+        let rotation = Rotation { bytes: Some(0), after: DAY, keep: None };
+        RotatingFile::open(directory.path(), "audit", rotation).unwrap();
+        let mut log = RotatingFile::open_private(directory.path(), "audit", rotation).unwrap();
+        log.write(b"rotated");
+        let modes =
+            log.files().into_iter().map(|(_, file)| file.metadata().unwrap().mode() & 0o777);
+        assert_eq!(modes.collect::<Vec<_>>(), [0o600; 3]);
     }
 }

@@ -1,6 +1,5 @@
 //! The steps that protect a running cluster, and the file in which a node notes those that it has taken.
 
-use crate::private_file;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -94,7 +93,7 @@ impl Steps {
 
     pub(super) fn store(&self, data: &Path) -> Result<(), String> {
         let file = data.join(FILE);
-        private_file::replace(&file, &self.text())
+        net::files::replace(&file, self.text())
             .map_err(|error| format!("cannot write {}: {error}", file.display()))
     }
 

@@ -108,7 +108,7 @@ impl Scheduled {
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.
     fn write(&self, mut backup: Backup) -> anyhow::Result<()> {
         let (directory, now) = (&self.schedule.path, Timestamp::now());
-        consensus::make_directories(directory)?;
+        net::files::create_directory(directory)?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
         while let Some(piece) = backup.pieces.blocking_recv() {
             file.write_all(&piece?)?;

@@ -1,7 +1,6 @@
 //! What this node has from the cluster's authority. It is kept in the data directory, because after a restart the node
 //! needs it to reach the others.
 
-use crate::private_file;
 use net::tls::{Certificates, Identity};
 use seams::NodeCertificate;
 use serde::{Deserialize, Serialize};
@@ -60,7 +59,7 @@ impl Own {
 
     pub(super) fn store(&self, data: &Path) -> Result<(), String> {
         let file = data.join(FILE);
-        private_file::replace(&file, &self.text())
+        net::files::replace(&file, self.text())
             .map_err(|error| format!("cannot write {}: {error}", file.display()))
     }
 

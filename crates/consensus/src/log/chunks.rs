@@ -6,7 +6,7 @@
 
 use std::io::{self, Read, Write};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -168,13 +168,32 @@ pub(crate) struct Chunks {
     end: u64,
     /// The position after the last record that the log's thread has received.
     sent: u64,
+    directory: PathBuf,
+    chunk_bytes: u64,
+    /// The position at which raft-log begins its next file.
+    next_chunk: u64,
 }
 
 impl Chunks {
     /// Opens a directory that was checked with [`inspect`](super::inspect()). Truncates a torn
     /// tail.
     pub(crate) fn open(directory: &Path, limits: &Limits, mark: Arc<Mark>) -> io::Result<Chunks> {
-        Ok(Chunks { log: Some(RaftLog::open(config(directory, limits))?), mark, end: 0, sent: 0 })
+        let log = Some(RaftLog::open(config(directory, limits))?);
+        let (directory, chunk_bytes) = (directory.to_owned(), limits.chunk_bytes as u64);
+        let mut chunks =
+            Chunks { log, mark, end: 0, sent: 0, directory, chunk_bytes, next_chunk: 0 };
+        chunks.restrict_new_files()?;
+        Ok(chunks)
+    }
+
+    /// raft-log creates files with the default mode. Until this has run, only that of the directory protects them.
+    fn restrict_new_files(&mut self) -> io::Result<()> {
+        if self.end >= self.next_chunk {
+            self.next_chunk = self.log()?.stat().open_chunk.global_start + self.chunk_bytes;
+            // A file system without modes is reported once, at the start of the agent.
+            let _ = net::files::restrict_all(&self.directory);
+        }
+        Ok(())
     }
 
     fn log(&self) -> io::Result<&RaftLog<LogTypes>> {
@@ -195,7 +214,8 @@ impl Chunks {
             }
             done(result);
         })));
-        self.log_mut()?.flush(true, Some(after))
+        self.log_mut()?.flush(true, Some(after))?;
+        self.restrict_new_files()
     }
 }
 
@@ -285,7 +305,8 @@ impl Wal for Chunks {
             return Ok(());
         }
         self.sent = self.end;
-        self.log_mut()?.flush(false, None)
+        self.log_mut()?.flush(false, None)?;
+        self.restrict_new_files()
     }
 
     fn close(&mut self) -> io::Result<()> {

@@ -11,10 +11,11 @@
 
 use super::command;
 use super::settings::Options;
+use net::files::Draft;
 use nix::unistd::{Group, User};
 use seams::Complaint;
 use std::fs::{self, File, Permissions};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -187,27 +188,27 @@ fn owner(options: &Options) -> io::Result<(Option<u32>, Option<u32>)> {
 }
 
 fn write(new: &Path, file: &Path, options: &Options, text: &[u8]) -> io::Result<()> {
-    remove(new)?;
-    let mut out = File::options().write(true).create_new(true).mode(0o600).open(new)?;
+    let draft = Draft::at(new)?;
+    let out = draft.file();
     let found = fs::metadata(file).ok();
     if let Some(found) = &found {
         // Only root may do this; the file of another user is still replaced.
-        let _ = std::os::unix::fs::fchown(&out, Some(found.uid()), Some(found.gid()));
+        let _ = std::os::unix::fs::fchown(out, Some(found.uid()), Some(found.gid()));
     }
     let (user, group) = owner(options)?;
-    std::os::unix::fs::fchown(&out, user, group)?;
+    std::os::unix::fs::fchown(out, user, group)?;
     let mode = options.mode.or(found.map(|found| found.mode() & 0o7777)).unwrap_or(0o644);
     out.set_permissions(Permissions::from_mode(mode))?;
-    out.write_all(text)?;
-    out.sync_all()
+    draft.with(text)?.keep()
 }
 
 /// Gives the file a second name, or if that is impossible, a copy that is whole once it has the name.
 fn keep(file: &Path, name: &Path) -> io::Result<()> {
     remove(name)?;
     fs::hard_link(file, name).or_else(|_| {
-        let copy = beside(file, "copy");
-        fs::copy(file, &copy).and_then(|_| fs::rename(&copy, name))
+        let copy = Draft::at(beside(file, "copy"))?.with(fs::read(file)?)?;
+        copy.file().set_permissions(fs::metadata(file)?.permissions())?;
+        copy.commit(name)
     })
 }
 
@@ -227,6 +228,6 @@ fn move_over(from: &Path, file: &Path) -> io::Result<()> {
             let length = io::copy(&mut File::open(from)?, &mut out)?;
             out.set_len(length).and_then(|()| out.sync_all())
         }
-        done => done,
+        renamed => renamed.and_then(|()| net::files::sync_name(file)),
     }
 }

@@ -6,7 +6,6 @@ use crate::cli::client::{Client, ClientError, Query};
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ClientFlags;
 use crate::cli::output;
-use crate::private_file;
 use clap::Args;
 use serde_json::Value;
 use std::path::{Component, Path, PathBuf};
@@ -158,7 +157,7 @@ async fn prepare(client: &Client, directory: &Path, is_server: bool) -> Outcome 
             .into());
         };
         let file = directory.join(name);
-        private_file::replace(&file, text)
+        net::files::replace(&file, text)
             .map_err(|error| format!("Cannot write {}: {error}", file.display()))?;
         output::print(&format!("==> Saved {}", file.display()));
     }

@@ -5,9 +5,8 @@
 
 use super::run_directory::short_hash;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -84,7 +83,7 @@ impl Copies {
         used: &BTreeSet<String>,
         bad: &BTreeMap<String, BadCertificate>,
     ) -> io::Result<()> {
-        create(&self.directory)?;
+        net::files::create_directory(&self.directory)?;
         let places: BTreeSet<PathBuf> = used.iter().map(|path| self.place(path)).collect();
         for copy in fs::read_dir(&self.directory)?.flatten().map(|entry| entry.path()) {
             if !places.contains(&copy) {
@@ -102,7 +101,7 @@ impl Copies {
         used: &BTreeSet<String>,
         bad: &BTreeMap<String, BadCertificate>,
     ) -> io::Result<()> {
-        create(&self.directory)?;
+        net::files::create_directory(&self.directory)?;
         let is_new = |path: &&String| !bad.contains_key(*path) && !self.place(path).exists();
         used.iter()
             .filter(is_new)
@@ -142,21 +141,13 @@ pub struct CertificateFile {
 impl CertificateFile {
     /// Copies it, as HAProxy has loaded it.
     pub fn keep(&self) -> io::Result<()> {
-        self.copy.parent().map_or(Ok(()), create)?;
+        self.copy.parent().map_or(Ok(()), net::files::create_directory)?;
         copy_file(&self.path, &self.copy)
     }
 
     /// Whether there is a copy that has another content.
     pub fn differs_from_copy(&self) -> bool {
         fs::read(&self.copy).is_ok_and(|copy| !fs::read(&self.path).is_ok_and(|file| file == copy))
-    }
-}
-
-/// Creates a directory that nobody else can read.
-fn create(directory: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(directory) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-        _ => Ok(()),
     }
 }
 
@@ -169,10 +160,7 @@ fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     if fs::read(to).is_ok_and(|present| present == content) {
         return Ok(());
     }
-    let new = to.with_extension("new");
-    let _ = fs::remove_file(&new);
-    OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?.write_all(&content)?;
-    fs::rename(new, to)
+    net::files::replace(to, content)
 }
 
 #[cfg(test)]

@@ -12,9 +12,10 @@
 //! | the final text is renamed | new | `hosts.map`, new |
 
 use super::candidate::Files;
-use std::fs::{self, File, Metadata, OpenOptions, Permissions};
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use net::files::Draft;
+use std::fs::{self, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -220,7 +221,7 @@ impl Target {
 
     /// Makes the names of files survive a power failure.
     fn sync(&self) -> Result<(), String> {
-        let synced = File::open(&self.directory).and_then(|directory| directory.sync_all());
+        let synced = net::files::sync_name(&self.path);
         synced.map_err(|error| format!("{}: {error}", self.directory.display()))
     }
 }
@@ -264,27 +265,19 @@ fn maps_in(text: &str, directory: &Path) -> Vec<String> {
 /// Writes and syncs a new file, with the mode and owner of another.
 fn write(path: &Path, content: &str, like: Option<&Metadata>) -> Result<(), String> {
     let write = || {
-        // A new file: the old one may have a second name.
-        match fs::remove_file(path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+        let draft = Draft::at(path)?;
+        let file = draft.file();
         if let Some(like) = like {
             let own = file.metadata()?;
             if (own.uid(), own.gid()) != (like.uid(), like.gid()) {
-                fchown(&file, Some(like.uid()), Some(like.gid()))?;
+                fchown(file, Some(like.uid()), Some(like.gid()))?;
             }
         }
         let mode = like.map_or(NEW_MODE, |like| like.mode() & 0o777);
         file.set_permissions(Permissions::from_mode(mode))?;
-        file.write_all(content.as_bytes())?;
-        file.sync_all()
+        draft.with(content)?.keep()
     };
-    write().map_err(|error| {
-        let _ = fs::remove_file(path);
-        not_written(path, &error)
-    })
+    write().map_err(|error| not_written(path, &error))
 }
 
 /// Why a file could not be written. The agent of a package has a user of its own.

@@ -5,7 +5,7 @@ use crate::haproxy::configuration::Configuration;
 use crate::haproxy::process::Process;
 use crate::haproxy::routes::Memory;
 use seams::Complaint;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -148,12 +148,7 @@ fn path(process: &Process) -> PathBuf {
 }
 
 fn save(path: &Path, memory: &Memory) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = io::BufWriter::new(std::fs::File::create(&new)?);
-    serde_json::to_writer(&mut file, memory)?;
-    file.flush()?;
-    drop(file);
-    std::fs::rename(new, path)
+    net::files::replace(path, serde_json::to_vec(memory)?)
 }
 
 /// The memory of an earlier process; an empty one if there is none.

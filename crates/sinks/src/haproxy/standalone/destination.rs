@@ -4,10 +4,11 @@ use super::UpdateError;
 use super::reload::{Reload, find_program, processes};
 use crate::haproxy::process::candidate::Files;
 use crate::haproxy::process::validate::{Rejection, validate};
+use net::files::Draft;
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use tracing::warn;
 
@@ -55,9 +56,6 @@ pub struct Destination {
     owes_reload: bool,
 }
 
-/// A file that is removed when this is dropped.
-struct Temporary(PathBuf);
-
 impl Destination {
     /// The file of this path, which need not exist yet.
     pub fn new(config: &Path, validation: Validation, reload: Reload) -> Destination {
@@ -97,11 +95,11 @@ impl Destination {
         let mut text = files.text.clone();
         let mut maps = Vec::new();
         for (name, content) in &files.maps {
-            let map = Temporary::private(name, content)?;
-            text = text.replace(&*self.map(name).to_string_lossy(), &map.0.to_string_lossy());
+            let map = temporary(name, content)?;
+            text = text.replace(&*self.map(name).to_string_lossy(), &map.path().to_string_lossy());
             maps.push(map);
         }
-        check(&Temporary::private("haproxy.cfg", &text)?.0)
+        check(temporary("haproxy.cfg", &text)?.path())
     }
 
     /// Requires that HAProxy accepts the files as a whole.
@@ -113,8 +111,7 @@ impl Destination {
     /// Keeps a text that HAProxy has rejected, for the operator.
     pub(super) fn keep_rejected(&self, files: &Files) {
         if self.archived.is_some()
-            && let Err(error) =
-                Temporary::at(REJECTED.into(), files.text.as_bytes()).map(Temporary::keep)
+            && let Err(error) = net::files::replace(Path::new(REJECTED), &files.text)
         {
             warn!(file = REJECTED, %error, "the rejected configuration is not kept");
         }
@@ -192,8 +189,8 @@ impl Destination {
             let present = (1..versions).take_while(|number| version(*number).exists()).count();
             let moved =
                 (1..=present).rev().try_for_each(|at| fs::rename(version(at), version(at + 1)));
-            let kept = moved.and_then(|()| Temporary::at(version(1), text.as_bytes()));
-            if let Err(error) = kept.map(Temporary::keep) {
+            let kept = moved.and_then(|()| net::files::replace(&version(1), text));
+            if let Err(error) = kept {
                 warn!(file = %version(1).display(), %error, "the configuration is not archived");
             }
         }
@@ -220,18 +217,15 @@ pub fn replace_file(path: &Path, content: &[u8], mode: Option<u32>) -> Result<()
         return Err(format!("{}: it is not a regular file", path.display()));
     }
     let by_rename = || {
-        let name = target.file_name().unwrap_or_default().to_string_lossy();
-        let beside = target.with_file_name(format!(".{name}.{}", std::process::id()));
-        let new = Temporary::at(beside, content)?;
-        let file = File::open(&new.0)?;
+        let draft = Draft::beside(&target)?.with(content)?;
+        let file = draft.file();
         if let Some(present) = &present {
             // Only root can give a file away.
-            let _ = fchown(&file, Some(present.uid()), Some(present.gid()));
+            let _ = fchown(file, Some(present.uid()), Some(present.gid()));
         }
         let mode = mode.or(present.as_ref().map(|present| present.mode() & 0o777));
         file.set_permissions(Permissions::from_mode(mode.unwrap_or(NEW_MODE)))?;
-        file.sync_all()?;
-        fs::rename(&new.0, &target)
+        draft.commit(&target)
     };
     let is_fixed = |error: &io::Error| {
         use ErrorKind::{CrossesDevices, PermissionDenied, ReadOnlyFilesystem, ResourceBusy};
@@ -259,31 +253,10 @@ fn overwrite(path: &Path, content: &[u8]) -> io::Result<()> {
     write(content).inspect_err(|_| drop(write(&last)))
 }
 
-impl Temporary {
-    /// A new file that only this user can read. It replaces what is there, and follows no link.
-    fn at(path: PathBuf, content: &[u8]) -> io::Result<Temporary> {
-        let _ = fs::remove_file(&path);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
-        let temporary = Temporary(path);
-        file.write_all(content)?;
-        Ok(temporary)
-    }
-
-    /// A new file in the directory for temporary files.
-    fn private(name: &str, content: &str) -> Result<Temporary, String> {
-        let path = std::env::temp_dir().join(format!("rutter-{}-{name}", std::process::id()));
-        Temporary::at(path.clone(), content.as_bytes())
-            .map_err(|error| format!("{}: {error}", path.display()))
-    }
-
-    fn keep(mut self) {
-        self.0 = PathBuf::new();
-    }
-}
-
-impl Drop for Temporary {
-    fn drop(&mut self) {
-        // Fails if it was renamed or is kept.
-        let _ = fs::remove_file(&self.0);
-    }
+/// A new file in the directory for temporary files.
+fn temporary(name: &str, content: &str) -> Result<Draft, String> {
+    let path = std::env::temp_dir().join(format!("rutter-{}-{name}", std::process::id()));
+    Draft::at(&path)
+        .and_then(|draft| draft.with(content))
+        .map_err(|error| format!("{}: {error}", path.display()))
 }

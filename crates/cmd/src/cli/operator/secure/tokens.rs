@@ -4,7 +4,6 @@ use super::{cause, has_status, repeat};
 use crate::cli::client::{Client, Query};
 use crate::cli::failure::Failure;
 use crate::cli::flags::ClientFlags;
-use crate::private_file;
 use serde_json::json;
 use std::path::Path;
 
@@ -58,7 +57,7 @@ impl<'s> Session<'s> {
             result => return result.map(drop).map_err(cause),
         }
         let secret = self.saved().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
-        private_file::replace(self.file, &format!("{secret}\n"))
+        net::files::replace(self.file, format!("{secret}\n"))
             .map_err(|error| format!("cannot write {shown}: {error}"))?;
         let unusable = |_| "the files for TLS cannot be read any more";
         let anonymous = self.flags.client_without_token().map_err(unusable)?;

@@ -1,0 +1,93 @@
+//! Makes the data directory private, also one that an earlier version wrote or that was copied with other modes.
+//!
+//! `data_dir` may be `/tmp`, or contain a socket or a rendered file that other users need. So only rutter's own entries
+//! are changed, and the directory itself only if nothing else in it is open to others.
+
+use net::files::{self, OF_OTHERS};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::{fs, io};
+use tracing::warn;
+
+/// The files and directories that rutter creates in the data directory.
+const OWN: &str = "acl-tokens.json agent ca clone cluster held identity incomplete joinable left lock log members \
+                   node-id raft removed reserve secure.json serf snapshots synced wan-members";
+
+/// The bit of a directory that several users share.
+const STICKY: u32 = 0o1000;
+
+/// Creates the directory or restricts its modes. Modes that cannot be changed are only a warning.
+pub fn prepare(data: &Path) -> io::Result<()> {
+    files::create_directory(data)?;
+    // Operators often keep their own certificates in a directory of this name.
+    let tls = data.join("tls");
+    let of_tls = if tls.is_dir() { restrict(&tls, "node.json") } else { Ok(()) };
+    if let Err(error) = of_tls.and(restrict(data, OWN)) {
+        warn!(directory = %data.display(), %error, "other users may be able to read the data directory; check its owner and modes");
+    }
+    Ok(())
+}
+
+fn restrict(directory: &Path, own: &str) -> io::Result<()> {
+    let mut is_shared = fs::metadata(directory)?.mode() & STICKY != 0;
+    let mut result = Ok(());
+    for entry in fs::read_dir(directory)?.flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let name = name.trim_end_matches(".new").trim_end_matches(".tmp");
+        if own.split(' ').any(|own| own == name) {
+            result = result.and(files::restrict_all(&entry.path()));
+        } else {
+            is_shared |= entry.metadata().is_ok_and(|found| found.mode() & OF_OTHERS != 0);
+        }
+    }
+    if is_shared {
+        return result;
+    }
+    match files::restrict(directory) {
+        // A mounted volume may belong to another user. It reveals only the names of files.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => result,
+        restricted => result.and(restricted),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    /// Each row is a path, its mode before and its mode after. Those with the owner's `x` are directories.
+    #[track_caller]
+    fn check(rows: &[(&str, u32, u32)]) {
+        let data = tempfile::tempdir().unwrap();
+        for (name, before, _) in rows {
+            let path = data.path().join(name);
+            match before & 0o100 {
+                0 => fs::write(&path, "").unwrap(),
+                _ => fs::create_dir_all(&path).unwrap(),
+            }
+            fs::set_permissions(path, fs::Permissions::from_mode(*before)).unwrap();
+        }
+        prepare(data.path()).unwrap();
+        for (name, _, after) in rows {
+            assert_eq!(
+                data.path().join(name).metadata().unwrap().mode() & 0o1777,
+                *after,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_existing_directory_becomes_private() {
+        check(&[("", 0o755, 0o700), ("log", 0o755, 0o700), ("log/r-1.wal", 0o644, 0o600)]);
+        check(&[("", 0o755, 0o700), ("tls", 0o755, 0o700), ("tls/node.json", 0o644, 0o600)]);
+        check(&[("", 0o750, 0o700), ("lost+found", 0o700, 0o700), ("synced.tmp", 0o644, 0o600)]);
+    }
+
+    #[test]
+    fn files_of_others_stay_accessible() {
+        check(&[("", 0o1777, 0o1777), ("held", 0o644, 0o600)]);
+        check(&[("", 0o755, 0o755), ("nginx.conf", 0o644, 0o644), ("log", 0o755, 0o700)]);
+        check(&[("", 0o755, 0o755), ("tls", 0o755, 0o755), ("tls/ca.pem", 0o644, 0o644)]);
+    }
+}

@@ -13,13 +13,13 @@
 //! Decision 0026.
 
 use crate::acl::templates::built_in_policies;
-use crate::format::{SnapshotError, read_renumbered};
+use crate::format::{Contents, SnapshotError, read_renumbered, read_snapshot};
 use crate::state::{State, TableIndexes};
 use crate::tables::history::History;
 use crate::{Refusal, View};
 use bytes::{Buf, Bytes};
 use flate2::bufread::DeflateDecoder;
-use model::acl::Kind;
+use model::acl::{Kind, Settings};
 use model::{Index, Owner, Tenant, Timestamp};
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
@@ -53,6 +53,26 @@ pub enum RestoreStep {
     Finish(Uuid),
 }
 
+/// How ACLs protect a catalog or a backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Protection {
+    /// The settings of its leader; `None` if ACLs are disabled.
+    pub settings: Option<Settings>,
+    /// Whether the first management token was issued. Until then anyone can obtain it.
+    pub is_bootstrapped: bool,
+}
+
+impl Protection {
+    /// That of a backup in the pieces of a restore. If it has ACLs, all its rows are loaded for a moment.
+    pub fn of_backup(contents: &Contents, pieces: &[Bytes]) -> Result<Protection, SnapshotError> {
+        if !contents.tables.contains_key("Acl") {
+            return Ok(Protection::default());
+        }
+        let state = read_snapshot(&mut BufReader::new(DeflateDecoder::new(Pieces::of(pieces))))?;
+        Ok(View::default().replaced_by(state).protection())
+    }
+}
+
 /// What the state has of past restores and of a running one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Restores {
@@ -81,6 +101,15 @@ impl Restores {
 }
 
 impl View {
+    /// The protection of the whole datacenter, whatever this node's own configuration adds.
+    pub fn protection(&self) -> Protection {
+        let acl = self.acl(Tenant::DEFAULT);
+        Protection {
+            settings: acl.enabled().map(|it| it.settings),
+            is_bootstrapped: acl.bootstrapped().0 > 0,
+        }
+    }
+
     /// The rows alone, without history, outcomes of requests, leases and the traces of restores.
     pub fn for_backup(&self) -> View {
         let state = self.state();

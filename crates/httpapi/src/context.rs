@@ -175,6 +175,8 @@ pub struct Settings {
     pub discovery_max_stale: Duration,
     /// The path of the web page, with a slash at each end; `None` if it is disabled.
     pub ui_path: Option<String>,
+    /// Whether this is a server that creates a management token if the catalog lacks it.
+    pub has_initial_management: bool,
     /// The agent's own tokens, and what else it decides about access.
     pub access: crate::AccessSettings,
 }
@@ -213,6 +215,7 @@ impl Default for Settings {
             allow_write_from: Vec::new(),
             discovery_max_stale: Duration::ZERO,
             ui_path: None,
+            has_initial_management: false,
             access: crate::AccessSettings::default(),
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::{BoxFuture, ReadError, Reader, Subscription, WriteError};
 use bytes::Bytes;
-use catalog::Watch;
+use catalog::{Protection, Watch};
 use model::{Author, Index};
 use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
@@ -25,8 +25,10 @@ pub struct Backup {
     pub pieces: Receiver<Result<Bytes, BackupError>>,
 }
 
+/// Decides whether an archive with this protection is restored.
+pub type ProtectionCheck = Box<dyn FnOnce(Protection) -> Result<(), BackupError> + Send>;
+
 /// An archive to restore.
-#[derive(Debug)]
 pub struct RestoreRequest {
     /// Its bytes.
     pub pieces: Receiver<Bytes>,
@@ -34,6 +36,8 @@ pub struct RestoreRequest {
     pub author: Author,
     /// Whether an archive of another cluster replaces the data of this one.
     pub force: bool,
+    /// Called once the archive is verified, before anything changes.
+    pub check: ProtectionCheck,
 }
 
 /// Why an archive was not saved or restored.

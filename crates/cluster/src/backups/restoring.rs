@@ -6,7 +6,7 @@
 use super::archive::{self, Archive, ArchiveError};
 use super::refused;
 use bytes::{Buf, Bytes};
-use catalog::{Claim, Command, LARGEST_RESTORE_BYTES, Outcome, Restore, RestoreStep};
+use catalog::{Claim, Command, LARGEST_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep};
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use model::{Author, Index, Owner, RequestKey, Tenant};
@@ -41,13 +41,14 @@ impl Restorer {
     /// Restores an archive if `admit` accepts the cluster that has written it.
     pub async fn restore<F: Future<Output = Result<(), BackupError>>>(
         &self,
-        RestoreRequest { pieces, author, force }: RestoreRequest,
+        RestoreRequest { pieces, author, force, check }: RestoreRequest,
         admit: impl FnOnce(Uuid) -> F,
     ) -> Result<Index, BackupError> {
         let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
         let received = tokio::task::spawn_blocking(move || receive(pieces)).await;
-        let (archive, pieces) = received.map_err(refused)?.map_err(refused)?;
+        let (archive, protection, pieces) = received.map_err(refused)?.map_err(refused)?;
         let origin = archive.provenance.cluster;
+        check(protection)?;
         if !force {
             admit(origin).await?;
         }
@@ -103,12 +104,15 @@ impl Restorer {
 }
 
 /// Verifies an archive, and returns its state in compressed pieces. Blocks.
-fn receive(pieces: mpsc::Receiver<Bytes>) -> Result<(Archive, Vec<Bytes>), ArchiveError> {
+fn receive(
+    pieces: mpsc::Receiver<Bytes>,
+) -> Result<(Archive, Protection, Vec<Bytes>), ArchiveError> {
     let mut state = DeflateEncoder::new(Cutting::default(), Compression::fast());
     let archive = archive::read(&mut Receiving { pieces, current: Bytes::new() }, &mut state)?;
     let Cutting { mut pieces, last } = state.finish()?;
     pieces.push(last.into());
-    Ok((archive, pieces))
+    let protection = Protection::of_backup(&archive.contents, &pieces).map_err(io::Error::other)?;
+    Ok((archive, protection, pieces))
 }
 
 /// Reads the pieces of a channel as one stream.

@@ -63,7 +63,7 @@ struct Save {
 struct Restore {
     /// File to read
     file: PathBuf,
-    /// Replace the data of this cluster also by a snapshot of another one
+    /// Restore also a snapshot of another cluster, or one that loses the protection of ACLs
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -159,8 +159,11 @@ impl Restore {
         let archive = std::fs::read(&self.file).map_err(|error| unopened(&self.file, &error))?;
         let query = self.connection.write().with_flag("force", self.force).with_timeout(TIMEOUT);
         let restored = client.put(PATH, &query, archive).await;
-        restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
+        let restored = restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
         output::print("Restored snapshot");
+        if let Some(warning) = restored.header("x-rutter-warning") {
+            output::eprint(&format!("Warning: {warning}"));
+        }
         Ok(())
     }
 }

@@ -60,6 +60,7 @@ pub(super) fn http_settings(config: &Config) -> Settings {
         block_endpoints: config.http_face.block_endpoints.clone(),
         allow_write_from: config.http_face.allow_write_from.clone(),
         ui_path: config.http_face.ui_path.clone(),
+        has_initial_management: config.server && config.access.initial_management.is_some(),
         ..Settings::default()
     }
 }

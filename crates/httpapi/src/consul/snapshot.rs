@@ -2,18 +2,21 @@
 //!
 //! Source: Consul, "Snapshot HTTP API".
 
+mod exposure;
+
 use super::blocking::with_meta;
 use super::params;
 use crate::answer::{Answer, Content, Stream};
 use crate::call::Call;
 use crate::problem::Problem;
 use bytes::Bytes;
+use exposure::Exposure;
 use http::StatusCode;
-use http::header::{CONTENT_TYPE, HeaderValue};
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use net::http::{NextPiece, PieceSource};
-use seams::{Backup, BackupError, Backups, RestoreRequest};
+use seams::{Backup, BackupError, Backups, Consistency, RestoreRequest};
 use std::sync::Arc;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
 /// The most bytes of an archive that are read. Its state is compressed again and has a limit of its own.
@@ -43,14 +46,28 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
         Some(text) => lang::number::parse_bool(text)
             .map_err(|_| Problem::Bad(format!("Invalid force value {}", lang::quote(text))))?,
     };
+    let present =
+        call.here().reader.current(Consistency::Default).await.map(|view| view.protection());
+    let bootstraps_itself = call.site.is_none() && call.context.settings.has_initial_management;
+    let (report, exposure) = oneshot::channel();
+    let check = Box::new(move |saved| {
+        let Some(exposure) = Exposure::of(saved, present?, bootstraps_itself) else {
+            return Ok(());
+        };
+        // Nobody receives it if the client has gone.
+        let _ = report.send(exposure);
+        if force { Ok(()) } else { Err(BackupError::Refused(exposure.refusal())) }
+    });
     let (sender, pieces) = mpsc::channel(2);
-    let restoring = backups.restore(RestoreRequest { pieces, author: call.author(), force });
+    let restoring = backups.restore(RestoreRequest { pieces, author: call.author(), force, check });
     let (received, restored) =
         tokio::join!(call.request.stream(LARGEST_ARCHIVE, sender), restoring);
     // If the body broke off, that is why the archive is incomplete.
-    restored
-        .map(|_| Answer::empty())
-        .map_err(|error| received.err().map_or(error.into(), Problem::from))
+    restored.map_err(|error| received.err().map_or(error.into(), Problem::from))?;
+    let Ok(Exposure { effect, .. }) = exposure.await else { return Ok(Answer::empty()) };
+    warn!(effect, "snapshot restored with less protection");
+    Ok(Answer::empty()
+        .with(HeaderName::from_static("x-rutter-warning"), HeaderValue::from_static(effect)))
 }
 
 /// An archive has all secrets, and a restore replaces them.

@@ -21,6 +21,7 @@ const NAMED_MAX: usize = 5;
 pub(super) enum Kind {
     NoLeader,
     DiskFull,
+    Unprotected,
     NoTolerance,
     ServerDown,
     ServerSilent,
@@ -51,6 +52,7 @@ impl Kind {
         match self {
             Kind::NoLeader => "no-leader",
             Kind::DiskFull => "disk-full",
+            Kind::Unprotected => "unprotected",
             Kind::NoTolerance => "no-tolerance",
             Kind::ServerDown => "server-down",
             Kind::ServerSilent => "server-silent",
@@ -87,6 +89,7 @@ pub(super) async fn report(call: &Call) -> Report {
     }
     findings.extend(servers.iter().filter_map(of_disk));
     findings.extend(of_members(&members, &servers, has_leader));
+    findings.extend(of_restore(&call.here().reader.view()));
     let of_wan = call.context.datacenters.wan().map(|wan| wan.problems()).unwrap_or_default();
     findings.extend(of_wan.into_iter().map(|text| (Kind::Datacenter, text)));
     Report { members, servers, findings, conditions }
@@ -233,6 +236,23 @@ fn with_cause((kind, text): Finding, name: &str, conditions: &mut Vec<Condition>
         (None, Some(at)) => (kind, format!("{text} Cause: {}.", conditions.remove(at).text)),
         (None, None) => (kind, text),
     }
+}
+
+/// What a forced restore has left open.
+fn of_restore(view: &catalog::View) -> Option<Finding> {
+    let protection = view.protection();
+    let text = match (protection.settings, protection.is_bootstrapped) {
+        _ if view.tables().restored.0 == 0 => return None,
+        (None, true) => {
+            "The restored data has tokens, but ACLs are disabled, so anyone can read and change it. Run `rutter \
+             operator secure` with its management token, or set acl.enabled on the servers."
+        }
+        (Some(_), false) => {
+            "The restored data has no management token, so anyone can obtain one. Run `rutter acl bootstrap`."
+        }
+        _ => return None,
+    };
+    Some((Kind::Unprotected, text.to_owned()))
 }
 
 fn of_disk(server: &Server) -> Option<Finding> {

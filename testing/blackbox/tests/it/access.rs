@@ -5,6 +5,7 @@ mod faults;
 mod hidden;
 mod protocols;
 mod quotas;
+mod restores;
 mod writes;
 
 use anyhow::{Context, Result, ensure};

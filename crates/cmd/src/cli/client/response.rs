@@ -83,6 +83,11 @@ fn incomplete(error: &str) -> ClientError {
 }
 
 impl Response {
+    /// The value of a header.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        str::from_utf8(self.headers.get(name)?.as_bytes()).ok()
+    }
+
     /// The body as JSON.
     pub fn json(&self) -> Result<Value, ClientError> {
         serde_json::from_slice(&self.body).map_err(|error| {

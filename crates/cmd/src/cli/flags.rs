@@ -97,6 +97,31 @@ impl ClientFlags {
         ClientFlags { token: Some(secret.to_owned()), token_file: None, ..self.clone() }.client()
     }
 
+    /// The given flags as words for a shell, each after a space, perhaps with another file for the token. A secret is
+    /// replaced by a placeholder.
+    pub fn for_shell(&self, token_file: Option<&Path>) -> String {
+        let token_file = token_file.or(self.token_file.as_deref());
+        let text = |path: Option<&Path>| path.map(|path| path.display().to_string());
+        let flags = [
+            ("token-file", text(token_file)),
+            ("token", (token_file.is_none() && self.token.is_some()).then(|| "SECRET".to_owned())),
+            ("http-addr", self.http_addr.clone()),
+            ("ca-file", text(self.ca_file.as_deref())),
+            ("ca-path", text(self.ca_path.as_deref())),
+            ("client-cert", text(self.client_cert.as_deref())),
+            ("client-key", text(self.client_key.as_deref())),
+            ("tls-server-name", self.tls_server_name.clone()),
+        ];
+        let word = |name, value: String| match value
+            .chars()
+            .all(|it| it.is_alphanumeric() || "-_./:".contains(it))
+        {
+            true => format!(" -{name}={value}"),
+            false => format!(" -{name}='{}'", value.replace('\'', r"'\''")),
+        };
+        flags.into_iter().filter_map(|(name, value)| Some(word(name, value?))).collect()
+    }
+
     /// The client's settings; `env` looks up an environment variable.
     fn settings(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
         let or = |flag: &Option<String>, name: &str| {

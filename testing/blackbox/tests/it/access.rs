@@ -6,6 +6,7 @@ mod hidden;
 mod protocols;
 mod quotas;
 mod restores;
+mod securing;
 mod writes;
 
 use anyhow::{Context, Result, ensure};

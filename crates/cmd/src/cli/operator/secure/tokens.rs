@@ -4,10 +4,13 @@ use super::{cause, has_status, repeat};
 use crate::cli::client::{Client, Query};
 use crate::cli::failure::Failure;
 use crate::cli::flags::ClientFlags;
+use crate::cli::output;
 use serde_json::json;
+use std::io;
 use std::path::Path;
 
 const POLICY: &str = "before-acls";
+const OWN_TOKEN: &str = "/v1/acl/token/self";
 
 /// All that programs did without a token, but nothing that changes the cluster or its protection.
 const RULES: &str = r#"agent_prefix "" { policy = "write" }
@@ -26,20 +29,55 @@ pub(super) struct Session<'s> {
     pub client: Client,
     flags: &'s ClientFlags,
     file: &'s Path,
+    /// Whether `client` has the token of the file.
+    uses_file: bool,
     advice: Vec<String>,
 }
 
 impl<'s> Session<'s> {
     /// Uses the token in the file of an earlier run, if the cluster knows it.
     pub async fn begin(flags: &'s ClientFlags, file: &'s Path) -> Result<Session<'s>, Failure> {
-        let mut session = Session { client: flags.client()?, flags, file, advice: Vec::new() };
-        if let Some(secret) = session.saved() {
-            let client = flags.client_with_token(&secret)?;
-            if client.get("/v1/acl/token/self", &Query::new()).await.is_ok() {
-                session.client = client;
-            }
+        let mut session =
+            Session { client: flags.client()?, flags, file, uses_file: false, advice: Vec::new() };
+        if session.saved().is_some() && session.has_tokens().await {
+            session.resume().await;
         }
         Ok(session)
+    }
+
+    /// Whether ACLs are enabled and bootstrapped. If not, a saved secret is another cluster's, and is not even sent.
+    async fn has_tokens(&self) -> bool {
+        let unknown = self.flags.client_with_token(&uuid::Uuid::new_v4().to_string());
+        let Ok(unknown) = unknown else { return false };
+        let refusal = unknown.get(OWN_TOKEN, &Query::new()).await;
+        refusal.is_err_and(|it| {
+            has_status(&it, 403) && !it.to_string().contains("must be bootstrapped")
+        })
+    }
+
+    /// Continues with the token in the file; returns whether the cluster knows it.
+    async fn resume(&mut self) -> bool {
+        let client = self.saved().and_then(|secret| self.flags.client_with_token(&secret).ok());
+        let (Some(client), none) = (client, Query::new()) else { return false };
+        let is_known = repeat(|| client.get(OWN_TOKEN, &none)).await.is_ok();
+        if is_known {
+            (self.client, self.uses_file) = (client, true);
+        }
+        is_known
+    }
+
+    /// Writes a new secret into the file. An earlier one may be the only copy of another cluster's, so it is kept.
+    fn save(&self, secret: &str) -> io::Result<()> {
+        if self.file.is_file() {
+            let mut numbered = (1..u32::MAX).map(|n| self.file.with_added_extension(n.to_string()));
+            let free = numbered.find(|it| !it.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+            net::files::replace(&free, std::fs::read(self.file)?)?;
+            let (file, free) = (self.file.display(), free.display());
+            output::eprint(&format!(
+                "Warning: {file} had no token of this cluster; its content is now in {free}"
+            ));
+        }
+        net::files::replace(self.file, format!("{secret}\n"))
     }
 
     fn saved(&self) -> Option<String> {
@@ -56,22 +94,29 @@ impl<'s> Session<'s> {
             Err(error) if has_status(&error, 403) => {}
             result => return result.map(drop).map_err(cause),
         }
-        let secret = self.saved().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
-        net::files::replace(self.file, format!("{secret}\n"))
-            .map_err(|error| format!("cannot write {shown}: {error}"))?;
+        if self.has_tokens().await {
+            let unknown = || {
+                format!(
+                    "ACLs are bootstrapped, and {shown} has no token of this cluster; give a management token as -token-file"
+                )
+            };
+            return self.resume().await.then_some(()).ok_or_else(unknown);
+        }
+        let secret = uuid::Uuid::new_v4().to_string();
+        self.save(&secret).map_err(|error| format!("cannot write {shown}: {error}"))?;
         let unusable = |_| "the files for TLS cannot be read any more";
         let anonymous = self.flags.client_without_token().map_err(unusable)?;
         let manager = self.flags.client_with_token(&secret).map_err(unusable)?;
         let body = json!({"BootstrapSecret": secret}).to_string();
         if let Err(error) = repeat(|| anonymous.put("/v1/acl/bootstrap", &none, body.clone())).await
-            && manager.get("/v1/acl/token/self", &none).await.is_err()
+            && manager.get(OWN_TOKEN, &none).await.is_err()
         {
             return Err(format!(
                 "{}; if there is a management token, give it as -token-file",
                 cause(error)
             ));
         }
-        self.client = manager;
+        (self.client, self.uses_file) = (manager, true);
         self.advice.push(format!("The secret of the management token is in {shown}."));
         Ok(())
     }
@@ -104,7 +149,8 @@ impl<'s> Session<'s> {
         repeat(|| client.put(&path, &none, token.to_string())).await.map_err(cause)?;
         self.advice.push(format!(
             "Requests without a token can still read and write services, nodes and keys.\nWhen all programs have \
-             tokens, end that with `rutter acl policy delete -name={POLICY}`."
+             tokens, end that with `rutter acl policy delete -name={POLICY}{}`.",
+self.flags.for_shell(self.uses_file.then_some(self.file))
         ));
         Ok(())
     }

@@ -1,0 +1,22 @@
+//! The management token of `operator secure`.
+
+use super::{Caller, ROOT};
+use anyhow::{Context, Result, ensure};
+use blackbox::commands::Cli;
+use blackbox::server::Launch;
+
+#[test]
+fn the_token_of_another_cluster_is_set_aside_and_the_printed_command_works() -> Result<()> {
+    let launch = Launch::durable();
+    let (server, file) = (launch.start()?, launch.dir().join("token"));
+    std::fs::write(&file, ROOT)?;
+    let (address, out) = (server.http.to_string(), file.display().to_string());
+    let cli = Cli::of(server.http);
+    let ran = cli.run(&["operator", "secure", "-http-addr", &address, "-token-out", &out])?;
+    ensure!(ran.code == 0 && ran.err.contains("token.1"), "{}", ran.err);
+    ensure!(std::fs::read_to_string(file.with_extension("1"))? == ROOT);
+    Caller::new(&server, ROOT).get("/v1/acl/token/self")?.expect_status(403)?;
+    let printed = ran.out.split('`').nth(1).context("no command")?;
+    ensure!(printed.contains(&address), "{printed}");
+    cli.output(&printed.split(' ').skip(1).collect::<Vec<_>>()).map(drop)
+}

@@ -148,7 +148,10 @@ impl View {
             (policies > built_in_policies().len(), "policies"),
             (!state.kv.is_empty(), "keys"),
             (!state.queries.is_empty(), "prepared queries"),
-            (!state.config_entries.is_empty(), "config entries"),
+            (
+                state.config_entries.values().any(|row| row.owner != Owner::leader()),
+                "config entries",
+            ),
             (has_namespace(), "namespaces of Cloud Map"),
             (is_registered(), "services that were registered in the catalog"),
         ]

@@ -5,6 +5,7 @@
 //! a complete catalog. A client agent, or a server that has yet to join a cluster, serves HTTP at once, because it is configured and
 //! observed through it; its reads, sources and sinks wait for the catalog.
 
+mod config_entries;
 mod datacenters;
 mod faces;
 mod protection;
@@ -238,6 +239,7 @@ async fn start(
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
     let is_complete = cluster.wait_until_ready().await?;
+    config_entries::start(config, cluster.access()).await;
     let registered = agent.registrar().instances();
     let definitions = loaded.definitions(registered.clone())?;
     let followed = agent.files().follow(definitions).await;

@@ -134,6 +134,17 @@ impl Identity {
     }
 }
 
+/// The protective settings of the mesh.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MeshGuards {
+    /// Whether a connection without an intention is allowed; `None` leaves that to the default policy of the ACLs.
+    pub default_allows: Option<bool>,
+    /// Whether configured intentions cannot be read. All connections are denied then.
+    pub lacks_intentions: bool,
+    /// Whether the configured certificate authority cannot be used. Services get no certificates or roots then.
+    pub lacks_authority: bool,
+}
+
 /// The settings of the HTTP API.
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -177,6 +188,8 @@ pub struct Settings {
     pub ui_path: Option<String>,
     /// Whether this is a server that creates a management token if the catalog lacks it.
     pub has_initial_management: bool,
+    /// The protective settings of the mesh.
+    pub mesh: MeshGuards,
     /// The agent's own tokens, and what else it decides about access.
     pub access: crate::AccessSettings,
 }
@@ -215,6 +228,7 @@ impl Default for Settings {
             allow_write_from: Vec::new(),
             discovery_max_stale: Duration::ZERO,
             ui_path: None,
+            mesh: MeshGuards::default(),
             has_initial_management: false,
             access: crate::AccessSettings::default(),
         }

@@ -5,10 +5,10 @@ use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::kv;
 use super::output::{self, items};
+use crate::config::entries::json;
 use clap::{Args, Subcommand};
 use hyper::Method;
 use lang::json::Json;
-use lang::tree::{Tree, Value};
 
 /// Manages config entries.
 #[derive(Args)]
@@ -227,29 +227,4 @@ fn load(file: &str) -> Result<(Json, String), String> {
         (Some(kind), name) => format!("{kind}/{name}"),
     };
     Ok((entry, name))
-}
-
-/// Converts a file to JSON. Blocks with the same key become a list.
-pub(super) fn json(tree: Tree) -> Json {
-    match tree.value {
-        Value::List(items) => Json::Array(items.into_iter().map(json).collect()),
-        Value::Object(members) => {
-            let mut merged = std::collections::BTreeMap::new();
-            for member in members {
-                let value = match (merged.remove(&member.key), json(member.tree)) {
-                    (Some(first @ Json::Object(_)), next @ Json::Object(_)) => {
-                        Json::Array(vec![first, next])
-                    }
-                    (Some(Json::Array(mut blocks)), next @ Json::Object(_)) => {
-                        blocks.push(next);
-                        Json::Array(blocks)
-                    }
-                    (_, last) => last,
-                };
-                merged.insert(member.key, value);
-            }
-            Json::Object(merged.into_iter().collect())
-        }
-        _ => tree.json(),
-    }
 }

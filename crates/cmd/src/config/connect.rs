@@ -1,15 +1,18 @@
-//! The block `connect`: whether a server is a certificate authority, and with which settings that is created.
+//! The keys of the mesh: `connect` for the certificate authority, `default_intention_policy` and `config_entries`.
 //!
-//! Earlier versions accepted any values here, so what cannot be used causes a warning and no error.
+//! Earlier versions accepted any values here, so what cannot be used causes a warning and no error. If it would have
+//! protected something, the endpoints concerned fail closed.
 
+use super::entries;
 use super::protection::Guard;
-use httpapi::authority_settings;
+use httpapi::{MeshGuards, authority_settings, config_entry};
 use lang::settings::members;
 use lang::tree::{Tree, Value};
+use model::ConfigEntry;
 use seams::AuthorityChange;
 use serde_json::{Map, Value as Json};
 
-/// The certificate authority, as configured.
+/// The mesh, as configured.
 #[derive(Debug, Clone, Default)]
 pub struct Connect {
     /// `connect.enabled`; without it, the authority is enabled only by `-dev`.
@@ -18,6 +21,10 @@ pub struct Connect {
     pub cluster_id: Option<String>,
     /// The configuration with which the authority is created.
     pub first: AuthorityChange,
+    /// What the endpoints of the mesh deny.
+    pub guards: MeshGuards,
+    /// The config entries that each new leader creates if they do not exist.
+    pub entries: Vec<ConfigEntry>,
 }
 
 impl Connect {
@@ -26,9 +33,47 @@ impl Connect {
         Connect { is_enabled: is_dev, ..Connect::default() }
     }
 
-    /// Applies the keys of the block among these.
+    /// Applies the keys of the mesh among these.
     pub(super) fn read(&mut self, keys: &[Guard], warnings: &mut Vec<String>) {
-        let mut config = Map::new();
+        self.read_authority(keys, warnings);
+        for guard in keys {
+            match guard.key.as_str() {
+                "default_intention_policy" => self.read_policy(guard, warnings),
+                "config_entries.bootstrap" => self.read_entries(guard, warnings),
+                "config_entries" => warnings
+                    .push(format!("{}: config_entries is no block and has no effect", guard.place)),
+                _ => {}
+            }
+        }
+    }
+
+    fn read_policy(&mut self, Guard { key, place, tree }: &Guard, warnings: &mut Vec<String>) {
+        self.guards.default_allows = match scalar(tree).as_str() {
+            Some("") => None,
+            Some("allow") => Some(true),
+            Some("deny") => Some(false),
+            _ => {
+                warnings.push(format!("{place}: {key} must be allow or deny; deny is used"));
+                Some(false)
+            }
+        };
+    }
+
+    fn read_entries(&mut self, Guard { key, place, tree }: &Guard, warnings: &mut Vec<String>) {
+        for given in entries::each(tree) {
+            match config_entry(&given) {
+                Ok(entry) => self.entries.push(entry),
+                Err(why) if entries::may_be_intentions(&given) => {
+                    self.guards.lacks_intentions = true;
+                    warnings.push(format!("{place}: {key} has invalid intentions, so all connections are denied: {why}"));
+                }
+                Err(why) => warnings.push(format!("{place}: an entry of {key} is skipped: {why}")),
+            }
+        }
+    }
+
+    fn read_authority(&mut self, keys: &[Guard], warnings: &mut Vec<String>) {
+        let (mut config, mut other_provider) = (Map::new(), None);
         for Guard { key, place, tree } in
             keys.iter().filter(|it| it.key.split('.').next() == Some("connect"))
         {
@@ -37,7 +82,9 @@ impl Connect {
                 ("connect.enabled", text) if text == "true" || text == "false" => {
                     self.is_enabled = text == "true";
                 }
-                ("connect.ca_provider", provider) if provider == "consul" || provider == "" => {}
+                ("connect.ca_provider", provider) => {
+                    other_provider = (provider != "consul" && provider != "").then_some(place);
+                }
                 ("connect.ca_config", _) => {
                     let all = members(tree.clone()).into_iter().flatten();
                     config.extend(all.map(|member| (member.key, scalar(&member.tree))));
@@ -56,8 +103,24 @@ impl Connect {
                 );
             }
         }
+        // Its `ca_config` has the credentials of that provider, which must not be stored.
+        if let Some(place) = other_provider {
+            self.guards.lacks_authority = true;
+            return warnings.push(format!(
+                "{place}: connect.ca_provider is not supported, so services get no certificates"
+            ));
+        }
+        let has_own_root = config.keys().any(|key| {
+            matches!(&*key.replace('_', "").to_ascii_lowercase(), "privatekey" | "rootcert")
+        });
         match authority_settings(&config) {
             Ok(first) => self.first = first,
+            Err(why) if has_own_root => {
+                self.guards.lacks_authority = true;
+                warnings.push(format!(
+                    "connect.ca_config is invalid, so services get no certificates: {why}"
+                ));
+            }
             Err(why) => warnings.push(format!("connect.ca_config has no effect: {why}")),
         }
     }

@@ -206,11 +206,13 @@ impl Inputs {
         &self,
         config: &mut super::Config,
         warnings: &mut Vec<String>,
-    ) -> anyhow::Result<[(String, serde_json::Value); 3]> {
+    ) -> anyhow::Result<[(String, serde_json::Value); 5]> {
         let tls = &config.tls;
         let fixed = [
             ("acl", config.access.fixed()),
             ("auto_encrypt", format!("{:?}", tls.auto)),
+            ("config_entries", format!("{:?}", config.connect.entries)),
+            ("default_intention_policy", format!("{:?}", config.connect.guards.default_allows)),
             ("tls.dialects", format!("{:?}", tls.dialects)),
         ];
         match config.data.as_deref().map(crate::secure::Steps::load) {

@@ -12,6 +12,7 @@ pub mod cloud_map;
 mod complaints;
 mod connect;
 mod definitions;
+pub mod entries;
 mod flap_damping;
 mod http_face;
 mod inputs;

@@ -61,6 +61,7 @@ pub(super) fn http_settings(config: &Config) -> Settings {
         allow_write_from: config.http_face.allow_write_from.clone(),
         ui_path: config.http_face.ui_path.clone(),
         has_initial_management: config.server && config.access.initial_management.is_some(),
+        mesh: config.connect.guards,
         ..Settings::default()
     }
 }

@@ -8,6 +8,7 @@ pub mod settings;
 use super::blocking::ReadKind;
 use super::operator::must_write;
 use super::params;
+use crate::MeshGuards;
 use crate::answer::{Answer, Content};
 use crate::call::Call;
 use crate::problem::Problem;
@@ -36,8 +37,13 @@ impl From<CertificateError> for Problem {
     }
 }
 
-/// The authority of this datacenter.
+/// The authority of this datacenter, unless another one is configured.
 pub(super) fn certificates(call: &Call) -> Result<&dyn Certificates, Problem> {
+    MeshGuards::of(call).must_have_authority()?;
+    built_in(call)
+}
+
+fn built_in(call: &Call) -> Result<&dyn Certificates, Problem> {
     call.requested_datacenter()?;
     let theirs = call.site.as_ref().map(|site| &*site.certificates);
     Ok(theirs.or(call.context.certificates.as_deref()).ok_or(CertificateError::Disabled)?)

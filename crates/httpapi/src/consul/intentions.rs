@@ -12,6 +12,7 @@ use super::config::entry::{Entry, INTENTIONS};
 use super::config::validate::{items, text};
 use super::config::{decode, may_read, schema};
 use super::{error, filter, params};
+use crate::MeshGuards;
 use crate::answer::{Answer, append, json};
 use crate::call::Call;
 use crate::long::{self, Rows};
@@ -223,13 +224,10 @@ pub async fn check(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
     let view = params::read_options(&call)?.view(&*call.requested_datacenter()?.reader).await?;
     let first = deciding(&call, view, (source.peer, source.name), name).await?;
-    let is_allowed = first.map_or(allows_by_default(&call), |of| of["Action"] == "allow");
+    let guards = MeshGuards::of(&call);
+    let is_allowed = !guards.lacks_intentions
+        && first.map_or(guards.allows_by_default(&call), |of| of["Action"] == "allow");
     Ok(Answer::json(&value!({ "Allowed": is_allowed })))
-}
-
-/// Without an intention, the default policy of the ACLs decides.
-pub(super) fn allows_by_default(call: &Call) -> bool {
-    call.here().reader.view().acl_settings().is_none_or(|acls| acls.default_allows)
 }
 
 /// The intention that decides about a connection, whether or not the caller may read it.

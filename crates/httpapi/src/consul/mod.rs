@@ -30,6 +30,7 @@ pub mod maintenance;
 mod majority;
 pub mod members;
 mod mesh;
+pub mod mesh_guards;
 pub mod metrics;
 mod monitor;
 mod names;

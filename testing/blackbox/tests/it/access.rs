@@ -3,6 +3,7 @@
 mod agents;
 mod faults;
 mod hidden;
+mod mesh;
 mod protocols;
 mod quotas;
 mod restores;

@@ -197,7 +197,7 @@ fn templated_policy(template: &str, name: Option<&str>) -> Value {
 /// Parses blocks such as `TemplatedPolicy "builtin/service" { Name = "web" }`, or the same in JSON.
 fn parse_templated(text: &str) -> Result<Vec<Value>, String> {
     let file = lang::hcl::parse(text).map_err(|error| error.to_string())?;
-    let file = crate::cli::config::json(file);
+    let file = crate::config::entries::json(file);
     let blocks = members(&file).filter(|(key, _)| key.eq_ignore_ascii_case("TemplatedPolicy"));
     let mut policies = Vec::new();
     for (template, uses) in blocks.flat_map(|(_, block)| members(block)) {

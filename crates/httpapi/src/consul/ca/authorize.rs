@@ -2,8 +2,9 @@
 //!
 //! The caller has verified the certificate. As in Consul, the trust domain of its SPIFFE id is not compared.
 
-use super::certificates;
+use super::built_in;
 use super::settings::member;
+use crate::MeshGuards;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::consul::config::validate::text;
@@ -27,7 +28,7 @@ fn service_of(uri: &str) -> Option<String> {
 
 /// The handler.
 pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
-    certificates(&call)?;
+    built_in(&call)?;
     let body: Map<String, Value> = serde_json::from_slice(&call.body().await?)
         .map_err(|error| Problem::Bad(format!("Request decode failed: {error}")))?;
     let given = |name| member(&body, name).and_then(Value::as_str);
@@ -36,9 +37,13 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
     let source =
         source.ok_or_else(|| Problem::bad("ClientCertURI not a valid Connect identifier"))?;
     Problem::unless(call.authorizer().service_write(target), "service:write", target)?;
-    certificates(&call)?.authority().await?;
+    built_in(&call)?.authority().await?;
     let deciding = intentions::deciding(&call, call.here().reader.view(), ("", &source), target);
+    let guards = MeshGuards::of(&call);
     let (is_allowed, reason) = match deciding.await? {
+        _ if guards.lacks_intentions => {
+            (false, "Invalid intentions in config_entries.bootstrap of a server".to_owned())
+        }
         Some(it) => {
             let is_allowed = it["Action"] == "allow";
             let (from, to) = (text(&it["SourceName"]), text(&it["DestinationName"]));
@@ -55,7 +60,8 @@ pub async fn authorize(mut call: Call) -> Result<Answer, Problem> {
             )
         }
         None => {
-            (intentions::allows_by_default(&call), "Default behavior configured by ACLs".to_owned())
+            let by = guards.default_allows.map_or("ACLs", |_| "default_intention_policy");
+            (guards.allows_by_default(&call), format!("Default behavior configured by {by}"))
         }
     };
     Ok(Answer::json(&json!({ "Authorized": is_allowed, "Reason": reason })))

@@ -19,6 +19,7 @@ mod entry;
 pub mod format;
 pub mod guard;
 mod interest;
+mod key_rights;
 mod keys;
 pub mod mesh;
 mod past;

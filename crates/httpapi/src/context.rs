@@ -195,11 +195,6 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Whether requests for this path are rejected.
-    pub fn blocks(&self, path: &[u8]) -> bool {
-        self.block_endpoints.iter().any(|prefix| path.starts_with(prefix.as_bytes()))
-    }
-
     /// Whether a client with this address may write.
     pub fn may_write(&self, client: IpAddr) -> bool {
         let networks = &self.allow_write_from;

@@ -4,9 +4,11 @@
 //!
 //! Source: nixy, `nixy.go`; bamboo, `api`.
 
+use crate::blocked::{Data, reject_if};
 use crate::dialect::{
     Answer, Call, Class, Content, Dialect, Handler, Problem, Route, Routes, Verb,
 };
+use crate::sink_pages;
 use catalog::{Command, KvCondition, KvWrite};
 use http::StatusCode;
 use model::{KvKey, Owner};
@@ -123,11 +125,15 @@ fn ok(text: impl Into<bytes::Bytes>) -> Answer {
 
 /// A page of the sink.
 async fn page(call: &Call, name: &str) -> Result<String, Problem> {
-    call.must_read_agent()?;
-    call.must_read_registry()?;
+    sink_pages::must_use(call, name)?;
     let sink = &call.dialect_as::<ForTemplate>().sink;
     let found = call.context.sinks.as_ref().and_then(|sinks| sinks.find("template", sink));
-    let page = if let Some(found) = found { found.page(name).await } else { None };
+    let page = if let Some(found) = found {
+        sink_pages::must_read_keys(call, &*found, name)?;
+        found.page(name).await
+    } else {
+        None
+    };
     let text = match page {
         Some(Ok(Page::Json(text) | Page::Text(text))) => return Ok(text),
         Some(Err(complaint)) => format!("{}: {}", complaint.cause, complaint.detail),
@@ -199,6 +205,7 @@ async fn write(
     command: impl FnOnce(KvKey) -> Command,
 ) -> Result<(), Problem> {
     let (key, rights) = (format!("bamboo/{}", lang::url::query_escape(id)), call.authorizer());
+    reject_if(call.context.settings.blocked(Data::Keys).has(&key))?;
     Problem::unless(rights.key_write(&key), "key:write", &key)?;
     call.write(call.here(), &rights, vec![command(KvKey::new(key.as_bytes()))], "").await.map(drop)
 }

@@ -62,6 +62,11 @@ pub trait SinkAccess: Send + Sync {
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>>;
 
+    /// The prefix of the keys that a page shows, if it shows any.
+    fn keys_of_page(&self, _page: &str) -> Option<&'static str> {
+        None
+    }
+
     /// What it does with virtual IPs; `None` unless it serves them.
     fn vips(&self) -> BoxFuture<'_, Option<Result<crate::LocalVips, Complaint>>> {
         Box::pin(std::future::ready(None))

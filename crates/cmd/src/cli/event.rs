@@ -47,7 +47,7 @@ impl Event {
             .with_some("service", self.service.as_deref())
             .with_some("tag", self.tag.as_deref())
             .with_some("dc", self.connection.datacenter.as_deref());
-        client.node_name().await?;
+        client.check_agent().await?;
         let fired = client.put(&path("/v1/event/fire/", &self.name), &query, payload).await;
         let fired = fired.and_then(|response| response.json());
         let event = fired.map_err(|error| format!("Error firing event: {error}"))?;

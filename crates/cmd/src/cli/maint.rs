@@ -52,7 +52,9 @@ impl Maint {
             return Err("Service requires either -enable or -disable".into());
         }
         let client = self.client.client()?;
-        let node = client.node_name().await?;
+        let identity = client.identity().await;
+        let [node, _] =
+            identity.map_err(|error| format!("Error querying Consul agent: {error}"))?;
         match self.enable || self.disable {
             true => self.change(&client).await,
             false => list(&client, &node).await,

@@ -55,10 +55,10 @@ impl Rtt {
     }
 
     async fn own_name(&self, client: &Client) -> Result<String, String> {
-        let agent = client.get_json("/v1/agent/self", &Query::new()).await;
-        let agent = agent.map_err(|error| format!("Unable to look up agent info: {error}"))?;
-        let [node, dc] = ["NodeName", "Datacenter"].map(|key| text(&agent["Config"][key]));
-        Ok(if self.wan { format!("{node}.{dc}") } else { node.to_owned() })
+        let identity = client.identity().await;
+        let [node, dc] =
+            identity.map_err(|error| format!("Unable to look up agent info: {error}"))?;
+        Ok(if self.wan { format!("{node}.{dc}") } else { node })
     }
 
     /// All coordinates, under the names that the arguments use.

@@ -74,10 +74,7 @@ impl Template {
         }
         let client = self.client.client()?;
         let text = client::run(async {
-            let agent =
-                client.get_json("/v1/agent/self", &Query::new()).await.map_err(status::reason)?;
-            let [node, datacenter] =
-                ["NodeName", "Datacenter"].map(|key| output::cell(&agent["Config"][key]));
+            let [node, datacenter] = client.identity().await.map_err(status::reason)?;
             once.render(Identity { node, datacenter }, async |wanted| view(&client, wanted).await)
                 .await
         })?;

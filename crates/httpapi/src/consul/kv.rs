@@ -7,6 +7,7 @@ mod below;
 use super::names::check_key;
 use super::shapes::{KvPair, KvPairIn, to_text};
 use crate::answer::{Answer, json};
+use crate::blocked::{Data, reject_if};
 use crate::call::Call;
 use crate::long::{self, List};
 use crate::problem::{Problem, Stop};
@@ -176,6 +177,7 @@ pub async fn delete(call: Call) -> Result<Answer, Problem> {
         return Err(missing_key());
     }
     conflicts(&call.query, &["recurse", "cas"])?;
+    reject_if(recurse && call.context.settings.blocked(Data::Keys).has_below(&call.rest))?;
     let access = call.access()?;
     let unchanged = match call.query.first("cas") {
         None => None,

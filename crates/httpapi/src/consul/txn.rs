@@ -13,6 +13,7 @@ use super::catalog::datacenter_name;
 use super::params::read_options;
 use super::shapes::{BareCheck, BareService, KvPair, NodeShape};
 use crate::answer::{Answer, Content, json};
+use crate::blocked::{Data, reject_if};
 use crate::call::Call;
 use crate::context::Settings;
 use crate::problem::{Problem, Stop};
@@ -62,6 +63,7 @@ async fn read(call: &mut Call) -> Result<(Vec<Op>, u64), Problem> {
         )));
     }
     for op in &ops {
+        reject_if(is_blocked(op, &call.context.settings))?;
         let Subject::Kv(kv) = &op.subject else { continue };
         if kv.value.len() > largest {
             return Err(Problem::TooLarge(format!(
@@ -72,6 +74,20 @@ async fn read(call: &mut Call) -> Result<(Vec<Op>, u64), Problem> {
         }
     }
     Ok((ops, call.scheduler.fingerprint(&body)))
+}
+
+/// Whether the endpoint that does the same as an operation is blocked.
+fn is_blocked(op: &Op, settings: &Settings) -> bool {
+    match (&op.subject, op.verb.as_str()) {
+        (Subject::Kv(kv), "get-tree" | "delete-tree") => {
+            settings.blocked(Data::Keys).has_below(&kv.key)
+        }
+        (Subject::Kv(kv), _) => settings.blocked(Data::Keys).has(&kv.key),
+        (Subject::Node { .. }, "get") => settings.blocked(Data::Nodes).has_below(""),
+        (_, "get") => settings.blocked(Data::Services).has_below(""),
+        (_, "delete" | "delete-cas") => settings.blocks(b"/v1/catalog/deregister"),
+        _ => settings.blocks(b"/v1/catalog/register"),
+    }
 }
 
 /// Validates all operations and fills in defaults. Returns all errors with the positions of their operations.

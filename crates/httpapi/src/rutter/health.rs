@@ -16,6 +16,9 @@ const LOW_DISK: u64 = 1 << 30;
 /// The most nodes that one finding names; the others are counted.
 const NAMED_MAX: usize = 5;
 
+/// Stands for the names that the caller may not read.
+const HIDDEN_NODE: &str = "at least one node that the token may not read";
+
 /// What can need attention, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -88,7 +91,15 @@ pub(super) async fn report(call: &Call) -> Report {
         findings.extend(finding.map(|it| with_cause(it, name(server), &mut conditions)));
     }
     findings.extend(servers.iter().filter_map(of_disk));
-    findings.extend(of_members(&members, &servers, has_leader));
+    let rights = call.authorizer();
+    findings.extend(of_members(&members, &servers, has_leader, &rights));
+    // `operator:read` includes the names of servers, but not those of other nodes.
+    for it in conditions.iter_mut().filter(|it| !it.node.is_empty() && !rights.node_read(&it.node))
+    {
+        if servers.iter().all(|server| name(server) != it.node) {
+            it.text = format!("{}: {HIDDEN_NODE}", it.kind.word());
+        }
+    }
     findings.extend(of_restore(&call.here().reader.view()));
     let of_wan = call.context.datacenters.wan().map(|wan| wan.problems()).unwrap_or_default();
     findings.extend(of_wan.into_iter().map(|text| (Kind::Datacenter, text)));
@@ -271,7 +282,12 @@ fn of_disk(server: &Server) -> Option<Finding> {
     ))
 }
 
-fn of_members(members: &[Member], servers: &[Server], has_leader: bool) -> Vec<Finding> {
+fn of_members(
+    members: &[Member],
+    servers: &[Server],
+    has_leader: bool,
+    rights: &catalog::Authorizer,
+) -> Vec<Finding> {
     let others = members.iter().filter(|member| servers.iter().all(|one| name(one) != member.name));
     let outside = others
         .clone()
@@ -286,7 +302,9 @@ fn of_members(members: &[Member], servers: &[Server], has_leader: bool) -> Vec<F
     });
     let mut findings: Vec<Finding> = outside.collect();
     let failed = others.filter(|member| member.status == MemberStatus::Failed);
-    let failed: Vec<&str> = failed.map(|member| member.name.as_str()).collect();
+    let (mut failed, hidden): (Vec<&str>, _) =
+        failed.map(|member| member.name.as_str()).partition(|name| rights.node_read(name));
+    failed.extend(hidden.first().map(|_| HIDDEN_NODE));
     if !failed.is_empty() {
         let named = first_of(failed, ", ");
         let text = format!(

@@ -84,7 +84,7 @@ pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let (mut rows, mut last, mut more) = (Vec::new(), None, false);
     for change in input.view.changes_of(&subject, since)? {
         let index = change.index;
-        let Some(shape) = shape(input, change) else { continue };
+        let Some(shape) = shape(input, &subject, change) else { continue };
         // An entry is completed, so that the next page can begin before its index.
         more = rows.len() == MOST_ROWS || rows.len() >= limit && last != Some(index);
         if more {
@@ -102,7 +102,7 @@ pub fn diff(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let missing = || Problem::bad("Missing since: the index or time to compare with");
     let since = since(input)?.ok_or_else(missing)?.index(input.view)?;
     let changes = input.view.difference(&subject, since)?.into_iter();
-    let mut shapes = changes.filter_map(|change| shape(input, change));
+    let mut shapes = changes.filter_map(|change| shape(input, &subject, change));
     let rows = shapes.by_ref().take(MOST_ROWS).collect();
     respond(input, &subject, since, rows, shapes.next().is_some())
 }
@@ -114,7 +114,7 @@ pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
         return Err(Problem::bad("Missing name: a service, a node or a key").into());
     }
     let mut rows = input.view.rows_in(&subject)?;
-    rows.retain(|(_, version)| may_read(input.auth, version));
+    rows.retain(|(_, version)| may_read(input, &subject, version));
     let more = rows.len() > MOST_ROWS;
     rows.truncate(MOST_ROWS);
     let mut entries: BTreeMap<&RowId, BTreeMap<String, Index>> =
@@ -159,8 +159,8 @@ fn fields_of(version: Option<&Version>) -> Fields {
 }
 
 /// A change as the caller may see it; `None` if that is nothing.
-fn shape(input: &ReadInput, change: Change) -> Option<ChangeShape> {
-    let readable = |version: Option<Version>| version.filter(|it| may_read(input.auth, it));
+fn shape(input: &ReadInput, subject: &Subject, change: Change) -> Option<ChangeShape> {
+    let readable = |version: Option<Version>| version.filter(|it| may_read(input, subject, it));
     let (before, after) = (readable(change.before), readable(change.after));
     let (action, version) = match (&before, &after) {
         (None, None) => return None,

@@ -4,12 +4,13 @@
 //! those of the agent.
 
 use crate::answer::{Answer, Content};
+use crate::blocked::{Data, reject_if};
 use crate::call::Call;
 use crate::problem::Problem;
 use catalog::acl::{Access, Resource};
 use catalog::format::{decode_interest, encode_changes};
-use catalog::{Interest, Interests, Position, View};
-use http::StatusCode;
+use catalog::{Authorizer, Interest, Interests, Position, View};
+use http::{HeaderName, HeaderValue, StatusCode};
 use seams::Consistency;
 use std::time::Duration;
 
@@ -29,10 +30,7 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
     let given = given.filter_map(|pair| pair.strip_prefix("interest=")).map(interest);
     let wanted: Vec<Interest> = given.collect::<Result<_, _>>()?;
     for one in &wanted {
-        if let Interest::Key(row) = one {
-            let key = row.key.to_string();
-            Problem::unless(rights.key_read(&key), "key:read", &key)?;
-        }
+        must_read(&call, &rights, one)?;
     }
     let reader = &call.here().reader;
     let mut view = reader.current(Consistency::Default).await.map_err(Problem::Read)?;
@@ -51,7 +49,33 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
     };
     let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
     let bytes = bytes.map_err(|_| Problem::Read(seams::ReadError::Stopped))?;
-    Ok(Answer::new(StatusCode::OK, Content::Typed("application/octet-stream", bytes.into())))
+    let mut answer =
+        Answer::new(StatusCode::OK, Content::Typed("application/octet-stream", bytes.into()));
+    // Templates need both, and `agent/self` needs the right to read the agent's whole configuration.
+    let own = &call.context.identity;
+    for (name, value) in
+        [("x-rutter-node", own.node_name.as_str()), ("x-rutter-datacenter", &own.datacenter)]
+    {
+        if let Ok(value) = HeaderValue::from_str(value) {
+            answer = answer.with(HeaderName::from_static(name), value);
+        }
+    }
+    Ok(answer)
+}
+
+/// Applies the guards of the rows' own endpoints.
+fn must_read(call: &Call, rights: &Authorizer, interest: &Interest) -> Result<(), Problem> {
+    let blocked = |data| call.context.settings.blocked(data);
+    reject_if(match interest {
+        Interest::Key(row) => blocked(Data::Keys).has(row.key.as_bytes()),
+        Interest::Kv(row) => blocked(Data::Keys).has_below(row.key.as_bytes()),
+        Interest::Service(key) => blocked(Data::Services).has(key.service.as_str()),
+        Interest::Services(_) => blocked(Data::Services).has_below(""),
+        Interest::Nodes(_) => blocked(Data::Nodes).has_below(""),
+        Interest::Coordinates(_) => call.context.settings.blocks(b"/v1/coordinate/nodes"),
+        _ => blocked(Data::Services).has_below("") || blocked(Data::Nodes).has_below(""),
+    })?;
+    rights.lacks_for(interest).map_or(Ok(()), |(right, name)| Problem::unless(false, right, &name))
 }
 
 fn interest(digits: &str) -> Result<Interest, Problem> {

@@ -6,6 +6,7 @@ use crate::answer::{Answer, Content};
 use crate::call::Call;
 use crate::consul::rights::must_write_agent;
 use crate::problem::Problem;
+use crate::sink_pages;
 use http::{Method, StatusCode};
 use seams::{Page, SinkReport, Sinks};
 use serde::Serialize;
@@ -51,19 +52,18 @@ fn shape(report: &SinkReport) -> SinkShape<'_> {
 /// Returns a page of a sink: `KIND/NAME/PAGE`. Programs that a sink controls forward requests of their users here, so the
 /// response is that of the sink.
 pub async fn page(call: Call) -> Result<Answer, Problem> {
-    if call.request.head.method == Method::GET {
-        call.must_read_agent()?;
-    } else {
+    if call.request.head.method != Method::GET {
         must_write_agent(&call)?;
     }
-    call.must_read_registry()?;
     let path = call.name();
     let mut parts = path.splitn(3, '/');
     let [kind, name, page] = [(); 3].map(|()| parts.next().unwrap_or_default());
+    sink_pages::must_use(&call, page)?;
     let sinks = call.context.sinks.as_deref();
     let Some(sink) = sinks.and_then(|sinks| sinks.find(kind, name)) else {
         return Err(unknown(sinks, kind, name));
     };
+    sink_pages::must_read_keys(&call, &*sink, page)?;
     match sink.page(page).await {
         Some(Ok(Page::Text(text))) => Ok(Answer::text(StatusCode::OK, text)),
         Some(Ok(Page::Json(text))) => Ok(Answer::new(StatusCode::OK, Content::Json(text.into()))),

@@ -7,6 +7,7 @@ mod cluster;
 mod dialects;
 mod endpoints;
 mod filters;
+mod guards;
 mod hosts;
 mod long;
 mod mesh;

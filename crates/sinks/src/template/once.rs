@@ -73,7 +73,13 @@ impl Once {
             if !rendered.reads.is_partial {
                 return Ok(rendered.text.map_err(text)?);
             }
-            view = Arc::new(fetch(&rendered.reads.wanted(&view)).await?);
+            let wanted = rendered.reads.wanted(&view);
+            let read = Vec::from_iter(rendered.reads.rows);
+            view = Arc::new(match fetch(&wanted).await {
+                // A token that may read many keys need not have the right to list all.
+                Err(_) if wanted != read => fetch(&read).await?,
+                fetched => fetched?,
+            });
         }
         Err(format!("Error: the template still reads other rows after {MOST_FETCHES} requests")
             .into())

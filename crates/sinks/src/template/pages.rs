@@ -198,6 +198,12 @@ impl SinkAccess for Pages {
         Box::pin(std::future::ready(Ok(None)))
     }
 
+    fn keys_of_page(&self, page: &str) -> Option<&'static str> {
+        let syntax = self.options.syntax.or(lock(&self.status).syntax);
+        matches!((page, syntax), ("data" | "services", Some(Syntax::Go(Dialect::Bamboo))))
+            .then_some(bamboo::PREFIX)
+    }
+
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
         Box::pin(async move {
             let syntax = self.options.syntax.or(lock(&self.status).syntax);

@@ -93,8 +93,16 @@ pub async fn with_rows(
     loop {
         let (function, mut given, rights) = (function.clone(), reading.clone(), rights.clone());
         let render = move || {
-            given.view = rights.visible(&given.view, &given.view.authorizer(&rights.token()));
-            function(&given)
+            let authorizer = given.view.authorizer(&rights.token());
+            given.view = rights.visible(&given.view, &authorizer);
+            let mut rendered = function(&given);
+            if let Some((right, name)) =
+                rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
+            {
+                let detail = format!("it needs {right} on {name:?}; the file stays as it is");
+                rendered.text = Err(Complaint { cause: "token lacks a permission", detail });
+            }
+            rendered
         };
         let mut rendered = blocking(&shared.renderings, render).await;
         if !rendered.reads.is_partial {

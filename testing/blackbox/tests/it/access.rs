@@ -8,6 +8,7 @@ mod protocols;
 mod quotas;
 mod restores;
 mod securing;
+mod templates;
 mod writes;
 
 use anyhow::{Context, Result, ensure};

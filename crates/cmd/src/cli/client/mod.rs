@@ -18,6 +18,7 @@ pub use tls::Tls;
 pub use transport::Transport;
 
 use super::failure::Failure;
+use super::output;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -148,11 +149,31 @@ impl Client {
         self.request(Method::PUT, path, query, body).await
     }
 
-    /// The name of the agent's node. Consul's commands query it first, to report an unreachable agent.
-    pub async fn node_name(&self) -> Result<String, Failure> {
-        let agent = self.get_json("/v1/agent/self", &Query::new()).await;
-        let agent = agent.map_err(|error| format!("Error querying Consul agent: {error}"))?;
-        Ok(agent["Config"]["NodeName"].as_str().unwrap_or_default().to_owned())
+    /// Reports an unreachable agent or an unknown token, as Consul's commands do first. Needs no permission.
+    pub async fn check_agent(&self) -> Result<(), Failure> {
+        match self.get("/v1/agent/self", &Query::new()).await {
+            Err(error) if !error.lacks_agent_read() => {
+                Err(format!("Error querying Consul agent: {error}").into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The agent's node and datacenter, for a token that may read the agent or any service, node or key.
+    pub async fn identity(&self) -> Result<[String; 2], ClientError> {
+        match self.get_json("/v1/agent/self", &Query::new()).await {
+            Ok(agent) => Ok(["NodeName", "Datacenter"]
+                .map(|key| output::text(&agent["Config"][key]).to_owned())),
+            Err(error) if error.lacks_agent_read() => {
+                let rows = self.get("/v1/rutter/rows", &Query::new()).await.ok();
+                let header = |name| Some(rows.as_ref()?.header(name)?.to_owned());
+                header("x-rutter-node")
+                    .zip(header("x-rutter-datacenter"))
+                    .map(Into::into)
+                    .ok_or(error)
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Sends a request and returns the response, whatever its status.
@@ -311,6 +332,10 @@ fn go_name(method: &Method) -> String {
 }
 
 impl ClientError {
+    fn lacks_agent_read(&self) -> bool {
+        matches!(self, ClientError::ErrorStatus { code: 403, body } if body.contains("'agent:read'"))
+    }
+
     /// Whether a retry may succeed: the agent did not respond, or with a server error.
     pub fn is_transient(&self) -> bool {
         match self {

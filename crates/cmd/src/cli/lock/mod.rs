@@ -127,7 +127,7 @@ impl Lock {
 
     async fn run_with_session(&self, client: &Client, prefix: &str, program: &[String]) -> Outcome {
         let mut shutdown = child::listen_for_stop()?;
-        client.node_name().await?;
+        client.check_agent().await?;
         let name = match self.name.as_str() {
             "" => format!("Consul lock for '{}' at '{prefix}'", program.join(" ")),
             name => name.to_owned(),

@@ -56,7 +56,7 @@ impl Watch {
             Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)?;
         let client = self.connection.client()?;
         let mut shutdown = child::listen_for_stop()?;
-        client.node_name().await?;
+        client.check_agent().await?;
         tokio::select! {
             done = self.follow(&client, plan) => done,
             _ = shutdown.next() => Ok(()),

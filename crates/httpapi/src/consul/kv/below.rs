@@ -2,6 +2,7 @@
 //! key.
 
 use crate::answer::append;
+use crate::blocked::{Blocked, Data};
 use crate::consul::shapes::{KvPair, KvPairIn, to_text};
 use crate::long::{List, Position};
 use crate::read::ReadInput;
@@ -26,6 +27,7 @@ pub enum Return {
 pub struct Below {
     view: Arc<View>,
     auth: Authorizer,
+    blocked: Blocked,
     prefix: KvRowKey,
     returns: Return,
     count: usize,
@@ -35,7 +37,8 @@ impl Below {
     /// The list, and whether keys were omitted because of the caller's rights.
     pub fn of(input: &ReadInput, prefix: KvRowKey, returns: Return) -> (Below, bool) {
         let (view, auth) = (Arc::clone(input.view), input.auth.clone());
-        let mut below = Below { view, auth, prefix, returns, count: 0 };
+        let blocked = input.call.context.settings.blocked(Data::Keys);
+        let mut below = Below { view, auth, blocked, prefix, returns, count: 0 };
         let filtered = Cell::new(false);
         let count = below.rows(None, &filtered).count();
         below.count = count;
@@ -49,7 +52,8 @@ impl Below {
         filtered: &'b Cell<bool>,
     ) -> impl Iterator<Item = (&'b KvKey, Cow<'b, str>, &'b Arc<Row<KvEntry>>)> {
         let is_seen = |key: &KvKey| {
-            let seen = self.auth.key_read(&to_text(key.as_bytes()));
+            let seen =
+                self.auth.key_read(&to_text(key.as_bytes())) && !self.blocked.has(key.as_bytes());
             filtered.set(filtered.get() | !seen);
             seen
         };

@@ -2,10 +2,12 @@
 //!
 //! The names are those of Consul's JSON, with a dot between the levels. Fields with their default value are omitted.
 
+use crate::blocked::Data;
 use crate::consul::shapes::{BareCheck, NodeService, NodeShape, SessionShape};
 use crate::consul::{config, query};
+use crate::read::ReadInput;
 use crate::rutter::response::shortened;
-use catalog::timeline::Version;
+use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, ValueDigest};
 use model::{Owner, Phase};
 use serde::Serialize;
@@ -76,7 +78,28 @@ impl RowShape {
 }
 
 /// Whether the endpoints of a row's table return it to this caller.
-pub fn may_read(auth: &Authorizer, version: &Version) -> bool {
+pub fn may_read(input: &ReadInput, subject: &Subject, version: &Version) -> bool {
+    is_permitted(input.auth, subject, version) && !is_blocked(&input.call.context.settings, version)
+}
+
+fn is_blocked(settings: &crate::Settings, version: &Version) -> bool {
+    if settings.block_endpoints.is_empty() {
+        return false;
+    }
+    let RowShape { name, node, service, .. } = RowShape::of(version);
+    let (data, name) = match version {
+        Version::Node(_) => (Data::Nodes, name),
+        Version::Check(_) if service.is_empty() => (Data::Nodes, node),
+        Version::Instance(_) | Version::Check(_) => (Data::Services, service),
+        Version::Key(..) => (Data::Keys, name),
+        Version::Session(_) => (Data::Sessions, name),
+        Version::Query(_) => (Data::Queries, name),
+        Version::ConfigEntry(_) => (Data::ConfigEntries, name),
+    };
+    settings.blocked(data).has(name)
+}
+
+fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool {
     match version {
         Version::Node(row) => auth.node_read(row.name.as_str()),
         Version::Instance(row) => auth.instance_read(row),
@@ -86,7 +109,7 @@ pub fn may_read(auth: &Authorizer, version: &Version) -> bool {
         }
         Version::Key(key, ..) => {
             let key = key.to_string();
-            auth.key_read(&key) && auth.key_list(&key)
+            auth.key_read(&key) && (matches!(subject, Subject::Key(_)) || auth.key_list(&key))
         }
         Version::Session(row) => auth.session_read(row.node.as_str()),
         Version::Query(row) => query::may_read(auth, row),

@@ -1,6 +1,7 @@
 //! Finds the rows that a request for history is about.
 
 use super::fields::may_read;
+use crate::blocked::{Data, reject_if};
 use crate::problem::{Problem, Stop};
 use crate::read::ReadInput;
 use catalog::timeline::Subject;
@@ -62,7 +63,7 @@ fn named(input: &ReadInput, name: &str) -> Result<Subject, Stop> {
     }
     meanings.dedup();
     for subject in meanings {
-        let is_readable = |version| may_read(input.auth, &version);
+        let is_readable = |version| may_read(input, &subject, &version);
         let view = input.view;
         if view.changes_of(&subject, Index(0))?.any(|change| is_readable(change.latest().clone()))
             || view.rows_in(&subject)?.into_iter().any(|(_, version)| is_readable(version))
@@ -75,6 +76,14 @@ fn named(input: &ReadInput, name: &str) -> Result<Subject, Stop> {
 
 /// Rejects a request for a single name that the token may not read. Lists are filtered instead.
 fn must_read(input: &ReadInput, subject: &Subject) -> Result<(), Problem> {
+    let blocked = |data| input.call.context.settings.blocked(data);
+    reject_if(match subject {
+        Subject::Service(key, _) => blocked(Data::Services).has(key.service.as_str()),
+        Subject::Node(key) => blocked(Data::Nodes).has(key.node.as_str()),
+        Subject::Key(row) | Subject::Prefix(row) => blocked(Data::Keys).has(row.key.as_bytes()),
+        Subject::Sessions(_) => blocked(Data::Sessions).has(""),
+        Subject::Everything(_) | Subject::Registry(_) => false,
+    })?;
     let auth = input.auth;
     match subject {
         Subject::Service(key, _) => {

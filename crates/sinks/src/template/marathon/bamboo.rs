@@ -10,7 +10,7 @@ use model::{Phase, PortPlace, TaskPort, Tenant};
 use std::collections::BTreeMap;
 
 /// The start of the keys of the services; the escaped id follows.
-const PREFIX: &str = "bamboo/";
+pub const PREFIX: &str = "bamboo/";
 
 static DATA: Shape = Shape::new("templateData", &["Apps", "Services"]);
 static APP: Shape = Shape {

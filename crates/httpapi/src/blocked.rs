@@ -1,0 +1,104 @@
+//! `http_config.block_endpoints`: data whose own endpoint is blocked is not served by other endpoints either.
+
+use crate::context::Settings;
+use crate::problem::Problem;
+
+/// A kind of data that several endpoints serve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Data {
+    Keys,
+    Services,
+    Nodes,
+    Sessions,
+    Queries,
+    ConfigEntries,
+}
+
+impl Data {
+    /// Its own endpoints. A name follows those that end with a slash; the others list all names.
+    fn paths(self) -> &'static [&'static str] {
+        match self {
+            Data::Keys => &["/v1/kv/"],
+            Data::Services => {
+                &["/v1/catalog/service/", "/v1/health/service/", "/v1/catalog/services"]
+            }
+            Data::Nodes => &["/v1/catalog/node/", "/v1/health/node/", "/v1/catalog/nodes"],
+            Data::Sessions => &["/v1/session/info/", "/v1/session/list"],
+            Data::Queries => &["/v1/query/"],
+            Data::ConfigEntries => &["/v1/config/"],
+        }
+    }
+
+    fn starts_with(self, name: &[u8], prefix: &[u8]) -> bool {
+        match self {
+            Data::Keys => name.starts_with(prefix),
+            _ => starts_without_case(name, prefix),
+        }
+    }
+}
+
+/// Our own endpoints that show data of any name, by the beginning of their paths.
+const DERIVED: [(&str, &[Data]); 6] = [
+    ("/v1/rutter/doctor", &[Data::Services, Data::Nodes]),
+    ("/v1/rutter/overview/nodes", &[Data::Nodes]),
+    ("/v1/rutter/overview/services", &[Data::Services]),
+    ("/v1/rutter/vips", &[Data::Services]),
+    ("/v1/rutter/why/", &[Data::Services, Data::Nodes]),
+    ("/v1/vips", &[Data::Services]),
+];
+
+fn starts_without_case(name: &[u8], prefix: &[u8]) -> bool {
+    name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+}
+
+/// The blocked names of one kind of data.
+pub struct Blocked {
+    data: Data,
+    prefixes: Vec<Box<[u8]>>,
+}
+
+impl Blocked {
+    /// Whether this name is blocked.
+    pub fn has(&self, name: impl AsRef<[u8]>) -> bool {
+        self.prefixes.iter().any(|blocked| self.data.starts_with(name.as_ref(), blocked))
+    }
+
+    /// Whether any name with this prefix is blocked.
+    pub fn has_below(&self, prefix: impl AsRef<[u8]>) -> bool {
+        self.has(&prefix)
+            || self.prefixes.iter().any(|blocked| self.data.starts_with(blocked, prefix.as_ref()))
+    }
+}
+
+/// Rejects a request for blocked data.
+pub fn reject_if(is_blocked: bool) -> Result<(), Problem> {
+    if is_blocked { Err(Problem::Blocked) } else { Ok(()) }
+}
+
+impl Settings {
+    /// Whether requests for this decoded path are rejected.
+    pub fn blocks(&self, path: &[u8]) -> bool {
+        if self.block_endpoints.is_empty() {
+            return false;
+        }
+        let begins = |prefix: &str| path.starts_with(prefix.as_bytes());
+        let ignores_case = ["/v1/catalog/", "/v1/health/", "/v1/config/"].into_iter().any(begins);
+        let is_listed =
+            |it: &String| begins(it) || ignores_case && starts_without_case(path, it.as_bytes());
+        let mut shown = DERIVED.iter().filter(|(own, _)| begins(own)).flat_map(|(_, data)| *data);
+        self.block_endpoints.iter().any(is_listed)
+            || shown.any(|data| self.blocked(*data).has_below(""))
+            || path == b"/metrics" && self.blocks(b"/v1/agent/metrics")
+    }
+
+    /// The names for which an own endpoint of this data is blocked.
+    pub(crate) fn blocked(&self, data: Data) -> Blocked {
+        let names = self.block_endpoints.iter().flat_map(|prefix| {
+            data.paths().iter().filter_map(move |path| match path.starts_with(prefix) {
+                true => Some(""),
+                false => prefix.strip_prefix(path).filter(|_| path.ends_with('/')),
+            })
+        });
+        Blocked { data, prefixes: names.map(|name| name.as_bytes().into()).collect() }
+    }
+}

@@ -1,0 +1,53 @@
+//! Templates need the rights for what they read, and no others.
+
+use super::{Caller, ROOT, protected, start};
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
+use blackbox::server::Launch;
+use serde_json::Value;
+
+const READS: &str = r#"key_prefix "app/" { policy = "read" }"#;
+
+#[test]
+fn a_template_reads_single_keys_without_other_rights_but_lists_none() -> Result<()> {
+    let launch = protected(Launch::dev(), "enable_key_list_policy = true");
+    let (out, source) = (launch.dir().join("out"), launch.dir().join("many.ctmpl"));
+    let list = r#"{{ range tree "app/" }}{{ .Value }}{{ end }}"#;
+    let sink = format!(
+        r#"sink "template" "t" {{ destination = {out:?} wait = "0s" contents = {list:?} }}"#
+    );
+    let server = start(&launch.args(&["-hcl", &sink]))?;
+    let root = Caller::new(&server, ROOT);
+    root.put("/v1/kv/app/7", &"live".into())?;
+    let app = root.issue("app", READS)?;
+    root.assign("default", &app)?;
+    std::fs::write(
+        &source,
+        r#"{{ range loop 300 }}{{ keyOrDefault (print "app/" .) "" }}{{ end }}"#,
+    )?;
+    let ran = Cli::of(server.http).run(&["template", &source.display().to_string()])?;
+    ensure!(ran.out == "live" && ran.err.is_empty(), "{}", ran.err);
+    eventually("the complaint", || {
+        ensure!(root.get("/v1/rutter/sinks")?.text().contains("key:list") && !out.exists());
+        Ok(())
+    })?;
+    root.change(&app, &READS.replace("read", "list"))?;
+    eventually("the file", || {
+        ensure!(std::fs::read_to_string(&out)? == "live");
+        Ok(())
+    })
+}
+
+#[test]
+fn the_pages_of_bamboo_need_the_right_for_its_keys() -> Result<()> {
+    let launch = protected(Launch::dev(), "");
+    let keys = format!("destination = {:?} token = {ROOT:?}", launch.dir().join("out"));
+    let sink = format!(r#"sink "template" "t" {{ {keys} syntax = "bamboo" contents = "x" }}"#);
+    let server = start(&launch.args(&["-hcl", &sink]))?;
+    let (root, path) = (Caller::new(&server, ROOT), "/v1/rutter/sinks/template/t/services");
+    eventually("the page", || root.ok("GET", path, &Value::Null))?;
+    let rules =
+        ["agent", "node", "service"].map(|it| format!(r#"{it}_prefix "" {{ policy = "read" }}"#));
+    root.issue("monitor", &rules.join("\n"))?.refused(("GET", path, &Value::Null), 403, "key:read")
+}

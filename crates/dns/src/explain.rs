@@ -136,7 +136,7 @@ impl Names for Live {
         if let Some(preference) = preference.as_ref().filter(|it| it.omits_far()) {
             near::omit_far(view, preference, &mut instances);
         }
-        Some(NameAnswer { instances, preference, ..summary(reply, &out) })
+        Some(NameAnswer { instances, preference, ..summary(reply, &out, encoded.may_hide) })
     }
 
     fn records(&self, view: &View, zone: &str) -> Option<Vec<ZoneRecord>> {
@@ -225,7 +225,7 @@ fn compose(
 }
 
 /// The explanation of a response, without its instances.
-fn summary(reply: Reply, response: &[u8]) -> NameAnswer {
+fn summary(reply: Reply, response: &[u8], may_hide: bool) -> NameAnswer {
     let absence = match reply.why {
         Why::Empty(absence) => Some(absence),
         _ => None,
@@ -233,7 +233,11 @@ fn summary(reply: Reply, response: &[u8]) -> NameAnswer {
     NameAnswer {
         code: code_name(reply.rcode),
         records: usize::from(u16::from_be_bytes([response[6], response[7]])),
-        reason: (reply.why != Why::Complete).then(|| reply.why.to_string()),
+        reason: match reply.why {
+            Why::Complete => None,
+            Why::Empty(absence) => Some(absence.text_if(may_hide).to_owned()),
+            why => Some(why.to_string()),
+        },
         absence,
         instances: Vec::new(),
         preference: None,

@@ -15,7 +15,7 @@ pub use crate::target::Query;
 
 use crate::target::decode;
 use catalog::Token;
-use http::header::{ALLOW, HeaderValue};
+use http::header::{ALLOW, HeaderName, HeaderValue};
 use model::{Origin, Owner};
 use net::http::Request;
 use std::any::Any;
@@ -56,6 +56,11 @@ pub trait Dialect: Any + Send + Sync {
 
     /// Corrects the headers of a response that describe access control, for an agent that may have ACLs.
     fn report_acls(&self, _answer: &mut Answer, _context: &Context) {}
+
+    /// A header for the response to a request of whose result a part may be hidden.
+    fn report_hidden(&self, _call: &Call) -> Option<Box<(HeaderName, HeaderValue)>> {
+        None
+    }
 
     /// Which token of the agent a request without one gets.
     fn token_use(&self) -> seams::TokenUse {

@@ -162,7 +162,7 @@ impl Service for Face {
                 let checked = call.check_token();
                 exchange.caller.clone_from(&call.caller);
                 match checked {
-                    Some(Ok(())) => {}
+                    Some(Ok(())) => exchange.hidden = call.dialect().report_hidden(&call),
                     Some(Err(problem)) => {
                         let answer = exchange.answer_or_error(Err(problem));
                         return exchange.respond(route, answer);
@@ -222,6 +222,8 @@ struct Exchange {
     id: HeaderValue,
     gzip: bool,
     caller: Option<Arc<Caller>>,
+    /// Why the response may be incomplete.
+    hidden: Option<Box<(HeaderName, HeaderValue)>>,
 }
 
 impl Exchange {
@@ -236,6 +238,7 @@ impl Exchange {
             path: request.head.uri.path().to_owned(),
             id: ids.of(headers),
             gzip: accepts_gzip(headers),
+            hidden: None,
             caller: None,
         }
     }
@@ -333,6 +336,11 @@ impl Exchange {
         self.log(&answer);
         self.audit(route, &answer);
         let mut answer = self.dialect().add_headers(answer, &self.id);
+        if let (Some((name, notice)), StatusCode::OK | StatusCode::NOT_FOUND) =
+            (self.hidden.as_deref(), answer.status)
+        {
+            answer = answer.with(name.clone(), notice.clone());
+        }
         if self.caller.is_some() {
             self.dialect().report_acls(&mut answer, &self.shared.context);
         }
@@ -452,13 +460,16 @@ fn mix(number: u64) -> u64 {
 
 /// Handles a request whose token this node does not know, if the leader does.
 async fn confirm_and_handle(
-    exchange: Exchange,
+    mut exchange: Exchange,
     route: RouteMatch,
     handler: Handler,
     mut call: Box<Call>,
 ) -> Response {
     match call.confirm_token().await {
-        Ok(()) => handle(exchange, route, handler, call).await,
+        Ok(()) => {
+            exchange.hidden = call.dialect().report_hidden(&call);
+            handle(exchange, route, handler, call).await
+        }
         Err(problem) => {
             let answer = exchange.answer_or_error(Err(problem));
             exchange.finish(route, answer).await

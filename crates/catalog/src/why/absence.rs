@@ -130,6 +130,22 @@ impl Absence {
         }
     }
 
+    /// The text for a reader from whom ACLs may hide services or nodes. It is the same whether or not they do.
+    pub const fn text_if(self, may_hide: bool) -> &'static str {
+        match self {
+            _ if !may_hide => self.text(),
+            Absence::NoSuchService => "no instance is visible under this name; ACLs may hide it",
+            Absence::NoSuchTag => "no visible instance has this tag; ACLs may hide it",
+            Absence::NoSuchPort => "no visible instance has this port; ACLs may hide it",
+            Absence::NotOnNode => "not visible on this node; ACLs may hide it",
+            Absence::NoSuchNode => "no visible node has this name; ACLs may hide it",
+            Absence::NoSuchAddress => "nothing visible has this address; ACLs may hide it",
+            Absence::NoVirtualAddress => "no virtual address is visible; ACLs may hide it",
+            Absence::NoNameServer => "no server is visible; ACLs may hide it",
+            _ => self.text(),
+        }
+    }
+
     /// The name for programs.
     pub const fn name(self) -> &'static str {
         match self {

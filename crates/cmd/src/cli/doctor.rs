@@ -59,6 +59,9 @@ fn text(found: &Value) -> String {
             Some("clocks") => {
                 "Clocks were not compared; that needs operator:read and an agent of the datacenter\n"
             }
+            Some("hidden") => {
+                "ACLs may hide problems: only services and nodes that the token may read were examined\n"
+            }
             Some("catalog") => "The catalog was not examined; that needs a leader, or -stale\n",
             _ => "Names were not examined; that needs an agent of the datacenter that serves DNS\n",
         };

@@ -74,7 +74,7 @@ impl Why {
                     .into(),
             );
         };
-        let client = self.connection.client.explaining_client()?;
+        let client = self.connection.client.explaining_client()?.without_notice();
         let protocol = self.protocol.map(|protocol| match protocol {
             Protocol::Dns => "dns",
             Protocol::Http => "http",

@@ -292,7 +292,9 @@ impl<'a> Answer<'a, '_, '_> {
     {
         let (code, text) = match self.why {
             Why::Complete => return None,
-            Why::Empty(absence) => (info_code(absence), absence.text().as_bytes()),
+            Why::Empty(absence) => {
+                (info_code(absence), absence.text_if(self.context.encoded.may_hide).as_bytes())
+            }
             Why::Withheld(1) => (ExtendedError::OTHER, self.withheld_reason),
             Why::Withheld(count) => {
                 text.put(self.withheld_reason);

@@ -196,6 +196,7 @@ impl Encoder {
         encoded.index = view.index();
         encoded.zones = self.zones(view);
         let readable = ReadableView::new(view, self);
+        encoded.may_hide = !readable.authorizer.reads_registry();
         for row in view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default() {
             self.put_node(&mut encoded, &readable, row);
         }
@@ -214,6 +215,7 @@ impl Encoder {
         (encoded.is_complete, encoded.has_all_nodes) = (true, true);
         (encoded.index, encoded.zones) = (view.index(), self.zones(view));
         let readable = ReadableView::new(view, self);
+        encoded.may_hide = !readable.authorizer.reads_registry();
         self.put_service(&mut encoded, &readable, scheme, &Folded::new(key))?;
         Ok(encoded)
     }

@@ -32,6 +32,8 @@ pub(crate) struct EncodedView {
     pub is_complete: bool,
     /// Whether it has all nodes, although it may not be complete.
     pub has_all_nodes: bool,
+    /// Whether the token of DNS may not read all services and nodes.
+    pub may_hide: bool,
     /// An address of which it has all names, although it is not complete.
     pub held_address: Option<IpAddr>,
     /// The index of the catalog view.
@@ -143,6 +145,7 @@ impl EncodedView {
             held_address: None,
             index: Index(0),
             enough_near: None,
+            may_hide: false,
             query: None,
             datacenter: datacenter.to_ascii_lowercase().into_bytes().into(),
             hasher: hasher.clone(),

@@ -57,10 +57,10 @@ pub mod ui;
 
 use crate::answer::Answer;
 use crate::context::Context;
-use crate::dialect::{Dialect, Routing};
+use crate::dialect::{Call, Dialect, Routing};
 use crate::problem::Problem;
 use crate::routes::Routes;
-use http::HeaderValue;
+use http::{HeaderName, HeaderValue};
 use model::Owner;
 use net::http::Request;
 
@@ -86,6 +86,10 @@ impl Dialect for Consul {
 
     fn report_acls(&self, answer: &mut Answer, context: &Context) {
         paths::correct_acl_policy(answer, context);
+    }
+
+    fn report_hidden(&self, call: &Call) -> Option<Box<(HeaderName, HeaderValue)>> {
+        crate::rutter::hidden::notice(call)
     }
 
     fn is_open(&self, endpoint: crate::routes::Endpoint) -> bool {

@@ -59,7 +59,11 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
             names.map(|names| of_dns(names, view, &rights)).transpose()?.into_iter().flatten(),
         );
         findings.extend(of_members.iter().flatten().cloned());
-        let skipped = [("dns", names.is_none()), ("clocks", of_members.is_none())];
+        let skipped = [
+            ("dns", names.is_none()),
+            ("clocks", of_members.is_none()),
+            ("hidden", !rights.reads_registry()),
+        ];
         let skipped =
             skipped.into_iter().filter_map(|(name, is_skipped)| is_skipped.then_some(name));
         let body = Body::Json(json(&shape(findings, &skipped.collect::<Vec<_>>())));

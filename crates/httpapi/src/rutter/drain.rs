@@ -260,7 +260,8 @@ fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     }
     if rows.is_empty() {
         let names = on_node.iter().flat_map(|row| [row.service.as_str(), row.id.as_str()]);
-        let what = format!("node {node:?} has no service or instance {service:?}");
+        let readable = if authorizer.reads_registry() { "" } else { " that the token may read" };
+        let what = format!("node {node:?} has no service or instance {service:?}{readable}");
         return Err(absent(what, nearest(service, names)));
     }
     Ok(rows)

@@ -10,6 +10,7 @@ mod drain;
 mod ecs_events;
 mod flapping;
 mod health;
+pub mod hidden;
 mod history;
 mod import;
 mod overview;

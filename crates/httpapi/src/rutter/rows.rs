@@ -26,9 +26,7 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         "service:read",
         "",
     )?;
-    let given = call.request.head.uri.query().unwrap_or_default().split('&');
-    let given = given.filter_map(|pair| pair.strip_prefix("interest=")).map(interest);
-    let wanted: Vec<Interest> = given.collect::<Result<_, _>>()?;
+    let wanted = wanted(&call)?;
     for one in &wanted {
         must_read(&call, &rights, one)?;
     }
@@ -76,6 +74,11 @@ fn must_read(call: &Call, rights: &Authorizer, interest: &Interest) -> Result<()
         _ => blocked(Data::Services).has_below("") || blocked(Data::Nodes).has_below(""),
     })?;
     rights.lacks_for(interest).map_or(Ok(()), |(right, name)| Problem::unless(false, right, &name))
+}
+
+/// The interests of a request.
+pub fn wanted(call: &Call) -> Result<Vec<Interest>, Problem> {
+    call.query.all("interest").map(interest).collect()
 }
 
 fn interest(digits: &str) -> Result<Interest, Problem> {

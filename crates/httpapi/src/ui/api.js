@@ -52,6 +52,9 @@ export const tab = {
 /** What the last read has said about the cluster. */
 export const contact = { hasLeader: true, ageSeconds: 0 };
 
+/** For each endpoint that the view has read, why its last response may be incomplete. @type {Map<string, string | null>} */
+export const hidden = new Map();
+
 /** The datacenter in the address; empty for that of the agent. */
 export const datacenter = () => new URLSearchParams(location.hash.split("?")[1]).get("dc") ?? "";
 
@@ -77,7 +80,7 @@ export const url = (path, name = "", parameters = {}) => `/v1/${path}${encodeURI
 /** @type {() => RequestInit} */
 function withToken() {
   const token = tab.get("token");
-  return { cache: "no-store", headers: token ? { "X-Consul-Token": token } : {} };
+  return { cache: "no-store", headers: { "X-Rutter-Hidden": "report", ...(token ? { "X-Consul-Token": token } : {}) } };
 }
 
 /**
@@ -131,6 +134,7 @@ export async function send(method, target, body, signal) {
  */
 export async function read(path, name, parameters, signal) {
   const { text, headers } = await send("GET", url(path, name, { stale: true, ...parameters }), undefined, signal);
+  hidden.set(path, headers.get("X-Rutter-Hidden"));
   if (headers.has("X-Consul-KnownLeader")) {
     contact.hasLeader = headers.get("X-Consul-KnownLeader") === "true";
     contact.ageSeconds = Number(headers.get("X-Rutter-Age"));

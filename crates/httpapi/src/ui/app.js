@@ -3,7 +3,7 @@
 // A page has one request open at a time, and none while its tab is hidden.
 
 import { enterToken } from "./actions.js";
-import { Failure, contact, datacenter, place, read, tab } from "./api.js";
+import { Failure, contact, datacenter, hidden, place, read, tab } from "./api.js";
 import { cluster, doctor } from "./cluster.js";
 import { button, duration, h, notice, short, update } from "./dom.js";
 import { folder, key } from "./keys.js";
@@ -58,6 +58,7 @@ function navigate() {
   find("#view").replaceChildren(h("div", {}, view.content));
   choice.value = datacenter();
   updatedAt = 0;
+  hidden.clear();
   report();
   restart();
 }
@@ -106,6 +107,8 @@ function report(failure) {
   }
   document.body.classList.toggle("is-old", Boolean(message && updatedAt));
   update(find("#state"), message);
+  const incomplete = [...hidden.values()].find(Boolean);
+  update(find("#incomplete"), incomplete && notice("", `${incomplete}.`));
 }
 
 /** @type {(signal: AbortSignal) => Promise<void>} */

@@ -96,7 +96,7 @@ export function doctor() {
   /** @type {View["update"]} */
   const refresh = async (_, signal) => {
     const { data } = await read("rutter/doctor", "", {}, signal);
-    update(summary, `${counted(data.Problems, "problem")} and ${counted(data.Notes, "note")} at ${new Date().toLocaleTimeString()}.`, data.Skipped.length > 0 && ` Not examined: ${data.Skipped.join(", ")}.`, " ",
+    update(summary, `${counted(data.Problems, "problem")} and ${counted(data.Notes, "note")} at ${new Date().toLocaleTimeString()}.`, data.Skipped.length > 0 && ` Not examined: ${data.Skipped.join(", ").replace("hidden", "what ACLs hide from the token")}.`, " ",
       button("Examine again", () => dispatchEvent(new Event("rutter:changed"))));
     list.set(data.Findings);
   };

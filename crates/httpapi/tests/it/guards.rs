@@ -94,3 +94,26 @@ async fn a_page_that_reloads_is_a_write_with_any_method() {
     });
     assert_eq!(face.get(path).await.said(), (403, "Access is restricted"));
 }
+
+#[tokio::test]
+async fn the_notice_of_hidden_rows_depends_on_rules_and_not_on_rows() {
+    let face = with_keys(Acl::DENY, &["/v1/kv/app/secret"]);
+    let rules = r#"key_prefix "app/" { policy = "read" } service "web" { policy = "read" } node_prefix "" { policy = "read" }"#;
+    face.catalog.add_token("t", rules);
+    let headers = format!("{TOKEN}X-Rutter-Hidden: report\r\n");
+    for (path, expected) in [
+        ("kv/app/open?keys", None),
+        ("kv/app/?keys", Some("block_endpoints")),
+        ("kv/absent/?keys", Some("key:read")),
+        ("agent/members", None),
+        ("health/service/web", None),
+        ("health/service/absent", Some("service:read")),
+        ("rutter/history?service=web", None),
+        ("rutter/history", Some("session:read")),
+    ] {
+        let reply = face.ask("GET", &format!("/v1/{path}"), &headers, "").await;
+        let notice = reply.header("X-Rutter-Hidden");
+        assert_eq!(notice.is_some(), expected.is_some(), "{path}: {notice:?}");
+        assert!(notice.unwrap_or_default().contains(expected.unwrap_or_default()), "{path}");
+    }
+}

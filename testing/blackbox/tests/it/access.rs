@@ -4,6 +4,7 @@ mod agents;
 mod faults;
 mod hidden;
 mod mesh;
+mod notices;
 mod protocols;
 mod quotas;
 mod restores;

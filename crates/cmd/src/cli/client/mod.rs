@@ -30,12 +30,16 @@ use hyper_util::rt::TokioIo;
 use idle::{Connection, Idle};
 use redirect::{MAX_REDIRECTS, Target};
 use serde_json::Value;
+use std::sync::Once;
 use std::time::Duration;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 /// The timeout for opening a connection.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The header that requests, and returns, why a response may be incomplete.
+const HIDDEN: &str = "x-rutter-hidden";
 
 /// The agent's address, and what is sent with each request.
 pub struct Settings {
@@ -60,6 +64,8 @@ pub struct Client {
     settings: Settings,
     config: Option<tls::Config>,
     idle: Option<Idle>,
+    /// A command says only once that its results may be incomplete.
+    noted: Once,
 }
 
 /// Why a request failed; the messages are those of Consul's client.
@@ -91,12 +97,18 @@ impl Client {
             true => Some(tls::Config::read(&settings.tls)?),
             false => None,
         };
-        Ok(Client { settings, config, idle: None })
+        Ok(Client { settings, config, idle: None, noted: Once::new() })
     }
 
     /// Makes the client reuse connections. Thousands of requests would otherwise use up the local ports.
     pub fn reusing_connections(self) -> Client {
         Client { idle: Some(Idle::default()), ..self }
+    }
+
+    /// For a command whose own output says that results may be hidden.
+    pub fn without_notice(self) -> Client {
+        self.noted.call_once(|| {});
+        self
     }
 
     /// Sends a request; a status other than 2xx is an error.
@@ -214,6 +226,11 @@ impl Client {
             Ok(result) => result,
             Err(_) => Err("net/http: timeout awaiting response headers".to_owned()),
         };
+        if let Some(notice) =
+            result.as_ref().ok().and_then(|it| it.headers.get(HIDDEN)?.to_str().ok())
+        {
+            self.noted.call_once(|| output::eprint(&format!("Note: {notice}")));
+        }
         result.map_err(|error| {
             let error = format!("{} \"{}\": {error}", go_name(&method), target.url());
             if is_sent { ClientError::NoResponse(error) } else { ClientError::Unreachable(error) }
@@ -297,6 +314,7 @@ impl Client {
         let builder = builder
             .header(HOST, to.transport.host_header())
             .header(USER_AGENT, concat!("rutter/", env!("CARGO_PKG_VERSION")))
+            .header(HIDDEN, "report")
             .header(ACCEPT, "*/*");
         let mut request = builder.body(Full::new(body)).map_err(|error| error.to_string())?;
         let headers = request.headers_mut();

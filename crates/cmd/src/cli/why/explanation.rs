@@ -57,6 +57,9 @@ impl Display for Explanation<'_> {
             let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
             writeln!(f, "  withheld: {whose} lacks {}{reason}", text(denied, "Right"))?;
         }
+        if self.response["MayHide"] == true && self.response["Absence"].is_null() {
+            writeln!(f, "  ACLs may hide other services or nodes")?;
+        }
         // Withheld instances first: they are what the user is looking for.
         let mut instances: Vec<&Value> = list(self.response, "Instances").iter().collect();
         instances.sort_by_key(|instance| is_served(instance));

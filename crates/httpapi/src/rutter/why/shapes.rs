@@ -30,6 +30,9 @@ fn is_zero(count: &usize) -> bool {
 #[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Explanation {
+    /// Whether ACLs may hide services or nodes from the caller.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    may_hide: bool,
     /// `service`, `node` or `name`.
     pub kind: &'static str,
     pub name: String,
@@ -91,13 +94,15 @@ impl Explanation {
             kind,
             name: name.to_owned(),
             index: input.view.index().0,
+            may_hide: !input.auth.reads_registry(),
             ..Explanation::default()
         }
     }
 
     /// Sets the reason why there are no instances.
     pub fn absence(&mut self, absence: Absence) {
-        self.absence = Some(AbsenceShape { name: absence.name(), text: absence.text() });
+        self.absence =
+            Some(AbsenceShape { name: absence.name(), text: absence.text_if(self.may_hide) });
     }
 }
 

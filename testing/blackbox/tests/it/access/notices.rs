@@ -1,0 +1,45 @@
+//! Commands and DNS do not report as healthy or absent what ACLs may hide.
+
+use super::{Caller, ROOT, protected, start};
+use anyhow::{Result, ensure};
+use blackbox::commands::Cli;
+use blackbox::server::Launch;
+use std::process::Command;
+
+#[test]
+fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
+    let server = start(&protected(Launch::dev(), ""))?;
+    let (anonymous, root) =
+        (Cli::of(server.http), Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT));
+    for line in ["history", "catalog services", "catalog nodes", "members", "kv export"] {
+        let words: Vec<_> = line.split(' ').collect();
+        let ran = anonymous.run(&words)?;
+        ensure!(
+            ran.err.contains("ACLs may hide") && !ran.out.contains("ACL"),
+            "{line}: {}",
+            ran.err
+        );
+        ensure!(root.run(&words)?.err.is_empty(), "{line}");
+    }
+    ensure!(anonymous.output(&["doctor"])?.contains("ACLs may hide"));
+    ensure!(!root.run(&["doctor"])?.out.contains("ACLs may hide"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn dns_has_the_same_error_for_hidden_and_absent_names() -> Result<()> {
+    let server = start(&protected(Launch::durable(), ""))?;
+    let agent =
+        start(&Launch::client().args(&["-node=a", "-retry-join", &server.gossip.to_string()]))?;
+    Caller::new(&server, ROOT).register("n1", "web", "10.0.0.1")?;
+    for dns in [server.dns, agent.dns] {
+        for name in ["web.service.consul", "absent.service.consul", "n1.node.consul"] {
+            let (host, port) = (format!("@{}", dns.ip()), dns.port().to_string());
+            let out = Command::new("dig").args([&host, "-p", &port, name]).output()?.stdout;
+            let out = String::from_utf8(out)?;
+            ensure!(out.contains("NXDOMAIN") && out.contains("ACLs may hide it"), "{out}");
+        }
+    }
+    Ok(())
+}

@@ -2,6 +2,7 @@
 
 mod agents;
 mod faults;
+mod files;
 mod hidden;
 mod mesh;
 mod notices;

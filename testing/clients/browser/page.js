@@ -180,6 +180,8 @@ const CHAPTERS = {
       await page.getByLabel("SecretID").fill(secret);
       await page.keyboard.press("Enter");
     };
+    await page.goto(`${origin}/ui/#/history`);
+    await sees(page, "ACLs may hide results");
     await page.goto(`${origin}/ui/#/keys/motd`);
     await sees(page, "This needs a token");
     const first = await issue();

@@ -90,6 +90,7 @@ enum Event {
     TargetsChanged,
     Surrounded(Surroundings),
     Restored,
+    TokenChanged,
     Due,
     Stop,
 }
@@ -215,6 +216,7 @@ impl EventLoop {
     ) {
         let mut surroundings = self.config.surroundings.take();
         let mut restores = Restores::of(&self.access.reader);
+        let mut other_tokens = Box::pin(self.config.tokens.changed());
         loop {
             self.start_due_work();
             let due = self.started + self.next_due().0;
@@ -228,6 +230,7 @@ impl EventLoop {
                 () = self.target_rows.changed() => Event::TargetsChanged,
                 Some(now) = next(&mut surroundings) => Event::Surrounded(now),
                 () = restores.next() => Event::Restored,
+                () = &mut other_tokens => Event::TokenChanged,
                 () = tokio::time::sleep_until(due) => Event::Due,
                 Some(report) = reports.recv() => Event::Requested(report),
                 request = requests.recv(), if self.accepts_changes() => {
@@ -242,6 +245,10 @@ impl EventLoop {
                 Event::TargetsChanged => self.targets_changed(),
                 Event::Surrounded(now) => self.syncer.surrounded(now, self.now()),
                 Event::Restored => self.syncer.compare_now(self.now()),
+                Event::TokenChanged => {
+                    other_tokens.set(self.config.tokens.changed());
+                    self.syncer.compare_now(self.now());
+                }
                 Event::Due => {
                     self.read_reports(&mut reports);
                     self.timers_due();
@@ -284,7 +291,9 @@ impl EventLoop {
         }
         if let Some(pass) = self.syncer.begin(self.now()) {
             let (access, local) = (self.access.clone(), self.local.clone());
-            self.tasks.spawn(async move { Task::Synced(sync::run(access, local, pass).await) });
+            let of_files = self.config.tokens.get(seams::TokenUse::Registration);
+            self.tasks
+                .spawn(async move { Task::Synced(sync::run(access, local, pass, of_files).await) });
         }
     }
 

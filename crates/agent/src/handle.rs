@@ -6,9 +6,13 @@ use crate::event_loop::{EventLoop, Request};
 use crate::local::{Local, Operation};
 use crate::store::{Done, StartError, Store};
 use crate::time::WallTime;
-use model::{Author, Check, CheckId, Instance, InstanceId, NodeName, Registration, Status};
+use model::acl::Secret;
+use model::{Author, Check, CheckId, Folded, Instance, InstanceId, NodeName, Registration, Status};
 use prometheus_client::registry::Registry;
-use seams::{BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar, Surroundings};
+use seams::{
+    AgentTokens, BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar, Surroundings,
+};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -59,6 +63,8 @@ pub struct Config {
     pub open_files: Option<u64>,
     /// Whether HTTP checks pass with a status from 200 to 399 and fail with any other, as those of Route 53 do.
     pub judges_as_route53: bool,
+    /// The agent's tokens.
+    pub tokens: AgentTokens,
 }
 
 /// The definitions in the agent's files: services with their checks, and separate checks.
@@ -68,6 +74,8 @@ pub struct Definitions {
     pub services: Vec<Registration>,
     /// Checks of the node or of a service that are defined separately.
     pub checks: Vec<Check>,
+    /// The tokens that those name, by case-folded ID.
+    pub check_tokens: BTreeMap<Folded, Secret>,
 }
 
 /// Which checks may run programs.
@@ -98,6 +106,7 @@ impl Config {
             most_probes: MAX_PROBES,
             open_files: None,
             judges_as_route53: false,
+            tokens: AgentTokens::default(),
         }
     }
 }
@@ -297,9 +306,10 @@ impl Registrar for Handle {
     fn register_check(
         &self,
         check: Check,
+        token: Option<Secret>,
         author: Author,
     ) -> BoxFuture<'_, Result<(), RegisterError>> {
-        self.change(Operation::RegisterCheck(Box::new(check)), author)
+        self.change(Operation::RegisterCheck(Box::new(check), token), author)
     }
 
     fn deregister_check(

@@ -7,6 +7,7 @@
 use crate::checks::{Kind, Spec};
 use crate::time::WallTime;
 use imbl::{OrdMap, OrdSet};
+use model::acl::Secret;
 use model::{
     Check, CheckDefinition, CheckId, Folded, Instance, InstanceId, NodeName, Registration, Status,
     Text, empty_tags,
@@ -27,14 +28,14 @@ pub enum Operation {
     /// Deregister an instance and its checks.
     Deregister(InstanceId),
     /// Register a check of the node or of an instance.
-    RegisterCheck(Box<Check>),
+    RegisterCheck(Box<Check>, Option<Secret>),
     /// Deregister a check.
     DeregisterCheck(CheckId),
     /// Register an instance with its checks from the agent's files. Checks that clients added to it
     /// are kept.
     Define(Box<Registration>),
     /// Register a check of the node or of an instance from the agent's files.
-    DefineCheck(Box<Check>),
+    DefineCheck(Box<Check>, Option<Secret>),
     /// Store the state of a TTL check, so that a restart within its TTL keeps it.
     TtlState(TtlState),
 }
@@ -66,6 +67,8 @@ pub struct LocalCheck {
     pub unproven: bool,
     /// Whether it comes from the agent's files, and is removed when they no longer contain it.
     pub defined: bool,
+    /// The token with which it was registered or defined.
+    pub token: Option<Secret>,
 }
 
 impl LocalCheck {
@@ -102,6 +105,8 @@ pub struct Local {
     /// The instances that come from the agent's files, and are removed when those no longer contain
     /// them.
     defined: OrdSet<Folded>,
+    /// The tokens with which instances were registered or defined.
+    tokens: OrdMap<Folded, Secret>,
 }
 
 impl Local {
@@ -130,6 +135,11 @@ impl Local {
         self.instances.get(id)
     }
 
+    /// Whether an instance comes from the agent's files, and its token.
+    pub fn origin(&self, id: &Folded) -> (bool, Option<&Secret>) {
+        (self.defined.contains(id), self.tokens.get(id))
+    }
+
     /// A check by its case-folded ID.
     pub fn check(&self, id: &Folded) -> Option<&Arc<LocalCheck>> {
         self.checks.get(id)
@@ -142,7 +152,7 @@ impl Local {
                 registration.checks.iter().try_for_each(require_supported)
             }
             Operation::Deregister(id) => self.need_instance(id),
-            Operation::RegisterCheck(check) | Operation::DefineCheck(check) => {
+            Operation::RegisterCheck(check, _) | Operation::DefineCheck(check, _) => {
                 require_supported(check)?;
                 if check.instance.is_empty() {
                     return Ok(());
@@ -173,8 +183,12 @@ impl Local {
                 self.register(*registration, ExistingChecks::Keep, true, &mut touched);
             }
             Operation::Deregister(id) => self.deregister(&id.fold(), &mut touched),
-            Operation::RegisterCheck(check) => self.put_check(*check, false, &mut touched),
-            Operation::DefineCheck(check) => self.put_check(*check, true, &mut touched),
+            Operation::RegisterCheck(check, token) => {
+                self.put_check(*check, false, token, &mut touched)
+            }
+            Operation::DefineCheck(check, token) => {
+                self.put_check(*check, true, token, &mut touched)
+            }
             Operation::DeregisterCheck(id) => {
                 self.remove_check(id.fold(), &mut touched);
             }
@@ -249,12 +263,13 @@ impl Local {
     pub fn operations(&self) -> Vec<Operation> {
         let mut operations = Vec::with_capacity(self.instances.len());
         for (id, instance) in &self.instances {
-            let defined = self.defined.contains(id);
-            let (own, others): (Vec<_>, Vec<_>) =
-                self.checks_of(id).partition(|(_, held)| held.defined == defined);
+            let (defined, token) = self.origin(id);
+            let (own, others): (Vec<_>, Vec<_>) = self
+                .checks_of(id)
+                .partition(|(_, held)| (held.defined, held.token.as_ref()) == (defined, token));
             let checks = own.into_iter().map(|(_, held)| stored_check(held)).collect();
             let instance = Instance::clone(instance);
-            let registration = Box::new(Registration { instance, checks });
+            let registration = Box::new(Registration { instance, checks, token: token.cloned() });
             operations.push(match defined {
                 true => Operation::Define(registration),
                 false => Operation::Register(registration, ExistingChecks::Keep),
@@ -301,10 +316,14 @@ impl Local {
             true => drop(self.defined.insert(id.clone())),
             false => drop(self.defined.remove(&id)),
         }
+        match &registration.token {
+            Some(token) => drop(self.tokens.insert(id.clone(), token.clone())),
+            None => drop(self.tokens.remove(&id)),
+        }
         touched.instances.push(id);
         for mut check in registration.checks {
             check.instance = instance_id.clone();
-            self.put_check(check, defined, touched);
+            self.put_check(check, defined, registration.token.clone(), touched);
         }
     }
 
@@ -314,15 +333,23 @@ impl Local {
             self.remove_check(check, touched);
         }
         self.instances.remove(id);
+        self.tokens.remove(id);
         self.defined.remove(id);
         touched.instances.push(id.clone());
     }
 
     /// An existing check keeps its status and output. With a new definition, its TTL restarts.
-    fn put_check(&mut self, check: Check, defined: bool, touched: &mut Touched) {
+    fn put_check(
+        &mut self,
+        check: Check,
+        defined: bool,
+        token: Option<Secret>,
+        touched: &mut Touched,
+    ) {
         let id = check.id.fold();
         let instance = self.instances.get(&check.instance.fold());
-        let mut held = self.new_check(check, instance.map(Arc::as_ref), defined);
+        let mut held =
+            LocalCheck { token, ..self.new_check(check, instance.map(Arc::as_ref), defined) };
         if let Some(earlier) = self.checks.get(&id) {
             held.check.status = earlier.check.status.clone();
             held.check.output = earlier.check.output.clone();
@@ -350,7 +377,7 @@ impl Local {
         check.node = self.node.clone();
         let definition = check.definition.take().map(|definition| Arc::new(*definition));
         set_service(&mut check, instance);
-        LocalCheck { check, definition, expires: None, unproven: false, defined }
+        LocalCheck { check, definition, expires: None, unproven: false, defined, token: None }
     }
 
     fn remove_check(&mut self, id: Folded, touched: &mut Touched) {
@@ -438,7 +465,8 @@ fn stored_check(held: &LocalCheck) -> Check {
 /// The operation that registers a single check.
 fn registration_of(held: &LocalCheck) -> Operation {
     let check = Box::new(stored_check(held));
-    if held.defined { Operation::DefineCheck(check) } else { Operation::RegisterCheck(check) }
+    let operation = if held.defined { Operation::DefineCheck } else { Operation::RegisterCheck };
+    operation(check, held.token.clone())
 }
 
 fn set_service(check: &mut Check, instance: Option<&Instance>) {

@@ -7,6 +7,7 @@
 
 mod pass;
 mod plan;
+mod tokens;
 
 pub use pass::{Failure, Report, run};
 pub use plan::{CatalogTags, Scope, is_wanted};

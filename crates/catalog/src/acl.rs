@@ -1,6 +1,6 @@
 //! Access control: what a token may do, as a pure function of a view.
 //!
-//! Requests are authorized by the HTTP APIs, DNS and the sinks, never by the catalog itself.
+//! Requests are authorized by the HTTP APIs, DNS, the sinks and the servers of client agents, never by `apply`.
 //!
 //! | to find | look in |
 //! |---|---|
@@ -8,22 +8,27 @@
 //! | the built-in policies and identities | `templates` |
 //! | the rules of a token | `grants`, which `tables/acl` keeps up to date |
 //! | the decision, and its reason | `authorizer` |
+//! | the rights that each command needs | `permit`, `config_entries`; `quotas` |
 //! | tokens, policies and roles by id or name | `directory` |
 //! | a view without the rows that a token may not read | `visible` |
 //!
 //! Decision 0028.
 
 mod authorizer;
+pub mod config_entries;
 mod directory;
 pub(crate) mod grants;
 mod parse;
+mod permit;
+pub mod quotas;
 mod rules;
 pub mod templates;
 mod visible;
 
-pub use authorizer::Authorizer;
+pub use authorizer::{Authorizer, Fingerprint};
 pub use directory::{Directory, Stored};
 pub use parse::RulesError;
+pub use permit::{Forbidden, Lack};
 pub use rules::{Access, Quota, Resource, Rules};
 
 use model::acl::{self, Key, Object, Secret, SecretDigest, Settings};
@@ -66,6 +71,17 @@ pub enum Change {
     },
 }
 
+impl Change {
+    /// The key of the object.
+    pub fn key(&self) -> Key {
+        match self {
+            Change::Create(object, _) | Change::Update(object) => object.key(),
+            Change::Remove(key) => key.clone(),
+            Change::Bootstrap { token, .. } => acl::Kind::Token.key(token.accessor),
+        }
+    }
+}
+
 /// What a client presents: the secret of a token, or nothing.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Token {
@@ -103,6 +119,22 @@ impl Token {
         }
     }
 
+    /// What a client agent has in place of the token of a prepared query, from its secret or from the alias itself.
+    /// No client can present it: its digest is not that of its text.
+    pub(crate) fn alias(secret: &str) -> Token {
+        const PREFIX: &str = "<hidden>";
+        let text = match secret.starts_with(PREFIX) {
+            true => secret.to_owned(),
+            false => format!("{PREFIX}{:032x}", digest(&format!("alias {secret}")).0[0]),
+        };
+        Token { digest: SecretDigest(digest(&text).0.map(|half| !half)), ..Token::new(&text) }
+    }
+
+    /// The same for an agent of a version that knows no aliases.
+    pub fn older_alias(secret: &str) -> Token {
+        Token::new(&format!("{:032x}", digest(&format!("older alias {secret}")).0[0]))
+    }
+
     /// Whether no secret was sent.
     pub fn is_anonymous(&self) -> bool {
         self.secret.0.is_empty()
@@ -136,6 +168,11 @@ impl Token {
     /// Gives it all rights except those on ACLs, for `down_policy = "allow"`.
     pub fn leave_unchecked(&mut self) {
         self.kind = TokenKind::Unchecked;
+    }
+
+    /// Whether its rights are those in the catalog, and not given by the agent's configuration.
+    pub fn is_stored(&self) -> bool {
+        self.kind == TokenKind::Stored
     }
 
     /// The key that is touched when its rights change.

@@ -39,11 +39,13 @@ pub enum Interest {
     CloudMap(Tenant),
     /// All prepared queries.
     Queries(Tenant),
+    /// What executing the prepared query of this name or id shows, beyond the rights of the agent's tokens.
+    Query(Tenant, model::Text),
     /// All config entries.
     ConfigEntries(Tenant),
     /// The coordinates of all nodes.
     Coordinates(Tenant),
-    /// The secrets of all tokens. The other objects of access control are always held.
+    /// The secrets of all tokens. Only the servers of other datacenters get them.
     Secrets(Tenant),
     /// The roots and the settings of the certificate authority.
     Authority,
@@ -89,7 +91,11 @@ impl Interest {
     pub fn has_one_key(&self) -> bool {
         matches!(
             self,
-            Interest::Node(_) | Interest::Service(_) | Interest::Key(_) | Interest::Session(..)
+            Interest::Node(_)
+                | Interest::Service(_)
+                | Interest::Key(_)
+                | Interest::Session(..)
+                | Interest::Query(..)
         )
     }
 
@@ -112,7 +118,7 @@ impl Interest {
                 let own = [Watch::Namespaces(*tenant), Watch::CloudMapServices(*tenant)];
                 own.into_iter().chain(registry(*tenant)).collect()
             }
-            Interest::Queries(tenant) => vec![Watch::Queries(*tenant)],
+            Interest::Queries(tenant) | Interest::Query(tenant, _) => vec![Watch::Queries(*tenant)],
             Interest::ConfigEntries(tenant) => vec![Watch::ConfigEntries(*tenant)],
             Interest::Coordinates(tenant) => vec![Watch::Coordinates(*tenant)],
             Interest::Authority => vec![Watch::Authority],
@@ -156,6 +162,7 @@ impl fmt::Display for Interest {
             Interest::Sessions(_) => write!(out, "the sessions"),
             Interest::CloudMap(_) => write!(out, "the resources of Cloud Map"),
             Interest::Queries(_) => write!(out, "the prepared queries"),
+            Interest::Query(_, name) => write!(out, "prepared query {:?}", name.as_str()),
             Interest::ConfigEntries(_) => write!(out, "the config entries"),
             Interest::Coordinates(_) => write!(out, "the coordinates"),
             Interest::Secrets(_) => write!(out, "the secrets of tokens"),
@@ -199,7 +206,8 @@ impl Interests {
 
     /// Whether the rows of these interests include all rows of another one.
     pub fn cover(&self, interest: &Interest) -> bool {
-        if self.contains(interest) || self.contains(&Interest::Everything) {
+        let is_rows = !matches!(interest, Interest::Query(..));
+        if self.contains(interest) || is_rows && self.contains(&Interest::Everything) {
             return true;
         }
         let registry = |tenant| self.have_instances(tenant) && self.have_checks(tenant);
@@ -216,6 +224,16 @@ impl Interests {
             Interest::Session(tenant, _) => self.contains(&Interest::Sessions(*tenant)),
             _ => false,
         }
+    }
+
+    /// The names of prepared queries among them.
+    pub fn queries(&self) -> impl Iterator<Item = &str> {
+        self.0.range(Interest::Query(Tenant(0), model::Text::EMPTY)..).map_while(|interest| {
+            match interest {
+                Interest::Query(_, name) => Some(name.as_str()),
+                _ => None,
+            }
+        })
     }
 
     /// The prefixes of keys among them.

@@ -51,7 +51,7 @@ pub use reconcile::{
     reconcile,
 };
 pub use refusal::{REFUSAL_TEXT, Refusal};
-pub use replica::{Changes, Position, Replica};
+pub use replica::{Changes, Exposure, Position, Replica, Visibility};
 pub use restore::{LARGEST_RESTORE_BYTES, Protection, Restore, RestoreStep};
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;

@@ -31,7 +31,7 @@ pub fn destination(instance: &Instance) -> Option<String> {
 }
 
 /// Whether an instance serves this service in a mesh.
-fn serves(instance: &Instance, service: &Folded) -> bool {
+pub(crate) fn serves(instance: &Instance, service: &Folded) -> bool {
     match destination(instance) {
         Some(name) => Folded::same(&name, service.as_str()),
         None => Folded::same(instance.service.as_str(), service.as_str()) && is_native(instance),

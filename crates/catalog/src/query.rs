@@ -20,6 +20,7 @@ use model::Failover;
 use model::{Folded, NodeName, PreparedQuery, Row, ServiceQuery, Tenant, Text, TextMap};
 use std::borrow::Cow;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest name that a template matches, in bytes. A name in DNS has at most 253.
@@ -44,6 +45,8 @@ pub enum Unresolved {
 pub struct Resolved<'v> {
     view: &'v View,
     tenant: Tenant,
+    /// The name or id by which it was found.
+    name: Text,
     /// The query as it is stored.
     pub row: &'v Row<PreparedQuery>,
     /// Which instances it returns; of a template, after interpolation.
@@ -94,6 +97,24 @@ pub fn resolve<'v>(
     name: &str,
 ) -> Held<Result<Resolved<'v>, Unresolved>> {
     view.holds(|| Interest::Queries(tenant))?;
+    view.holds_query(tenant, name)?;
+    let Some(row) = find(view, tenant, name) else { return Ok(Err(Unresolved::NotFound)) };
+    if row.is_template() && PreparedQuery::parse_id(name) == Some(row.id) {
+        return Ok(Err(Unresolved::TemplateById));
+    }
+    let service = match row.is_template() {
+        true => template::fill(row, name).map(Cow::Owned).map_err(Unresolved::Template),
+        false => Ok(Cow::Borrowed(&row.service)),
+    };
+    Ok(service.map(|service| Resolved { view, tenant, name: name.into(), row, service }))
+}
+
+/// The stored query for an id or a name.
+pub(crate) fn find<'v>(
+    view: &'v View,
+    tenant: Tenant,
+    name: &str,
+) -> Option<&'v Arc<Row<PreparedQuery>>> {
     let state = view.state();
     let by_id = |id| state.queries.get(&(tenant, id));
     let by_name = |name: &str| by_id(*state.query_names.get(&(tenant, Folded::new(name)))?);
@@ -102,17 +123,10 @@ pub fn resolve<'v>(
         let prefixes = prefixes.take_while(|_| name.len() <= LONGEST_NAME);
         prefixes.filter_map(by_name).find(|row| row.is_template())
     };
-    let row = match PreparedQuery::parse_id(name).and_then(by_id) {
-        Some(row) if row.is_template() => return Ok(Err(Unresolved::TemplateById)),
+    match PreparedQuery::parse_id(name).and_then(by_id) {
         None if !name.is_empty() => by_name(name).or_else(by_prefix),
         found => found,
-    };
-    let Some(row) = row else { return Ok(Err(Unresolved::NotFound)) };
-    let service = match row.is_template() {
-        true => template::fill(row, name).map(Cow::Owned).map_err(Unresolved::Template),
-        false => Ok(Cow::Borrowed(&row.service)),
-    };
-    Ok(service.map(|service| Resolved { view, tenant, row, service }))
+    }
 }
 
 impl<'v> Resolved<'v> {
@@ -143,7 +157,7 @@ impl<'v> Resolved<'v> {
     pub fn elsewhere<'o>(&'o self, view: &'o View) -> Resolved<'o> {
         let service =
             Cow::Owned(ServiceQuery { near: Text::EMPTY, ..self.service.clone().into_owned() });
-        Resolved { view, tenant: self.tenant, row: self.row, service }
+        Resolved { view, name: self.name.clone(), tenant: self.tenant, row: self.row, service }
     }
 
     /// Executes the query.
@@ -179,13 +193,17 @@ impl<'v> Resolved<'v> {
             true => view.mesh_service(&key)?.0,
             false => view.service(&key)?,
         };
-        let own = Token::new(&self.row.token);
+        let mut own = Token::new(&self.row.token);
+        if view.is_filtered() && !own.is_anonymous() {
+            view.holds_query(self.tenant, &self.name)?;
+            own = Token::alias(&self.row.token);
+        }
         let auth = view.authorizer(if own.is_anonymous() { caller.token } else { &own });
         let all = offers.len();
         offers.retain(|of| {
             auth.service_read(of.instance.service.as_str()) && auth.node_read(of.node.name.as_str())
         });
-        let filtered = offers.len() < all;
+        let filtered = offers.len() < all || view.omits(&auth, &[crate::Watch::Service(key)]);
         let tags = wanted.tags.iter().flatten().filter(|tag| !tag.starts_with('!'));
         let tags = tags.map(|tag| Folded::new(tag)).collect();
         let terms = Terms { tags, ..Terms::dns(wanted.only_passing) };

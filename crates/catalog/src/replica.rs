@@ -8,13 +8,18 @@
 //! |---|---|
 //! | which rows belong to interests | `needs` |
 //! | what a server sends | `collect` |
+//! | which rows an agent may receive, and how the others are left out | `visibility`, `readable`; `filter`, `omitted` |
 //! | what the agent does with it | `follow` |
 //!
 //! Decision 0022.
 
 mod collect;
+mod filter;
 mod follow;
 mod needs;
+mod omitted;
+mod readable;
+mod visibility;
 
 use crate::keys::KvRowKey;
 use crate::state::{State, TableIndexes};
@@ -24,6 +29,8 @@ use model::{Index, Timestamp};
 use std::sync::Arc;
 
 pub use follow::Replica;
+pub(crate) use omitted::Omitted;
+pub use visibility::{Exposure, Visibility};
 
 /// The state of the catalog that an agent's rows show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -55,6 +62,10 @@ pub struct Changes {
     pub(crate) history: Vec<(Index, Arc<HistoryEntry>)>,
     /// The last entry that was dropped from the history.
     pub(crate) dropped: Index,
+    /// The [`Visibility::fingerprint`] of the agent's rows after the changes.
+    pub(crate) visibility: u64,
+    /// What the server has left out; `None` if the agent's tokens do not limit its rows.
+    pub(crate) omitted: Option<Omitted>,
 }
 
 impl Changes {
@@ -73,6 +84,10 @@ impl Changes {
         !(self.is_whole || self.has_all_coordinates)
             && self.rows.is_empty()
             && self.near.is_empty()
+            && self
+                .omitted
+                .as_ref()
+                .is_none_or(|it| it.incomplete.is_empty() && it.complete.is_empty())
             && self.history.is_empty()
     }
 }

@@ -8,6 +8,7 @@
 //! | rows | those of the backup; their indexes keep their order, and are raised above all earlier ones (`format/backup`) |
 //! | the index | above that of the backup too, so it may be ahead of the log by a constant offset |
 //! | leases, outcomes of requests, the time | as before: they belong to the running servers |
+//! | objects about nodes; from format 15 on, the settings of ACLs | those of the running cluster, where it has them |
 //! | history | empty, so client agents get all their rows again |
 //!
 //! Decision 0026.
@@ -15,6 +16,7 @@
 use crate::acl::templates::built_in_policies;
 use crate::format::{Contents, SnapshotError, read_renumbered, read_snapshot};
 use crate::state::{State, TableIndexes};
+use crate::tables::Before;
 use crate::tables::history::History;
 use crate::{Refusal, View};
 use bytes::{Buf, Bytes};
@@ -36,12 +38,17 @@ const ABANDONED_AFTER: u64 = 5 * 60_000;
 pub struct Restore {
     /// Random, and the same in all steps of a restore.
     pub id: Uuid,
-    /// The format of the backup. The entry has at least this one, so no server that cannot read the backup applies it.
+    /// At least the format of the backup. So has the entry, and no server that cannot read the backup applies it.
     pub format: u32,
     /// The number of pieces before this step. The first piece cancels any other restore.
     pub number: u32,
     /// What the step does.
     pub step: RestoreStep,
+}
+
+impl Restore {
+    /// The format from which a restore keeps the settings of ACLs.
+    pub const KEEPS_SETTINGS: u32 = 15;
 }
 
 /// What a step of a restore does.
@@ -188,10 +195,11 @@ impl State {
                 let open = || BufReader::new(DeflateDecoder::new(Pieces::of(&upload.pieces)));
                 // The text is part of the state, so it must not depend on the version of a library.
                 let damaged = |_: SnapshotError| refusal("its content is damaged");
-                let backup = read_renumbered(open, self.index, *format).map_err(damaged)?;
+                let mut backup = read_renumbered(open, self.index, *format).map_err(damaged)?;
                 if !backup.has_all_nodes() {
                     return Err(refusal("it has rows on nodes that it does not have"));
                 }
+                self.keep_protection(&mut backup, *format);
                 self.replace_by(backup, *origin);
                 Ok(true)
             }
@@ -204,6 +212,16 @@ impl State {
         let checks = self.checks.iter().map(|(tenant, row)| (tenant, &row.node));
         let mut rows = instances.chain(checks);
         rows.all(|(tenant, node)| self.nodes.contains_key(&crate::NodeKey::new(tenant, node)))
+    }
+
+    /// So no node returns that was shut out since, and none is open until the leader has written its settings again.
+    fn keep_protection(&self, backup: &mut State, format: u32) {
+        let kinds = Kind::OF_NODES
+            .into_iter()
+            .chain((format >= Restore::KEEPS_SETTINGS).then_some(Kind::Enabled));
+        for row in kinds.flat_map(|kind| self.acl.of_kind(Tenant::DEFAULT, kind)) {
+            backup.restore(Before::Acl((Tenant::DEFAULT, row.key()), Some(Arc::clone(row))));
+        }
     }
 
     fn replace_by(&mut self, backup: State, origin: Uuid) {

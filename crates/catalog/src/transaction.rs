@@ -186,7 +186,7 @@ impl Operation {
 
 impl State {
     /// The row with this name.
-    fn row_named(&self, tenant: Tenant, name: &RowName) -> Option<AnyRow> {
+    pub(crate) fn row_named(&self, tenant: Tenant, name: &RowName) -> Option<AnyRow> {
         match name {
             RowName::Node(name) => {
                 self.nodes.get(&NodeKey::new(tenant, name)).cloned().map(AnyRow::Node)

@@ -8,6 +8,7 @@ use crate::acl::Acl;
 use crate::interest::{Held, Holdings, Interest, NotHeld};
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::past::ValueDigest;
+use crate::replica::Omitted;
 use crate::state::{ServiceMark, State, TableIndexes};
 use crate::tables::owners::Owned;
 use crate::transaction::{Failure, Operation, Shown};
@@ -26,6 +27,8 @@ pub struct View {
     state: State,
     acl: Acl,
     holdings: Holdings,
+    /// On a client agent, what its server has left out.
+    pub(crate) omitted: Option<Arc<Omitted>>,
     /// In a past view, the keys whose values history has not kept.
     lost_values: Option<Arc<BTreeMap<KvRowKey, ValueDigest>>>,
 }
@@ -109,7 +112,8 @@ impl View {
 
     /// A view of another state with the same access control and holdings.
     pub fn replaced_by(&self, state: State) -> View {
-        View { state, acl: self.acl, holdings: self.holdings.clone(), lost_values: None }
+        let (holdings, omitted) = (self.holdings.clone(), self.omitted.clone());
+        View { state, acl: self.acl, holdings, omitted, lost_values: None }
     }
 
     pub(crate) fn without_values(self, digests: BTreeMap<KvRowKey, ValueDigest>) -> View {
@@ -175,7 +179,8 @@ impl View {
     pub(crate) fn holds(&self, interest: impl FnOnce() -> Interest) -> Held<()> {
         let Holdings::Only(held) = &self.holdings else { return Ok(()) };
         let interest = interest();
-        if held.cover(&interest) { Ok(()) } else { Err(NotHeld(interest)) }
+        let is_held = Omitted::cover(self.omitted.as_deref(), held, &interest);
+        if is_held { Ok(()) } else { Err(NotHeld(interest)) }
     }
 
     /// Checks that the view holds these rows, for a reader that will read many of them.

@@ -73,6 +73,7 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
     }
     let mut conditions: Vec<_> = join_all(links).await.into_iter().flatten().collect();
     conditions.extend(members.clock.conditions(own, status.is_leader));
+    conditions.extend(members.agents.conditions(members));
     conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
     conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
     conditions.extend(

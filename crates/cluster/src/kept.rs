@@ -8,6 +8,7 @@
 //! | `members` | the addresses for gossip of the last known members, a line each |
 //! | `wan-members` | the same for the servers of other datacenters, each with a second line that describes it in JSON |
 //! | `cluster` | the ID of a client agent's cluster |
+//! | `node-secret` | with which a client agent gets the next certificate for its name after the last one has ended |
 //! | `clone` | this server has yielded to the named one, which has the same identity, and does not start |
 //! | `left` | a client agent has left these members, and joins them again only with `-rejoin` |
 
@@ -16,6 +17,7 @@ use std::fs::{self, File};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::warn;
 
@@ -31,6 +33,7 @@ pub(crate) struct Kept {
     data: Option<PathBuf>,
     is_joinable: AtomicBool,
     is_removed: AtomicBool,
+    node_secret: OnceLock<String>,
 }
 
 impl Kept {
@@ -39,11 +42,34 @@ impl Kept {
         let exists = |name: &str| data.as_ref().is_some_and(|data| data.join(name).exists());
         let is_new = !exists("identity");
         let (is_joinable, is_removed) = (exists("joinable") || is_new, exists("removed"));
-        let kept = Kept { data, is_joinable: false.into(), is_removed: is_removed.into() };
+        let kept = Kept {
+            data,
+            is_joinable: false.into(),
+            is_removed: is_removed.into(),
+            node_secret: OnceLock::new(),
+        };
         if is_joinable {
             kept.allow_joining()?;
         }
         Ok(kept)
+    }
+
+    /// The secret of a client agent, which is made at its first use.
+    pub fn node_secret(&self) -> io::Result<&str> {
+        let stored = || {
+            fs::read_to_string(self.data.as_ref()?.join("node-secret"))
+                .ok()
+                .filter(|it| !it.is_empty())
+        };
+        let secret = self
+            .node_secret
+            .get_or_init(|| stored().unwrap_or_else(|| uuid::Uuid::new_v4().to_string()));
+        self.write("node-secret", secret.as_bytes()).map(|()| secret.as_str())
+    }
+
+    /// Whether this process has used that secret.
+    pub fn has_node_secret(&self) -> bool {
+        self.node_secret.get().is_some()
     }
 
     /// Whether other servers may join.

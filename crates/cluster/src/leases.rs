@@ -185,6 +185,10 @@ impl Leases {
 }
 
 impl seams::Leases for Leases {
+    fn written_by(&self, writer: Arc<dyn Writer>) -> Option<Arc<dyn seams::Leases>> {
+        Some(Arc::new(Leases { writer, ..self.clone() }))
+    }
+
     fn compete(&self, owner: &Owner) -> Candidacy {
         let (sender, runs_on) = watch::channel(RunsOn::Undecided);
         let task = tokio::spawn(self.clone().run(owner.clone(), sender)).abort_handle();

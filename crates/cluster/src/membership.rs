@@ -26,7 +26,7 @@ use gossip::{Affiliation, Gossip, Tags};
 use model::{Autopilot, Index};
 use net::peers::Identity;
 use seams::{
-    BoxFuture, Condition, LogServer, Member, MemberStatus, Membership, MembershipError,
+    BoxFuture, Condition, Credential, LogServer, Member, MemberStatus, Membership, MembershipError,
     ServerHealth, ServerRef,
 };
 use std::collections::BTreeSet;
@@ -72,6 +72,10 @@ pub(crate) struct Members {
     pub search: SearchState,
     pub kept: Kept,
     pub port: Port,
+    /// What this server has found about its agents.
+    pub agents: crate::agents::Findings,
+    /// Executes the requests that they pass on, once the HTTP API runs.
+    pub api: std::sync::OnceLock<Arc<dyn seams::ServerApi>>,
     pub autopilot: Arc<Settings>,
     /// Held during a change of the log's servers, also by the leader's duty.
     pub changing: Arc<tokio::sync::Mutex<()>>,
@@ -297,6 +301,10 @@ pub(crate) fn all(status: &Status) -> impl Iterator<Item = &Server> {
 }
 
 impl Membership for Members {
+    fn agent_rules(&self, view: &catalog::View) -> Option<model::acl::AgentRules> {
+        Some(crate::agents::rules(view, self.consensus.status().cluster_id))
+    }
+
     fn members(&self) -> Vec<Member> {
         self.now().iter().map(shown).collect()
     }
@@ -352,22 +360,30 @@ impl Membership for Members {
         self.list(&self.consensus.status())
     }
 
-    fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
+    fn servers_at_leader(
+        &self,
+        _: Credential,
+    ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
         Box::pin(health::examine(self))
     }
 
-    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>> {
+    fn conditions(&self, _: Credential) -> BoxFuture<'_, Vec<Condition>> {
         Box::pin(conditions::of_all(self))
     }
 
     fn autopilot(
         &self,
+        _: Credential,
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
         Box::pin(self.autopilot.read(is_stale))
     }
 
-    fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {
+    fn remove_server(
+        &self,
+        _: Credential,
+        server: ServerRef,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
             let id = self.find(&server)?;
             self.at_leader(&Request::Remove(id)).await
@@ -376,6 +392,7 @@ impl Membership for Members {
 
     fn transfer_leadership(
         &self,
+        _: Credential,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {

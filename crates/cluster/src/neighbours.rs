@@ -1,7 +1,7 @@
 //! Starts what connects a server with others: gossip, the port for other servers, and the tasks that follow both.
 
 use crate::addresses::Addresses;
-use crate::agents::{Agents, Feeds};
+use crate::agents::{Agents, Feeds, Findings};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
 use crate::client::site::Way;
@@ -16,6 +16,7 @@ use crate::kept::Kept;
 use crate::membership::{Members, Operator, REMOVED};
 use crate::network::{Answers, Messenger, OwnIdentity};
 use crate::options::{Expect, Join, Network};
+use crate::pool::follow_exclusions;
 use crate::port::Port;
 use crate::sites::pool::{self, ServerWan};
 use crate::sites::{SiteOptions, Sites};
@@ -45,6 +46,7 @@ pub(crate) struct Neighbours<'s> {
     /// The newest format that this server reads.
     pub format: u32,
     pub backups: Arc<ServerBackups>,
+    pub agents: Findings,
 }
 
 /// The members with the other datacenters, the tasks to abort at the end, and why this server must end.
@@ -155,6 +157,7 @@ impl Neighbours<'_> {
                 tasks.extend(start_joining(&members, gossip.clone(), network.join, failed));
             }
             tasks.push(tokio::spawn(clones.follow_gossip(gossip.clone())));
+            tasks.push(tokio::spawn(follow_exclusions(Arc::clone(&access.reader), gossip.clone())));
             tasks.push(tokio::spawn(follow(members, gossip, addresses)));
         }
         Ok((wan, tasks, failure))
@@ -174,6 +177,8 @@ impl Neighbours<'_> {
             search: Default::default(),
             kept: self.kept,
             port: Port::default(),
+            agents: self.agents,
+            api: Default::default(),
             autopilot: self.autopilot,
             changing: Arc::default(),
         }

@@ -4,11 +4,11 @@
 //! passes each received request to the part that handles its kind.
 
 use crate::addresses::Addresses;
-use crate::agents;
+
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use consensus::{Consensus, Server, Transport};
-use net::peers::{Answer, Identity, Peers, Target};
+use net::peers::{Answer, Identity, Peer, Peers, Target};
 use net::tls::Role;
 use seams::BoxFuture;
 use std::fmt;
@@ -107,6 +107,12 @@ pub(crate) trait Handler: Send + Sync {
     fn answer(&self, kind: Kind, request: Bytes) -> BoxFuture<'static, Bytes>;
 }
 
+/// Handles requests of client agents, for which it matters who sends them.
+pub(crate) trait AgentHandler: Send + Sync {
+    /// As [`Handler::answer`].
+    fn answer(self: Arc<Self>, peer: Arc<Peer>, request: Bytes) -> BoxFuture<'static, Bytes>;
+}
+
 /// Passes each request to the part that handles its kind.
 #[derive(Clone)]
 pub(crate) struct Answers {
@@ -117,7 +123,7 @@ pub(crate) struct Answers {
     /// For [`Kind::Operate`] and [`Kind::Conditions`].
     pub servers: Arc<dyn Handler>,
     /// For [`Kind::Agent`].
-    pub agents: Arc<dyn Handler>,
+    pub agents: Arc<dyn AgentHandler>,
     /// For [`Kind::RootKey`].
     pub root_keys: Arc<dyn Handler>,
     /// For [`Kind::Clock`].
@@ -129,8 +135,15 @@ pub(crate) struct Answers {
 }
 
 impl Answer for Answers {
-    fn answer(&self, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
-        let Some(kind) = Kind::from_number(kind) else { return Box::pin(async { None }) };
+    fn answer(
+        &self,
+        peer: Arc<Peer>,
+        kind: u8,
+        request: Bytes,
+    ) -> BoxFuture<'static, Option<Bytes>> {
+        let kind = Kind::from_number(kind)
+            .filter(|kind| *kind == Kind::Agent || peer.role == Role::Server);
+        let Some(kind) = kind else { return Box::pin(async { None }) };
         let response = match kind {
             Kind::Log => {
                 let consensus = self.consensus.clone();
@@ -141,7 +154,7 @@ impl Answer for Answers {
             Kind::Clock => self.clock.answer(kind, request),
             Kind::Claim => self.clones.answer(kind, request),
             Kind::RootKey => self.root_keys.answer(kind, request),
-            Kind::Agent => self.agents.answer(kind, request),
+            Kind::Agent => Arc::clone(&self.agents).answer(peer, request),
         };
         Box::pin(async move { Some(response.await) })
     }
@@ -156,24 +169,6 @@ impl Answer for Answers {
                 client.address
             )),
             _ => Ok(()),
-        }
-    }
-
-    fn answer_other(
-        &self,
-        role: Role,
-        kind: u8,
-        request: Bytes,
-    ) -> BoxFuture<'static, Option<Bytes>> {
-        match Kind::from_number(kind).filter(|kind| *kind == Kind::Agent) {
-            None => Box::pin(async { None }),
-            Some(_)
-                if role == Role::Applicant && !agents::wire::requests_own_certificate(&request) =>
-            {
-                let cause = "this agent has no certificate yet, and the server has verify_incoming";
-                Box::pin(async move { Some(agents::wire::unavailable(cause)) })
-            }
-            Some(_) => self.answer(kind, request),
         }
     }
 }

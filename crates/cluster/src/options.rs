@@ -45,6 +45,8 @@ pub struct ClientOptions {
     pub acl: Acl,
     /// Projections, which are updated with each view before waiting requests are woken.
     pub projections: Vec<Arc<dyn Projection>>,
+    /// Its own tokens.
+    pub tokens: seams::AgentTokens,
     /// Its part in gossip. The keys are also those of the servers' port.
     pub gossip: gossip::Options,
     /// The port for gossip.

@@ -1,9 +1,11 @@
-//! Gives the HTTP API what it needs of gossip. Nothing here depends on the log.
+//! Gives the HTTP API what it needs of gossip, and gossip what it needs of the catalog.
 
 use crate::coordinates::convert;
 use crate::membership::shown;
+use catalog::Watch;
 use gossip::{Gossip, Key, KeyChange, Keyring};
-use seams::{BoxFuture, GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats};
+use model::Tenant;
+use seams::{BoxFuture, GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats, Reader};
 use std::sync::Arc;
 
 /// The pool of which this node is a member.
@@ -66,4 +68,13 @@ impl GossipPool for Pool {
 /// The keys of a keyring, the primary one first.
 pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
     keyring.keys.iter().map(|key| key.bytes().to_vec()).collect()
+}
+
+/// For ever: gives gossip the names of the nodes that are shut out.
+pub(crate) async fn follow_exclusions(reader: Arc<dyn Reader>, gossip: Gossip) {
+    let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
+    loop {
+        gossip.exclude(reader.view().acl(Tenant::DEFAULT).shut_out());
+        changes.changed().await;
+    }
 }

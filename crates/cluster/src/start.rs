@@ -4,7 +4,7 @@
 //! (`neighbours`), and the duties.
 
 use crate::addresses::{Addresses, Located};
-use crate::agents::Feeds;
+use crate::agents::{Feeds, Findings};
 use crate::authority::{Local, Signer};
 use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
@@ -189,7 +189,9 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let catalog = (connected.access.clone(), core.clock());
     let signer = Signer::new(authority, data, catalog, consensus.clone(), messenger.clone());
     let certificates = signer.local(server.node.name.to_string());
+    let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
     let neighbours = Neighbours {
+        agents: Findings::new(Arc::clone(&connected.access.reader), Arc::clone(&feeds)),
         signer: Arc::clone(&signer),
         consensus: &consensus,
         server: &server,
@@ -203,7 +205,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         format,
         backups: Arc::clone(&backups),
     };
-    let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
+
     let (wan, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
@@ -360,6 +362,11 @@ impl Cluster {
     /// Saves and restores the catalog.
     pub fn backups(&self) -> Arc<dyn Backups> {
         Arc::clone(&self.backups) as Arc<dyn Backups>
+    }
+
+    /// Has this API execute the requests that agents pass on.
+    pub fn serve_api(&self, api: Arc<dyn seams::ServerApi>) {
+        self.members.api.get_or_init(|| api);
     }
 
     /// This node's gossip; `None` if it has no port for it.

@@ -101,9 +101,9 @@ impl Writer {
     }
 
     /// Executes the write of a client agent, which has the time of its first attempt.
-    pub async fn relay(&self, bytes: Bytes, is_uncertain: bool) -> Result<Committed, WriteError> {
-        let unreadable = |error| WriteError::Unsupported(format!("write not understood: {error}"));
-        let priority = priority(&format::decode_entry(&bytes).map_err(unreadable)?.commands);
+    pub async fn relay(&self, entry: Entry, is_uncertain: bool) -> Result<Committed, WriteError> {
+        let (bytes, priority) = (format::encode_entry(&entry), priority(&entry.commands));
+        drop(entry);
         let _space = self.waiting.admit(bytes.len(), priority)?;
         self.repeat(Repeated { bytes, may_forward: true, is_uncertain }).await
     }

@@ -4,6 +4,7 @@ use crate::config::{AccessControl, Config};
 use crate::logs::RotatingFile;
 use anyhow::Context;
 use catalog::{Acl, Token};
+use cluster::Client;
 use httpapi::{AccessSettings, AuditLog};
 use model::acl::Secret;
 use seams::{AgentTokens, TokenUse};
@@ -98,7 +99,11 @@ impl AuditLog for AuditFiles {
 }
 
 /// The settings for the HTTP APIs. Opens the audit files.
-pub fn settings(access: &AccessControl, tokens: AgentTokens) -> anyhow::Result<AccessSettings> {
+pub fn settings(
+    access: &AccessControl,
+    tokens: AgentTokens,
+    client: Option<&Client>,
+) -> anyhow::Result<AccessSettings> {
     let open = |(path, rotation): &(PathBuf, _)| {
         let file = RotatingFile::open_private(path, "audit.json", *rotation);
         file.with_context(|| format!("cannot create the audit file {}", path.display()))
@@ -111,6 +116,7 @@ pub fn settings(access: &AccessControl, tokens: AgentTokens) -> anyhow::Result<A
         down_policy: access.down_policy,
         token_ttl: access.token_ttl,
         audit,
+        server: client.map(Client::server_api),
     })
 }
 

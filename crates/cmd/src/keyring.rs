@@ -81,10 +81,10 @@ pub fn text(keyring: &Keyring) -> String {
 }
 
 fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
-    replace(file, &text(keyring))?;
+    replace(file, text(keyring))?;
     match keyring.version {
         0 => Ok(()),
-        version => replace(&version_file(file), &format!("{version}\n")),
+        version => replace(&version_file(file), format!("{version}\n")),
     }
 }
 

@@ -215,7 +215,11 @@ impl Process {
             followed.map_err(|error| loaded.refused(error, &registered))?;
             block_in_place(|| parts.protection.reconfigure(&config.tls))
                 .map_err(anyhow::Error::msg)?;
+            // DNS must not find its old or its new token unknown for a moment.
+            let reader = &*parts.role.access().reader;
+            reader.present(&self.tokens().get(TokenUse::Dns));
             lock(&self.tokens).follow(&config.access);
+            seams::introduce(reader, &self.tokens().get(TokenUse::Dns)).await;
             config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
             *served() = names;
@@ -281,6 +285,10 @@ impl Lifecycle for Process {
     ) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let _turn = self.reloading.lock().await;
+            // DNS uses its old token a moment longer.
+            self.parts
+                .get()
+                .inspect(|it| it.role.access().reader.present(&self.tokens().get(TokenUse::Dns)));
             let (tokens, dns) =
                 (Arc::clone(&self.tokens), self.parts.get().map(|parts| parts.dns.clone()));
             let set = tokio::task::spawn_blocking(move || {

@@ -88,7 +88,7 @@ fn registration(node: &model::NodeName, address: SocketAddr) -> Registration {
         port: i64::from(address.port()),
         ..Instance::default()
     };
-    Registration { instance, checks: vec![check] }
+    Registration { instance, checks: vec![check], token: None }
 }
 
 /// Waits until HTTP and DNS serve the sample, then prints the commands that query it.

@@ -16,7 +16,7 @@ use gossip::{Gossip, Status};
 use member::Request;
 pub use member::{Member, Switches};
 use plan::Report;
-use seams::{AuthorityChange, BoxFuture, Progress, Securing};
+use seams::{AuthorityChange, BoxFuture, Credential, Progress, Securing};
 use std::sync::Arc;
 pub use steps::{Step, Steps};
 
@@ -71,7 +71,7 @@ impl Coordinator {
         listed(errors).map(|()| reports)
     }
 
-    async fn take_step(&self, name: &str) -> Result<(), String> {
+    async fn take_step(&self, credential: Credential, name: &str) -> Result<(), String> {
         let reports = self.request(&Request::default()).await?;
         let step = match plan::next(&reports)? {
             Some(step) if step.name() == name => step,
@@ -91,7 +91,7 @@ impl Coordinator {
                 drop(authority.authority().await.map_err(|error| error.to_string())?)
             }
             Step::NewRoot if reports.iter().all(|(_, it)| !it.steps.has(step)) => {
-                self.replace_root().await?
+                self.replace_root(credential).await?
             }
             Step::AcceptKey => request.key = self.gossip_key()?,
             _ => {}
@@ -100,7 +100,7 @@ impl Coordinator {
     }
 
     /// A root that existed before the command may be the operator's own, and stays.
-    async fn replace_root(&self) -> Result<(), String> {
+    async fn replace_root(&self, credential: Credential) -> Result<(), String> {
         if self.own.config.connect.first.key.is_some() {
             return Ok(());
         }
@@ -108,7 +108,7 @@ impl Coordinator {
         let settings =
             authority.authority().await.map_err(|error| error.to_string())?.settings.clone();
         let change = AuthorityChange { settings, rotates: true, ..AuthorityChange::default() };
-        authority.configure(change).await.map_err(|error| error.to_string())
+        authority.configure(credential, change).await.map_err(|error| error.to_string())
     }
 
     /// This node's key from an earlier run, or a new one.
@@ -175,8 +175,12 @@ impl Securing for Coordinator {
         })
     }
 
-    fn take<'s>(&'s self, step: &'s str) -> BoxFuture<'s, Result<(), String>> {
-        Box::pin(self.take_step(step))
+    fn take<'s>(
+        &'s self,
+        credential: Credential,
+        step: &'s str,
+    ) -> BoxFuture<'s, Result<(), String>> {
+        Box::pin(self.take_step(credential, step))
     }
 
     fn files_for_new_node(

@@ -191,7 +191,7 @@ struct Running {
 async fn start(
     config: &Config,
     loaded: &Loaded,
-    sockets: Sockets,
+    mut sockets: Sockets,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
     // Checks get the limit that this process was started with.
@@ -199,26 +199,14 @@ async fn start(
     let shares = shares();
     let secrets = Secrets::load(config)?;
     let identity = identity_of(config, &sockets, !secrets.keys.is_empty())?;
-    let Sockets {
-        http,
-        https,
-        dns_tls,
-        mesos_dns,
-        cloud_map,
-        templates,
-        mut dns,
-        server,
-        gossip,
-        wan,
-    } = sockets;
     let bound = Bound {
-        http: local_addresses(&http)?,
-        https: local_addresses(&https)?,
-        mesos_dns: local_addresses(&mesos_dns)?,
-        cloud_map: local_addresses(&cloud_map)?,
+        http: local_addresses(&sockets.http)?,
+        https: local_addresses(&sockets.https)?,
+        mesos_dns: local_addresses(&sockets.mesos_dns)?,
+        cloud_map: local_addresses(&sockets.cloud_map)?,
         dns: Vec::new(),
-        dns_tls: faces::add_dns_tls(&mut dns, dns_tls, &secrets.tls.ports)?,
-        server: server.as_ref().map(TcpListener::local_addr).transpose()?,
+        dns_tls: faces::add_dns_tls(&mut sockets.dns, sockets.dns_tls, &secrets.tls.ports)?,
+        server: sockets.server.as_ref().map(TcpListener::local_addr).transpose()?,
         gossip_port: identity.serf_lan_port,
         wan_port: identity.serf_wan_port,
         encrypted: identity.encrypted,
@@ -226,7 +214,14 @@ async fn start(
     // The connections of agents need file descriptors from the share of HTTP.
     let http_limits = http_limits(config, &shares);
     let connections = Connections::in_pool(usize::MAX, shares.http, &http_limits.pool);
-    let ports = Ports { server, gossip, wan, secrets: secrets.clone(), connections };
+    let ports = Ports {
+        server: sockets.server,
+        gossip: sockets.gossip,
+        wan: sockets.wan,
+        secrets: secrets.clone(),
+        connections,
+        tokens: process.tokens(),
+    };
     let table = dns::table(&config.dns);
     let cluster = role::start((config, &loaded.own), &identity, ports, &table).await?;
     let access = cluster.access().clone();
@@ -235,7 +230,7 @@ async fn start(
     let sources = start_sources(config, &loaded.own, &settings, access.clone())?;
     let cloud_map_health =
         config.server.then(|| start_cloud_map_health(&loaded.own, &settings, access.clone()));
-    let settings = agent::Config { surroundings, ..settings };
+    let settings = agent::Config { surroundings, tokens: process.tokens(), ..settings };
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
     let is_complete = cluster.wait_until_ready().await?;
@@ -246,10 +241,12 @@ async fn start(
     followed.map_err(|error| loaded.refused(error, &registered))?;
     let core =
         Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits, secrets };
+    let Sockets { http, https, mesos_dns, cloud_map, templates, dns, .. } = sockets;
     let faces =
         Faces { http: HttpSockets { http, https, mesos_dns, cloud_map, templates }, dns, bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
+    running.cluster.serve_api(&running.http);
     process.start_watches(&running.http, &loaded.own);
     if let Some(gossip) = running.cluster.gossip().filter(|_| config.coordinates) {
         let (access, node) = (running.cluster.access().clone(), config.node.name.clone());
@@ -326,7 +323,7 @@ fn serve(
     let context = httpapi::Context {
         identity,
         settings: Settings {
-            access: access::settings(&config.access, process.tokens())?,
+            access: access::settings(&config.access, process.tokens(), cluster.client())?,
             ..http_settings(config)
         },
         limits: http_limits,

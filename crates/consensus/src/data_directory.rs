@@ -64,10 +64,24 @@ fn random_id() -> io::Result<u128> {
     Ok(u128::from_be_bytes(seed))
 }
 
+/// The last 32 bits of the ID of a cluster that was founded by a version whose servers check their agents. So all servers
+/// know that from the first moment on, without an entry of the log (decision 0028).
+const MARK: u32 = 0xac10_0001;
+
+/// Whether a cluster was founded by a version whose servers check their agents.
+pub fn is_marked(cluster: u128) -> bool {
+    cluster as u32 == MARK
+}
+
+/// A random ID with the mark.
+fn cluster_id() -> io::Result<u128> {
+    Ok(random_id()? << 32 | u128::from(MARK))
+}
+
 impl Identity {
     /// Generates a new identity.
     pub(crate) fn random(is_waiting: bool) -> Result<Identity, StartError> {
-        let ids = random_id().and_then(|cluster| Ok((cluster, random_id()? as u64)));
+        let ids = cluster_id().and_then(|cluster| Ok((cluster, random_id()? as u64)));
         let (cluster, node) = ids.map_err(|error| StartError::Engine(error.to_string()))?;
         Ok(Identity::new(cluster, node, is_waiting))
     }
@@ -181,13 +195,14 @@ impl IdentityFile {
 
     /// Makes the server the first member of a new cluster.
     pub(crate) fn create_cluster(&self) -> io::Result<()> {
-        self.set_cluster(random_id()?)
+        self.set_cluster(cluster_id()?)
     }
 
     /// The same for a cluster that continues the present one.
     pub(crate) fn succeed_cluster(&self) -> io::Result<()> {
         let mut held = self.lock();
-        let (cluster, former) = (random_id()?, Some(held.cluster));
+        let cluster = if is_marked(held.cluster) { cluster_id()? } else { random_id()? };
+        let former = Some(held.cluster);
         let first = Identity { cluster, former, is_waiting: false, ..*held };
         self.replace(&mut held, first)
     }

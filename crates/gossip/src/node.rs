@@ -98,6 +98,11 @@ impl Gossip {
         self.shell.affiliation.send_replace(affiliation);
     }
 
+    /// Replaces the names of the nodes that are shut out. They count as left, and get no connection.
+    pub fn exclude<'n>(&self, names: impl Iterator<Item = &'n str>) {
+        self.shell.exclude(names.map(str::to_lowercase).collect());
+    }
+
     /// Changes whenever another living node has this one's ID: its [`Affiliation::server_address`].
     pub fn duplicate(&self) -> watch::Receiver<String> {
         self.shell.duplicate.subscribe()

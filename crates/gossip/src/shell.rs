@@ -7,6 +7,7 @@ mod calls;
 mod connect;
 mod counters;
 mod exchange;
+mod exclusion;
 mod keys;
 mod report;
 mod requests;
@@ -27,6 +28,7 @@ use crate::vivaldi::Coordinate;
 use crate::wire::DATAGRAM_MAX;
 use counters::Counters;
 use report::{Notices, Rejections};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -50,6 +52,8 @@ const ERROR_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Shell {
     protocol: Mutex<Protocol>,
     members: watch::Sender<Arc<Vec<Member>>>,
+    /// The names of the nodes that are shut out, in lower case.
+    excluded: watch::Sender<BTreeSet<String>>,
     coordinate: watch::Sender<Option<Coordinate>>,
     /// The protocol has events of other nodes.
     has_events: Notify,
@@ -114,6 +118,7 @@ impl Shell {
         let shell = Arc::new(Shell {
             protocol: Mutex::new(protocol),
             members: watch::Sender::new(Arc::new(members)),
+            excluded: watch::Sender::default(),
             coordinate: watch::Sender::new(None),
             has_events: Notify::new(),
             udp,
@@ -217,7 +222,7 @@ impl Shell {
         let outputs = protocol.take_outputs();
         // Within the lock, so that the latest members are published last.
         if let Some(members) = protocol.take_members() {
-            self.members.send_replace(Arc::new(members));
+            self.publish(members);
         }
         if let Some(coordinate) = protocol.take_coordinate() {
             self.coordinate.send_replace(Some(coordinate));

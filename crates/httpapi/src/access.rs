@@ -3,11 +3,13 @@
 //! | to find | look in |
 //! |---|---|
 //! | the limits of a token | `quotas` |
+//! | the requests that a client agent passes to its server | `forward` |
 //! | the line that records a request | `audit` |
 //!
 //! Decision 0028.
 
 pub mod audit;
+pub mod forward;
 pub mod quotas;
 mod sites;
 
@@ -36,6 +38,8 @@ pub struct AccessSettings {
     pub token_ttl: Duration,
     /// Where requests are recorded.
     pub audit: Option<Arc<dyn audit::AuditLog>>,
+    /// On a client agent, the API of its server.
+    pub server: Option<Arc<dyn seams::ServerApi>>,
 }
 
 /// What happens while no leader confirms tokens.
@@ -124,16 +128,22 @@ impl Call {
         if view.acl_settings().is_none() && is_known {
             return Some(Ok(()));
         }
-        if self.token.is_anonymous() {
+        // The tokens in the configuration of a server are not for the clients of its agents.
+        if self.token.is_anonymous() && !self.is_forwarded() {
             self.token = settings.tokens.get(self.dialect().token_use());
         }
         self.token.present_at(shared.context.datacenters.here().reader.now());
-        let is_recovery = settings.tokens.is_recovery(&self.token);
+        let is_recovery = settings.tokens.is_recovery(&self.token) && !self.is_forwarded();
         if is_recovery {
             self.token.recover(shared.context.identity.node_name.as_str());
         }
+        reader.present(&self.token);
         let rights = view.authorizer(&self.token);
         self.remember_token(rights.accessor());
+        let inspector = self.caller.as_ref().and_then(|caller| caller.inspector.as_ref());
+        let is_inspector_new = inspector.inspect(|it| reader.present(it)).is_some_and(|it| {
+            view.is_filtered() && view.authorizer(it).is_unknown() && reader.contact().0
+        });
         let is_open = !self.is_identified && self.dialect().is_open(self.endpoint);
         if is_recovery || !rights.is_enforced() || is_open {
             return Some(Ok(()));
@@ -145,7 +155,7 @@ impl Call {
         if settings.down_policy != DownPolicy::ExtendCache && is_down() {
             return Some(self.without_leader());
         }
-        (!rights.is_unknown()).then(|| self.count_write(&rights))
+        (!rights.is_unknown() && !is_inspector_new).then(|| self.count_write(&rights))
     }
 
     /// Checks a token that this node does not know, and which may just have been created through another.
@@ -185,7 +195,10 @@ impl Call {
     }
 
     fn without_leader(&mut self) -> Result<(), Problem> {
-        if self.context.settings.access.down_policy != DownPolicy::Allow || self.site.is_some() {
+        if self.context.settings.access.down_policy != DownPolicy::Allow
+            || self.site.is_some()
+            || self.is_forwarded()
+        {
             return Err(Problem::Unverified(Unverified::NoLeader));
         }
         self.token.leave_unchecked();
@@ -194,7 +207,11 @@ impl Call {
     }
 
     fn count_write(&self, rights: &Authorizer) -> Result<(), Problem> {
-        if self.class == Class::Write { self.quotas.admit_write(rights) } else { Ok(()) }
+        if self.class == Class::Write && !self.is_forwarded() {
+            self.quotas.admit_write(rights)
+        } else {
+            Ok(())
+        }
     }
 
     fn remember_token(&mut self, accessor: Option<uuid::Uuid>) {

@@ -15,6 +15,7 @@ use crate::long::MOST_KEPT;
 use crate::read::Body;
 use crate::target::Query;
 use bytes::Bytes;
+use catalog::acl::Fingerprint;
 use catalog::{Authorizer, Watch};
 use foldhash::quality::RandomState;
 use model::{Check, Index, Instance, Node, Row};
@@ -54,6 +55,17 @@ pub struct CachedRead {
     pub body: Body,
     /// The view that it was made from, and how long it is valid.
     pub info: Arc<ReadInfo>,
+}
+
+impl CachedRead {
+    /// Whether this response equals a later one, and is valid for as long.
+    fn can_replace(&self, later: &CachedRead, marks: &Marks) -> bool {
+        let (old, new) = (&self.info, &later.info);
+        (old.index, old.filtered, &old.watches) == (new.index, new.filtered, &new.watches)
+            && !marks.is_replaced(old.since)
+            && old.has_same_content(new, marks)
+            && self.body == later.body
+    }
 }
 
 /// The view that a response was made from, and how long the response is valid.
@@ -121,7 +133,8 @@ struct Entry {
 }
 
 enum Cached {
-    Read(OwnedKey, CachedRead),
+    /// The response for these rights. Other rights with the same response share it, so the key may have theirs.
+    Read(Fingerprint, Arc<(OwnedKey, CachedRead)>),
     /// A text, and the same text in another encoding. The key is the text's address, which no other text can
     /// have while this entry keeps it alive.
     Encoded(Bytes, Encoding, Bytes),
@@ -167,7 +180,11 @@ impl ResponseCache {
     pub fn peek(&self, key: &ReadKey, marks: &Marks, at: Index) -> Option<CachedRead> {
         let hash = self.hash_read(key);
         let cached = self.find(hash, |value| match value {
-            Cached::Read(cached_key, read) if cached_key.equals(key) => Some(read.clone()),
+            Cached::Read(rights, it)
+                if *rights == key.auth.fingerprint() && it.0.is_same_request(key) =>
+            {
+                Some(it.1.clone())
+            }
             _ => None,
         });
         let cached = cached.or_else(|| self.shared.find(hash, key));
@@ -196,11 +213,36 @@ impl ResponseCache {
         match &body {
             Body::Json(text) if info.until_changed && overhead + text.len() <= self.budget / 4 => {
                 let (size, read) = (overhead + text.len(), CachedRead { body: body.clone(), info });
-                self.insert(hash, Cached::Read(key.to_owned(), read), size);
+                let stored = self.share_among_rights(key, read, size, marks);
+                self.insert(hash, Cached::Read(key.auth.fingerprint(), stored), size);
                 body
             }
             _ => self.shared.store(hash, key, CachedRead { body, info }, marks),
         }
+    }
+
+    /// Returns the last response to the same request with any rights, if it equals this one. So a thousand policies need one
+    /// copy, which stays in the processor's cache.
+    fn share_among_rights(
+        &self,
+        key: &ReadKey,
+        read: CachedRead,
+        size: usize,
+        marks: &Marks,
+    ) -> Arc<(OwnedKey, CachedRead)> {
+        if !key.auth.is_enforced() {
+            return Arc::new((key.to_owned(), read));
+        }
+        let hash = self.hash_request(key).finish();
+        let last = self.find(hash, |value| match value {
+            Cached::Read(_, it) if it.0.is_same_request(key) => Some(Arc::clone(it)),
+            _ => None,
+        });
+        last.filter(|it| it.1.can_replace(&read, marks)).unwrap_or_else(|| {
+            let stored = Arc::new((key.to_owned(), read));
+            self.insert(hash, Cached::Read(key.auth.fingerprint(), Arc::clone(&stored)), size);
+            stored
+        })
     }
 
     /// Returns a text in another encoding from the cache, or calls `encode` and caches the result.
@@ -327,11 +369,16 @@ impl ResponseCache {
     }
 
     fn hash_read(&self, key: &ReadKey) -> u64 {
+        let mut hasher = self.hash_request(key);
+        key.auth.hash(&mut hasher);
+        hasher.finish()
+    }
+
+    fn hash_request(&self, key: &ReadKey) -> impl Hasher {
         let mut hasher = self.hasher.build_hasher();
         key.path.hash(&mut hasher);
         key.pairs().for_each(|pair| pair.hash(&mut hasher));
-        key.auth.hash(&mut hasher);
-        hasher.finish()
+        hasher
     }
 
     fn shard(&self, hash: u64) -> MutexGuard<'_, Shard> {
@@ -382,8 +429,12 @@ impl<'c> ReadKey<'c> {
 
 impl OwnedKey {
     fn equals(&self, key: &ReadKey) -> bool {
+        self.auth == *key.auth && self.is_same_request(key)
+    }
+
+    fn is_same_request(&self, key: &ReadKey) -> bool {
         let pairs = self.pairs.iter().map(|(name, value)| (&**name, &**value));
-        *self.path == *key.path && self.auth == *key.auth && pairs.eq(key.pairs())
+        *self.path == *key.path && pairs.eq(key.pairs())
     }
 }
 

@@ -20,7 +20,7 @@ use jiff::Timestamp;
 use lang::filter::Filter;
 use lang::json::Json;
 use model::{Author, Owner, Text};
-use seams::{CatalogAccess, Proposal};
+use seams::{CatalogAccess, Credential, Proposal, WriteError};
 use std::any::Any;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -161,13 +161,27 @@ impl Call {
         Problem::unless(rights.allows_all(Resource::Node, "", Access::Read), "node:read", "")
     }
 
+    /// The rights with which a client agent sends the request's work to a server.
+    pub fn credential(&self) -> Credential {
+        Credential::of(&self.token)
+    }
+
+    /// The token that is kept with a registration at this agent; `None` without ACLs.
+    pub fn token_to_keep(&self) -> Option<model::acl::Secret> {
+        self.caller.as_ref().filter(|_| self.token.is_stored()).map(|_| self.token.secret().clone())
+    }
+
     /// The author that the log stores with the request's writes.
     pub fn author(&self) -> Author {
         let accessor = self.caller.as_ref().and_then(|caller| caller.accessor());
         Author {
-            actor: accessor.map_or(Text::new("anonymous"), |id| id.to_string().into()),
+            actor: accessor.map_or(Text::new("anonymous"), |id| {
+                Text::new(&*id.hyphenated().encode_lower(&mut [0; 36]))
+            }),
             origin: self.dialect().origin(),
-            remote: Text::from(self.request.peer.to_string()),
+            remote: Text::from(
+                self.request.forwarded_for.as_deref().unwrap_or(&self.request.peer).to_string(),
+            ),
             request: Text::new(self.id.to_str().unwrap_or_default()),
         }
     }
@@ -216,15 +230,10 @@ impl Call {
         commands: Vec<Command>,
         prefix: &'static str,
     ) -> Result<bool, Problem> {
-        match self.propose(access, authorizer, commands).await? {
-            Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
-            Outcome::Refused(refusal) => {
-                Err(Problem::Refused { prefix, refusal: Box::new(refusal) })
-            }
-        }
+        conditions_held(self.propose(access, authorizer, commands).await?, prefix)
     }
 
-    /// Writes to a catalog and returns the outcome.
+    /// Writes to a catalog if the token may send the commands, and returns the outcome.
     pub async fn propose(
         &self,
         access: &CatalogAccess,
@@ -242,6 +251,54 @@ impl Call {
         authorizer: &Authorizer,
         commands: Vec<Command>,
     ) -> Result<Outcome, Problem> {
+        let is_of_keys = |it: &Command| {
+            matches!(it, Command::KvPut(_) | Command::KvDelete(..) | Command::KvDeleteTree(_))
+        };
+        if authorizer.is_enforced()
+            && access.reader.view().is_filtered()
+            && !commands.iter().all(is_of_keys)
+        {
+            // The rows that are replaced may be missing here, so the server decides; unless it has become an older one.
+            match Box::pin(self.send(owner.clone(), access, authorizer, (commands.clone(), true)))
+                .await
+            {
+                Err(Problem::Write(WriteError::Unsupported(_)))
+                    if !access.reader.view().is_filtered() => {}
+                result => return result,
+            }
+        }
+        if authorizer.is_enforced()
+            && access.reader.view().permit_all(authorizer, &commands).is_err()
+        {
+            Box::pin(self.evaluate(access.reader.view(), |view| {
+                Ok(view.permit_all(authorizer, &commands)?)
+            }))
+            .await?;
+        }
+        self.send(owner, access, authorizer, (commands, false)).await
+    }
+
+    /// Writes a change of ACLs that its endpoint has authorized: a login, a logout and a bootstrap need no right.
+    pub async fn change_acl(
+        &self,
+        access: &CatalogAccess,
+        authorizer: &Authorizer,
+        change: catalog::acl::Change,
+    ) -> Result<bool, Problem> {
+        let commands = vec![Command::Acl(Box::new(change))];
+        conditions_held(
+            self.send(self.dialect().owner(), access, authorizer, (commands, false)).await?,
+            "",
+        )
+    }
+
+    async fn send(
+        &self,
+        owner: Owner,
+        access: &CatalogAccess,
+        authorizer: &Authorizer,
+        (commands, is_unchecked): (Vec<Command>, bool),
+    ) -> Result<Outcome, Problem> {
         let _reserved = match authorizer.quotas().count() {
             0 => None,
             // Boxed, so that the futures of other writes stay small.
@@ -249,6 +306,7 @@ impl Call {
         };
         let proposal = Proposal {
             author: self.author(),
+            credential: Credential { is_unchecked, ..self.credential() },
             owner,
             claim: catalog::Claim::Explicit,
             tenant: authorizer.tenant(),
@@ -257,5 +315,12 @@ impl Call {
             commands,
         };
         Ok(access.writer.propose(proposal).await?.outcome)
+    }
+}
+
+fn conditions_held(outcome: Outcome, prefix: &'static str) -> Result<bool, Problem> {
+    match outcome {
+        Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
+        Outcome::Refused(refusal) => Err(Problem::Refused { prefix, refusal: Box::new(refusal) }),
     }
 }

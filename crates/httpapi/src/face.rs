@@ -1,5 +1,6 @@
 //! Handles a request from its dialect and endpoint to the encoded response.
 
+use crate::access::forward::ForAgents;
 use crate::access::{Caller, audit};
 use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
@@ -36,6 +37,7 @@ use uuid::Uuid;
 pub struct Server {
     server: net::http::Server,
     local: net::http::Local,
+    ending: CancellationToken,
 }
 
 /// A port, and the dialects that are served there.
@@ -94,7 +96,7 @@ pub fn serve(
     });
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
     let local = server.local(Arc::new(face));
-    Ok((Server { server, local }, shared))
+    Ok((Server { server, local, ending: shared.ending.clone() }, shared))
 }
 
 impl Server {
@@ -106,6 +108,11 @@ impl Server {
     /// Consul's API for this process itself, which needs no port.
     pub fn local(&self) -> net::http::Local {
         self.local.clone()
+    }
+
+    /// The same for the requests that client agents pass on.
+    pub fn for_agents(&self) -> Arc<dyn seams::ServerApi> {
+        Arc::new(ForAgents { local: self.local(), ending: self.ending.clone() })
     }
 
     /// Stops the server. Blocking queries get a 500, and running requests have a grace period.
@@ -152,14 +159,15 @@ impl Service for Face {
             Routing::Endpoint(matched) => {
                 let route = RouteMatch::of(&matched);
                 let is_write = matches!(route.class, Class::Heartbeat | Class::Write);
-                if is_write && !self.shared.context.settings.may_write(request.peer.ip()) {
+                if is_write && !self.shared.context.settings.may_write_for(&request) {
                     let answer = exchange.dialect().refuse(&Problem::Restricted);
                     return Box::pin(ready(exchange.respond_unrouted(answer)));
                 }
                 let handler = matched.handler;
                 let mut call = exchange.call(route, request, matched);
                 call.find_site();
-                let checked = call.check_token();
+                let checked =
+                    call.check_forwarded().map_or_else(|it| Some(Err(it)), |()| call.check_token());
                 exchange.caller.clone_from(&call.caller);
                 match checked {
                     Some(Ok(())) => exchange.hidden = call.dialect().report_hidden(&call),
@@ -170,6 +178,7 @@ impl Service for Face {
                     None => return Box::pin(confirm_and_handle(exchange, route, handler, call)),
                 }
                 match handler {
+                    _ if call.is_for_server() => Box::pin(forward(exchange, route, handler, call)),
                     Handler::Read(read) => match read::answer_at_once(call, &read) {
                         Ok(answer) => exchange.respond(route, answer),
                         Err(call) => Box::pin(handle(exchange, route, handler, call)),
@@ -468,6 +477,9 @@ async fn confirm_and_handle(
     match call.confirm_token().await {
         Ok(()) => {
             exchange.hidden = call.dialect().report_hidden(&call);
+            if call.is_for_server() {
+                return forward(exchange, route, handler, call).await;
+            }
             handle(exchange, route, handler, call).await
         }
         Err(problem) => {
@@ -475,6 +487,20 @@ async fn confirm_and_handle(
             exchange.finish(route, answer).await
         }
     }
+}
+
+/// Has the server of this agent handle a request.
+async fn forward(
+    exchange: Exchange,
+    route: RouteMatch,
+    handler: Handler,
+    mut call: Box<Call>,
+) -> Response {
+    let Some(result) = call.forward(exchange.method == Method::GET).await.transpose() else {
+        return handle(exchange, route, handler, call).await;
+    };
+    let answer = exchange.answer_or_error(result);
+    exchange.finish(route, answer).await
 }
 
 async fn handle(

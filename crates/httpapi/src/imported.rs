@@ -10,10 +10,10 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// The kind of the record's entries.
-pub const KIND: &str = "rutter-import";
+pub const KIND: &str = model::ConfigEntry::IMPORT;
 
 /// The entry that each write of the record replaces.
-pub const REVISION: &str = "revision";
+pub const REVISION: &str = model::ConfigEntry::IMPORT_REVISION;
 
 /// The longest wait of a blocking query with an index that this catalog has not returned. It is not zero, because a
 /// client that never lowers its index would repeat its request without a pause.

@@ -1,9 +1,11 @@
 //! Errors of requests. Each dialect maps them to its own statuses, codes and texts.
 
+use catalog::acl::quotas::Exceeded;
+use catalog::acl::{Forbidden, Lack};
 use catalog::{NotHeld, Refusal};
 use http::StatusCode;
 use net::http::BodyError;
-use seams::{MembershipError, ReadError, RegisterError, WriteError};
+use seams::{Denied, MembershipError, ReadError, RegisterError, WriteError};
 
 /// Why a request fails. The texts are written by the dialect's endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -207,7 +209,38 @@ impl From<ReadError> for Problem {
 
 impl From<WriteError> for Problem {
     fn from(error: WriteError) -> Problem {
-        Problem::Write(error)
+        let WriteError::Denied(denied) = error else { return Problem::Write(error) };
+        match *denied {
+            Denied::Lacks(lack) => lack.into(),
+            Denied::UnknownToken => Problem::Unverified(Unverified::Unknown),
+            Denied::OverQuota(exceeded) => exceeded.into(),
+            Denied::Agent(text) => Problem::Own {
+                status: StatusCode::FORBIDDEN,
+                code: "",
+                text: format!("Permission denied: {text}"),
+            },
+        }
+    }
+}
+
+impl From<Lack> for Problem {
+    fn from(lack: Lack) -> Problem {
+        Problem::denied(lack.right(), &lack.name)
+    }
+}
+
+impl From<Exceeded> for Problem {
+    fn from(Exceeded { quota, limit, text }: Exceeded) -> Problem {
+        Problem::OverQuota { quota, limit, text }
+    }
+}
+
+impl From<Forbidden> for Stop {
+    fn from(forbidden: Forbidden) -> Stop {
+        match forbidden {
+            Forbidden::Lacks(lack) => Stop::Problem(lack.into()),
+            Forbidden::NotHeld(rows) => rows.into(),
+        }
     }
 }
 

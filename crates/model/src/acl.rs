@@ -163,6 +163,33 @@ pub struct Enabled {
     pub datacenter: Text,
 }
 
+/// What servers allow client agents beyond their tokens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct AgentRules {
+    /// Whether agents that send no tokens are served, and the others may write what their configuration needs.
+    pub are_trusted: bool,
+    /// Whether an agent needs a token even for its own node.
+    pub need_tokens: bool,
+}
+
+/// Which client agent gets the certificates for a node's name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Enrolment {
+    /// The node.
+    pub node: Text,
+    /// The digest of a secret that only this agent has.
+    pub digest: SecretDigest,
+}
+
+/// A node that an operator has shut out.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Exclusion {
+    /// The node.
+    pub node: Text,
+    /// When it was admitted again. Its certificates from before stay invalid.
+    pub lifted: Option<Timestamp>,
+}
+
 /// Any object of access control.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Object {
@@ -180,6 +207,12 @@ pub enum Object {
     Bootstrapped,
     /// Records that the leader has ACLs enabled, so that all nodes enforce them.
     Enabled(Enabled),
+    /// What an operator has set for client agents.
+    AgentRules(AgentRules),
+    /// The agent of a node.
+    Enrolment(Enrolment),
+    /// A node that is or was shut out.
+    Exclusion(Exclusion),
 }
 
 /// The kinds of objects.
@@ -199,6 +232,12 @@ pub enum Kind {
     Bootstrapped,
     /// [`Enabled`].
     Enabled,
+    /// [`AgentRules`].
+    AgentRules,
+    /// [`Enrolment`].
+    Enrolment,
+    /// [`Exclusion`].
+    Exclusion,
 }
 
 /// The key of an object: its kind, a slash, and its id in lower case.
@@ -206,6 +245,11 @@ pub enum Kind {
 pub struct Key(pub Text);
 
 impl SecretDigest {
+    /// Its 32 bytes.
+    pub fn to_vec(self) -> Vec<u8> {
+        self.0.map(u128::to_be_bytes).concat()
+    }
+
     /// The digest with these bytes.
     pub fn from_bytes(bytes: [u8; 32]) -> SecretDigest {
         let (halves, _) = bytes.as_chunks();
@@ -214,6 +258,9 @@ impl SecretDigest {
 }
 
 impl Kind {
+    /// The kinds that are about nodes. They apply also without ACLs.
+    pub const OF_NODES: [Kind; 3] = [Kind::AgentRules, Kind::Enrolment, Kind::Exclusion];
+
     /// Its name, which is stored in keys.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -224,12 +271,27 @@ impl Kind {
             Kind::BindingRule => "binding-rule",
             Kind::Bootstrapped => "bootstrap",
             Kind::Enabled => "enabled",
+            Kind::AgentRules => "agent-rules",
+            Kind::Enrolment => "enrolment",
+            Kind::Exclusion => "exclusion",
         }
     }
 
     /// The key of the object of this kind with an id.
     pub fn key(self, id: impl std::fmt::Display) -> Key {
         Key(Text::from(format!("{}/{id}", self.as_str()).to_lowercase()))
+    }
+}
+
+impl Key {
+    /// Whether it is the key of an object of this kind.
+    pub fn is_of(&self, kind: Kind) -> bool {
+        self.0.strip_prefix(kind.as_str()).is_some_and(|id| id.starts_with('/'))
+    }
+
+    /// Whether its kind is one of [`Kind::OF_NODES`].
+    pub fn is_of_nodes(&self) -> bool {
+        Kind::OF_NODES.into_iter().any(|kind| self.is_of(kind))
     }
 }
 
@@ -244,6 +306,9 @@ impl Object {
             Object::BindingRule(rule) => Kind::BindingRule.key(rule.id),
             Object::Bootstrapped => Kind::Bootstrapped.key(""),
             Object::Enabled(_) => Kind::Enabled.key(""),
+            Object::AgentRules(_) => Kind::AgentRules.key(""),
+            Object::Enrolment(it) => Kind::Enrolment.key(&it.node),
+            Object::Exclusion(it) => Kind::Exclusion.key(&it.node),
         }
     }
 
@@ -257,6 +322,9 @@ impl Object {
             Object::BindingRule(_) => Kind::BindingRule,
             Object::Bootstrapped => Kind::Bootstrapped,
             Object::Enabled(_) => Kind::Enabled,
+            Object::AgentRules(_) => Kind::AgentRules,
+            Object::Enrolment(_) => Kind::Enrolment,
+            Object::Exclusion(_) => Kind::Exclusion,
         }
     }
 

@@ -14,3 +14,11 @@ pub struct ConfigEntry {
     /// All fields, as the API that wrote the entry encoded them. Equal entries have the same text.
     pub body: Text,
 }
+
+impl ConfigEntry {
+    /// The kind of the entries that record an import. Consul's API neither accepts nor lists it.
+    pub const IMPORT: &str = "rutter-import";
+
+    /// The name of the entry that each write of that record replaces.
+    pub const IMPORT_REVISION: &str = "revision";
+}

@@ -24,6 +24,7 @@ pub use traffic::{Limit, Traffic};
 
 use crate::connections::{ConnectionLimit, Connections, Permit, Pool};
 use body::{BodyBudget, BodySpace};
+use bytes::Bytes;
 use dispatcher::{Dispatcher, Parked, WaitFlag};
 use http::{HeaderValue, StatusCode, header};
 use hyper::body::Incoming;
@@ -120,6 +121,10 @@ pub struct Request {
     pub head: http::request::Parts,
     /// The client's address.
     pub peer: SocketAddr,
+    /// If the peer is an agent that passes a request on: the address of its client.
+    pub forwarded_for: Option<Box<SocketAddr>>,
+    /// A body that was received already.
+    given: Option<Box<Bytes>>,
     /// Like `watch`, `None` for a request of this process itself.
     body: Option<Incoming>,
     space: BodySpace,

@@ -18,9 +18,10 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-use crate::tls::{Role, Tls};
+use crate::tls::{NodeCertificate, Role, Tls};
 use bytes::Bytes;
 use std::fmt;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -42,27 +43,35 @@ fn cost(length: usize) -> usize {
     length + REQUEST_COST
 }
 
-/// Handles the requests of other servers.
+/// The node that has made a connection.
+#[derive(Debug, Clone)]
+pub struct Peer {
+    /// What its certificate allows it to request; everything if certificates are not verified.
+    pub role: Role,
+    /// Where the connection comes from.
+    pub address: IpAddr,
+    /// What it has stated; `None` for older versions.
+    pub identity: Option<Identity>,
+    /// Its certificate, unless it has none or that of a server of this datacenter.
+    pub certificate: Option<NodeCertificate>,
+}
+
+/// Handles the requests of other nodes.
 pub trait Answer: Send + Sync {
     /// Handles a request and returns the response. `None` if this server does not handle requests of this kind;
     /// the caller then gets an error of the kind `Unsupported`.
     ///
     /// The future is dropped if the caller no longer waits.
-    fn answer(&self, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>>;
+    fn answer(
+        &self,
+        peer: Arc<Peer>,
+        kind: u8,
+        request: Bytes,
+    ) -> BoxFuture<'static, Option<Bytes>>;
 
     /// Whether this node may be connected; the error says why not. Called again while it is.
     fn admit(&self, _client: &Identity) -> Result<(), String> {
         Ok(())
-    }
-
-    /// The same as [`answer`](Self::answer) for a node whose certificate is not that of a server.
-    fn answer_other(
-        &self,
-        _role: Role,
-        _kind: u8,
-        _request: Bytes,
-    ) -> BoxFuture<'static, Option<Bytes>> {
-        Box::pin(async { None })
     }
 }
 

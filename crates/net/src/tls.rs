@@ -8,7 +8,7 @@ mod port;
 mod refusal;
 mod settings;
 
-pub use certificates::{Certificates, Identity};
+pub use certificates::{Certificates, Identity, NodeCertificate};
 pub(crate) use port::drain;
 pub use port::{Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, Presented, Role, Tls};
 pub use refusal::Refusal;

@@ -1,6 +1,6 @@
 //! Saves and restores the whole catalog, as archives that are streamed in pieces (decision 0026).
 
-use crate::{BoxFuture, ReadError, Reader, Subscription, WriteError};
+use crate::{BoxFuture, Credential, ReadError, Reader, Subscription, WriteError};
 use bytes::Bytes;
 use catalog::{Protection, Watch};
 use model::{Author, Index};
@@ -10,7 +10,11 @@ use tokio::sync::mpsc::Receiver;
 /// Saves and restores the catalog of this node's datacenter.
 pub trait Backups: Send + Sync {
     /// Begins an archive with every acknowledged write or, if `is_stale`, with what a server has now.
-    fn save(&self, is_stale: bool) -> BoxFuture<'_, Result<Backup, BackupError>>;
+    fn save(
+        &self,
+        credential: Credential,
+        is_stale: bool,
+    ) -> BoxFuture<'_, Result<Backup, BackupError>>;
 
     /// Replaces the catalog by an archive, once all of it is verified. Returns the catalog's new index.
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>>;
@@ -25,8 +29,8 @@ pub struct Backup {
     pub pieces: Receiver<Result<Bytes, BackupError>>,
 }
 
-/// Decides whether an archive with this protection is restored.
-pub type ProtectionCheck = Box<dyn FnOnce(Protection) -> Result<(), BackupError> + Send>;
+/// Decides whether an archive with this protection is restored, and returns whether the cluster's ACL settings must remain.
+pub type ProtectionCheck = Box<dyn FnOnce(Protection) -> Result<bool, BackupError> + Send>;
 
 /// An archive to restore.
 pub struct RestoreRequest {
@@ -34,6 +38,8 @@ pub struct RestoreRequest {
     pub pieces: Receiver<Bytes>,
     /// Who restores it.
     pub author: Author,
+    /// Their rights.
+    pub credential: Credential,
     /// Whether an archive of another cluster replaces the data of this one.
     pub force: bool,
     /// Called once the archive is verified, before anything changes.

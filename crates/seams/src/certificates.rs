@@ -1,6 +1,6 @@
 //! The certificate authority of the cluster, as servers and client agents offer it (decision 0029).
 
-use crate::BoxFuture;
+use crate::{BoxFuture, Credential};
 use model::acl::Secret;
 use model::authority::{Authority, Settings};
 use model::{Index, Row};
@@ -82,12 +82,17 @@ pub trait Certificates: Send + Sync {
     fn roots_changed(&self, since: Index) -> BoxFuture<'_, ()>;
 
     /// Replaces the settings, and the root if they require it.
-    fn configure(&self, change: AuthorityChange) -> BoxFuture<'_, Result<(), CertificateError>>;
+    fn configure(
+        &self,
+        credential: Credential,
+        change: AuthorityChange,
+    ) -> BoxFuture<'_, Result<(), CertificateError>>;
 
     /// The certificate of a service, and whether it was cached. One that is due is replaced; if that fails, it is
     /// returned as long as it is valid.
     fn leaf<'c>(
         &'c self,
+        credential: Credential,
         service: &'c str,
     ) -> BoxFuture<'c, Result<(Arc<Issued>, bool), CertificateError>>;
 

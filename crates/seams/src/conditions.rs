@@ -34,10 +34,16 @@ pub enum ConditionKind {
     LogTime,
     /// The clock of a node differs from those of most servers.
     Clock,
+    /// Servers refuse what an agent needs for its configuration.
+    AgentRefused,
+    /// An agent does more than its tokens allow, because agents are trusted.
+    AgentTrusted,
+    /// An agent writes its own node without a token. That is no fault.
+    AgentWithoutToken,
 }
 
 /// Each kind with its word for programs, and what an operator does about it.
-const KINDS: [(ConditionKind, &str, &str); 10] = [
+const KINDS: [(ConditionKind, &str, &str); 13] = [
     (
         ConditionKind::Clone,
         "clone",
@@ -76,6 +82,17 @@ const KINDS: [(ConditionKind, &str, &str); 10] = [
         "if the servers' clocks are right, run `rutter operator reset-time`",
     ),
     (ConditionKind::Clock, "clock", "synchronize the clocks of all hosts, for example by NTP"),
+    (
+        ConditionKind::AgentRefused,
+        "agent-refused",
+        "upgrade the agent, or give it a token with that permission",
+    ),
+    (
+        ConditionKind::AgentTrusted,
+        "agent-trusted",
+        "upgrade the agents and give them tokens, then run `rutter operator agents -trust=false`",
+    ),
+    (ConditionKind::AgentWithoutToken, "agent-without-token", "set acl.tokens.agent"),
 ];
 
 impl ConditionKind {

@@ -1,7 +1,7 @@
 //! Access to the catalogs of the datacenters.
 
 use crate::{
-    Backups, BoxFuture, Certificates, KeyAction, KeyReport, Leases, Member, Membership,
+    Backups, BoxFuture, Certificates, Credential, KeyAction, KeyReport, Leases, Member, Membership,
     MembershipError,
 };
 use crate::{Reader, Sessions, Writer};
@@ -46,6 +46,7 @@ pub trait SiteGossip: Send + Sync {
     /// Lists the keys of all its members, or changes them.
     fn keys(
         &self,
+        credential: Credential,
         change: Option<(KeyAction, Vec<u8>)>,
     ) -> BoxFuture<'_, Result<KeyReport, MembershipError>>;
 }

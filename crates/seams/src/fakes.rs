@@ -5,9 +5,10 @@
 //! shows whether a face requests the rows that it needs.
 
 use crate::{
-    BoxFuture, CatalogAccess, Committed, Consistency, Consumers, Datacenters, ExistingChecks,
-    Leadership, Lifecycle, LogPosition, Marks, NoLeases, Projection, Proposal, ReadError, Reader,
-    RegisterError, Registrar, ReloadError, Sessions, Subscription, Waiters, WriteError, Writer,
+    BoxFuture, CatalogAccess, Committed, Consistency, Consumers, Credential, Datacenters,
+    ExistingChecks, Leadership, Lifecycle, LogPosition, Marks, NoLeases, Projection, Proposal,
+    ReadError, Reader, RegisterError, Registrar, ReloadError, Sessions, Subscription, Waiters,
+    WriteError, Writer,
 };
 use catalog::{
     Acl, Command, Entry, Holdings, Interest, Interests, KvCondition, KvWrite, Outcome, Touched,
@@ -271,7 +272,11 @@ impl Writer for FakeCatalog {
 }
 
 impl Sessions for FakeCatalog {
-    fn renew(&self, id: SessionId) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
+    fn renew(
+        &self,
+        _: Credential,
+        id: SessionId,
+    ) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
         Box::pin(async move {
             let view = Arc::clone(&lock(&self.inner).view);
             Ok(view.session(Tenant::DEFAULT, id).ok().and_then(|found| found.value.cloned()))
@@ -420,7 +425,12 @@ impl Registrar for FakeAgent {
         Box::pin(async { done })
     }
 
-    fn register_check(&self, check: Check, _: Author) -> BoxFuture<'_, Result<(), RegisterError>> {
+    fn register_check(
+        &self,
+        check: Check,
+        _: Option<model::acl::Secret>,
+        _: Author,
+    ) -> BoxFuture<'_, Result<(), RegisterError>> {
         let mut rows = lock(&self.rows);
         let known =
             check.instance.is_empty() || rows.instances.contains_key(&check.instance.fold());

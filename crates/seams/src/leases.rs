@@ -1,7 +1,8 @@
 //! Which server runs a source that is read once for the whole cluster.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, Writer};
 use model::{NodeName, Owner};
+use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
@@ -19,6 +20,11 @@ pub enum RunsOn {
 
 /// Decides for each source on which server it runs (law 8).
 pub trait Leases: Send + Sync {
+    /// The same leases with another writer; `None` if they are not written.
+    fn written_by(&self, _writer: Arc<dyn Writer>) -> Option<Arc<dyn Leases>> {
+        None
+    }
+
     /// Competes for the lease of the source with this owner until the result is dropped.
     fn compete(&self, owner: &Owner) -> Candidacy;
 

@@ -11,6 +11,7 @@ mod balanced;
 mod certificates;
 mod conditions;
 mod consumers;
+mod credential;
 mod datacenters;
 mod failover;
 pub mod fakes;
@@ -28,6 +29,7 @@ mod reader;
 mod reconciler;
 mod registrar;
 mod securing;
+mod server_api;
 mod sessions;
 mod sink;
 mod source;
@@ -41,6 +43,7 @@ pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};
 pub use conditions::{Condition, ConditionKind};
 pub use consumers::{Consumers, Position};
+pub use credential::{Credential, Denied};
 pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
 pub use failover::fail_over;
 pub use leases::{Candidacy, Leases, NoLeases, RunsOn};
@@ -61,11 +64,13 @@ pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::Following;
 pub use reader::{
-    Consistency, Leadership, LogPosition, MOST_FETCHES, ReadError, Reader, evaluate, next_fetch,
+    Consistency, Leadership, LogPosition, MOST_FETCHES, ReadError, Reader, evaluate, introduce,
+    next_fetch, with_tokens,
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, RegisterError, Registrar};
 pub use securing::{Progress, Securing};
+pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{

@@ -1,6 +1,6 @@
 //! The members of the datacenter, and its servers.
 
-use crate::{BoxFuture, Condition};
+use crate::{BoxFuture, Condition, Credential};
 use model::{Autopilot, Index};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -132,26 +132,40 @@ pub trait Membership: Send + Sync {
     fn servers(&self) -> Vec<LogServer>;
 
     /// The servers of the log with their state; an error if there is no leader.
-    fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>>;
+    fn servers_at_leader(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>>;
 
     /// The faults that this node and the servers see now, also without a leader.
-    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>>;
+    fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>>;
 
     /// The configuration of autopilot, and the index of its last change. With `is_stale`, a server does not request the
     /// leader's confirmation.
     fn autopilot(
         &self,
+        credential: Credential,
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>>;
 
     /// Removes a server from the log. It cannot return with the same data.
-    fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>>;
+    fn remove_server(
+        &self,
+        credential: Credential,
+        server: ServerRef,
+    ) -> BoxFuture<'_, Result<(), MembershipError>>;
 
     /// Makes another server the leader: that one, or the one that has caught up best.
     fn transfer_leadership(
         &self,
+        credential: Credential,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>>;
+
+    /// On a server: what it allows client agents now.
+    fn agent_rules(&self, _view: &catalog::View) -> Option<model::acl::AgentRules> {
+        None
+    }
 
     /// Allows other servers to join a cluster that a program without clusters has created.
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>>;

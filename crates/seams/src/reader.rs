@@ -1,7 +1,7 @@
 //! Reads the catalog.
 
 use crate::{BoxFuture, Consumers, Marks, Subscription};
-use catalog::{Held, Interest, NotHeld, View, Watch};
+use catalog::{Held, Interest, NotHeld, Token, View, Watch};
 use model::Index;
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,6 +118,12 @@ pub trait Reader: Send + Sync {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>>;
 
+    /// On a client agent: has its server send the token of a client, and the rows that this may read.
+    fn present(&self, _token: &Token) {}
+
+    /// The same for the configured tokens of a part of this process, until it replaces them.
+    fn configure_tokens(&self, _part: &str, _tokens: Vec<Token>) {}
+
     /// The current leader.
     fn leadership(&self) -> Leadership;
 
@@ -170,5 +176,26 @@ pub async fn evaluate<T>(
             Err(missing) => view = reader.hold(next_fetch(missing, fetches)?, limit).await?,
         }
         fetches += 1;
+    }
+}
+
+/// Presents tokens, and returns this view or a later one that has those that exist.
+pub async fn with_tokens(
+    reader: &dyn Reader,
+    view: Arc<View>,
+    tokens: &[Token],
+) -> Result<Arc<View>, ReadError> {
+    tokens.iter().for_each(|token| reader.present(token));
+    match tokens.iter().any(|token| view.authorizer(token).is_unknown()) {
+        true => reader.current(Consistency::Default).await,
+        false => Ok(view),
+    }
+}
+
+/// Has a client agent fetch a token before its first use, unless there is no leader.
+pub async fn introduce(reader: &dyn Reader, token: &Token) {
+    let view = reader.view();
+    if view.is_filtered() && reader.contact().0 {
+        let _else_unknown = with_tokens(reader, view, std::slice::from_ref(token)).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Proposes the commands of a reconciler in as few log entries as possible.
 
-use crate::{Committed, Proposal, WriteError, Writer};
-use catalog::{Batch, Batches, Claim, Command, Outcome, Refusal, Split};
+use crate::{Committed, Credential, Denied, Proposal, WriteError, Writer};
+use catalog::{Batch, Batches, Claim, Command, Outcome, Refusal, Split, Token};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use model::{Author, Index, Owner, Tenant};
@@ -18,6 +18,8 @@ pub struct Reconciler {
     pub author: Author,
     /// The term of the lease under which a source writes; `None` if its owner has no lease.
     pub fence: Option<Index>,
+    /// The tokens of the registrations, which count besides the agent's own permissions.
+    pub tokens: Vec<Token>,
 }
 
 /// The result of the proposals.
@@ -33,6 +35,8 @@ pub struct Reconciled {
     pub refused: Vec<(Command, Refusal)>,
     /// Commands that are too large for a log entry.
     pub too_large: Vec<(Command, WriteError)>,
+    /// Commands that the server does not allow.
+    pub denied: Vec<(Command, Denied)>,
 }
 
 impl Reconciler {
@@ -41,7 +45,7 @@ impl Reconciler {
     ///
     /// If an entry is rejected, the others are still proposed. With `finds_refused`, a rejected
     /// entry is split until only the rejected commands remain. Commands that are too large for the
-    /// log are skipped, with those that depend on them. After an error, the remaining commands are
+    /// log or not allowed are skipped, with those that depend on them. After an error, the remaining commands are
     /// not proposed.
     ///
     /// Several entries are proposed at once, so that they share a sync of the log. Removals wait until
@@ -88,6 +92,12 @@ impl Reconciler {
                         reconciled.too_large.push((first, error));
                     }
                 }
+                Err(WriteError::Denied(why)) if !matches!(*why, Denied::Agent(_)) => {
+                    let first = batch[0][0].clone();
+                    if batches.split(batch) == Split::Alone {
+                        reconciled.denied.push((first, *why));
+                    }
+                }
                 // The outcome of the others is awaited, so that none is applied after a later comparison.
                 Err(other) => failure = failure.or(Some(other)),
             }
@@ -102,6 +112,7 @@ impl Reconciler {
     ) -> (Batch, Result<Committed, WriteError>) {
         let proposal = Proposal {
             author: self.author.clone(),
+            credential: Credential { tokens: self.tokens.clone(), ..Credential::OWN },
             owner: self.owner.clone(),
             claim: Claim::Reconcile,
             tenant: Tenant::DEFAULT,
@@ -167,6 +178,7 @@ mod tests {
             owner: Owner::source("file", "main"),
             author: Author::default(),
             fence: None,
+            tokens: Vec::new(),
         };
         for (finds_refused, expected) in [
             (false, [(256, false), (256, false), (256, true), (256, true), (1, false), (1, true)]),

@@ -1,6 +1,7 @@
 //! Registrations on this node.
 
 use crate::BoxFuture;
+use model::acl::Secret;
 use model::{Author, Check, CheckId, Instance, InstanceId, Registration, Status};
 
 /// What happens to the existing checks of an instance that a new registration does not contain.
@@ -69,10 +70,11 @@ pub trait Registrar: Send + Sync {
         author: Author,
     ) -> BoxFuture<'_, Result<(), RegisterError>>;
 
-    /// Registers a check of the node or of one of its instances.
+    /// Registers a check of the node or of one of its instances, under ACLs with the token of the client.
     fn register_check(
         &self,
         check: Check,
+        token: Option<Secret>,
         author: Author,
     ) -> BoxFuture<'_, Result<(), RegisterError>>;
 

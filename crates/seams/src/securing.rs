@@ -1,6 +1,6 @@
 //! Gives a running cluster TLS, a gossip key and ACLs, in steps that all members take (decision 0030).
 
-use crate::BoxFuture;
+use crate::{BoxFuture, Credential};
 
 /// How far the cluster is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +17,11 @@ pub trait Securing: Send + Sync {
     fn progress(&self) -> BoxFuture<'_, Result<Progress, String>>;
 
     /// Has all members take the next step. After an error some may have taken it, which cuts off none.
-    fn take<'s>(&'s self, step: &'s str) -> BoxFuture<'s, Result<(), String>>;
+    fn take<'s>(
+        &'s self,
+        credential: Credential,
+        step: &'s str,
+    ) -> BoxFuture<'s, Result<(), String>>;
 
     /// The files that a new node needs in its data directory, each with its path there. They have secrets.
     fn files_for_new_node(

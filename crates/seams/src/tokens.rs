@@ -12,9 +12,9 @@ pub enum TokenUse {
     Dns,
     /// A secret that controls this agent also while no server responds.
     Recovery,
-    /// In Consul, the agent's own writes. Here they need none.
+    /// The agent's own requests to servers.
     Agent,
-    /// In Consul, the services in configuration files. Here they need none.
+    /// The definitions in configuration files that name no token.
     Registration,
     /// In Consul, the replication between datacenters.
     Replication,

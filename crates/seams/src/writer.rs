@@ -1,6 +1,6 @@
 //! Writes the catalog.
 
-use crate::BoxFuture;
+use crate::{BoxFuture, Credential, Denied};
 use catalog::{Claim, Command, Outcome};
 use model::{Author, Index, Owner, RequestKey, Tenant};
 
@@ -9,6 +9,8 @@ use model::{Author, Index, Owner, RequestKey, Tenant};
 pub struct Proposal {
     /// The author of the write.
     pub author: Author,
+    /// The rights with which a client agent sends it.
+    pub credential: Credential,
     /// The owner of the written rows.
     pub owner: Owner,
     /// Which rows of other owners the write may change.
@@ -27,7 +29,16 @@ impl Proposal {
     /// A write to the default tenant that may replace or remove any row, without a request key or a lease.
     pub fn explicit(author: Author, owner: Owner, commands: Vec<Command>) -> Proposal {
         let (claim, tenant) = (Claim::Explicit, Tenant::DEFAULT);
-        Proposal { author, owner, claim, tenant, request: None, fence: None, commands }
+        Proposal {
+            author,
+            credential: Credential::OWN,
+            owner,
+            claim,
+            tenant,
+            request: None,
+            fence: None,
+            commands,
+        }
     }
 
     /// The same for a reconciler, which leaves the rows of other reconcilers as they are.
@@ -77,6 +88,9 @@ pub enum WriteError {
     /// The leader runs an older version that does not know this write. Nothing changed; upgrade all servers.
     #[error("the leader cannot execute this write: {0}")]
     Unsupported(String),
+    /// The server of this client agent does not allow it. Nothing changed.
+    #[error("permission denied: {0}")]
+    Denied(Box<Denied>),
     /// The write may or may not be committed later. Read before retrying.
     #[error("write outcome unknown: {0}")]
     Unknown(String),

@@ -43,6 +43,11 @@ impl Tokens {
 }
 
 impl Rights {
+    /// The token in the sink's settings.
+    pub(crate) fn own(&self) -> &Token {
+        &self.own
+    }
+
     /// The sink's token at the moment.
     pub(crate) fn token(&self) -> Token {
         if self.own.is_anonymous() {

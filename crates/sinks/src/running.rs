@@ -222,6 +222,7 @@ struct Follower {
 impl Follower {
     async fn run(mut self, first_reads: BoxFuture<'static, ()>) {
         let mut logged = LoggedComplaints::default();
+        self.reader.configure_tokens(&self.label, vec![self.rights.own().clone()]);
         let mut complaints = self.sink.begin().await;
         self.log(&mut logged, &complaints);
         let detail = "it is applied when they have been; see `rutter sources`".to_owned();
@@ -237,6 +238,7 @@ impl Follower {
             let other_rights = self
                 .reader
                 .subscribe(&[self.rights.token().watch(), catalog::Token::default().watch()]);
+            seams::introduce(&*self.reader, &self.rights.token()).await;
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
             let Applied { is_complete, complaints } = self.apply(&view).await;

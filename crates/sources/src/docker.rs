@@ -20,6 +20,7 @@ mod instances;
 mod known;
 
 use crate::plug::{Plug, Scope, Tools};
+use crate::tokens::TOKEN;
 use follow::Containers;
 use lang::settings::{Key, Settings};
 use model::NodeName;
@@ -66,7 +67,7 @@ pub const PLUG: Plug = Plug {
     kind: "docker",
     about: "the containers of a Docker daemon",
     scope: Scope::Node,
-    keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT],
+    keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT, TOKEN],
     check: |settings| daemon(settings).err().into_iter().collect(),
     open,
 };

@@ -9,6 +9,7 @@ mod directory;
 mod list;
 
 use crate::plug::{Plug, Scope, Tools};
+use crate::tokens::TOKEN;
 use changes::Changes;
 use directory::Directory;
 use lang::settings::{Key, Settings};
@@ -38,7 +39,7 @@ pub const PLUG: Plug = Plug {
     kind: "file",
     about: "a directory of service definitions and plain lists",
     scope: Scope::Node,
-    keys: &[PATH, INTERVAL],
+    keys: &[PATH, INTERVAL, TOKEN],
     check: |_| Vec::new(),
     open,
 };

@@ -7,9 +7,9 @@
 
 mod checks;
 
-use crate::cloud_map;
 use crate::place::ThisNode;
 use crate::wanted::wanted;
+use crate::{cloud_map, tokens};
 use catalog::guard::{Guard, Read};
 use catalog::{
     Command, Conflict, Difference, Held, InstanceKey, NodeKey, TableIndexes, View, Wanted,
@@ -188,10 +188,18 @@ impl Follower {
             return Ok(self.progress.borrow().clone());
         }
         self.matched = None;
-        let refused = self.prepare(&mut view, set).await?;
+        let mut refused = self.prepare(&mut view, set).await?;
+        let (published, named) = (set, tokens::named_in(set));
+        reader.configure_tokens(&format!("{} definitions", self.owner), named.clone());
+        view = seams::with_tokens(&*reader, view, &named).await?;
+        let (permitted, denied) =
+            (!named.is_empty()).then(|| tokens::permitted(&view, set)).unzip();
+        let set = permitted.as_ref().unwrap_or(set);
+        refused.extend(denied.into_iter().flatten());
         let mut progress = Progress::default();
         for attempt in 1..=ATTEMPTS {
-            let (tables, reconciler) = (view.tables(), self.reconciler(&view)?);
+            let (tables, reconciler) =
+                (view.tables(), Reconciler { tokens: named.clone(), ..self.reconciler(&view)? });
             let compared =
                 evaluate(&*reader, view, HOLD_LIMIT, |view| self.compare(view, set, reads)).await?;
             let Compared { wanted, difference, held, complaints: wrong } = compared;
@@ -213,7 +221,7 @@ impl Follower {
             progress.complaints.extend(wrong.into_iter().chain(refused.iter().cloned()));
             self.remember(&wanted, set.is_partial || held > 0);
             if has_nothing_to_do {
-                self.matched = Some(Matched { set: Arc::clone(set), tables });
+                self.matched = Some(Matched { set: Arc::clone(published), tables });
             }
             if !reconciled.is_stale {
                 break;
@@ -256,6 +264,7 @@ impl Follower {
             owner: self.owner.clone(),
             author: Author { actor, origin: Origin::Agent, ..Author::default() },
             fence: lease.map(|lease| lease.term),
+            tokens: Vec::new(),
         })
     }
 
@@ -344,7 +353,11 @@ fn complaints(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Complaint>
         cause: "row is too large",
         detail: format!("{}: {error}", subject(command)),
     });
-    conflicts.chain(refused).chain(too_large).collect()
+    let denied = reconciled.denied.iter().map(|(command, why)| Complaint {
+        cause: "permission denied",
+        detail: format!("{}: {why}; set the source's `token`", subject(command)),
+    });
+    conflicts.chain(refused).chain(too_large).chain(denied).collect()
 }
 
 /// The instances that these commands remove.

@@ -22,6 +22,7 @@ mod place;
 mod plug;
 mod running;
 mod task;
+mod tokens;
 mod turns;
 mod upstream;
 mod wanted;

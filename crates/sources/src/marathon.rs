@@ -27,6 +27,7 @@ pub use balanced::Configured as AppsConfigured;
 pub use client::{MarathonClient, MarathonEvents};
 
 use crate::plug::{Plug, Scope, Tools};
+use crate::tokens::TOKEN;
 use crate::upstream::{self, KEYS, RESYNC, Upstream};
 use lang::settings::{Key, Settings};
 use seams::{BoxFuture, Publisher, Source};
@@ -40,7 +41,7 @@ pub const PLUG: Plug = Plug {
     kind: "marathon",
     about: "the apps and pods of Marathon",
     scope: Scope::Cluster,
-    keys: &[URLS, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5]],
+    keys: &[URLS, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5], TOKEN],
     check,
     open,
 };

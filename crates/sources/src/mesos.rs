@@ -29,6 +29,7 @@ mod tracker;
 mod zookeeper;
 
 use crate::plug::{Plug, Scope, Tools};
+use crate::tokens::TOKEN;
 use crate::upstream::{self, KEYS};
 use lang::settings::{Key, Settings};
 use leader::Leaders;
@@ -56,7 +57,7 @@ pub const PLUG: Plug = Plug {
     scope: Scope::Cluster,
     keys: &{
         let [a, b, c, d, e, f] = KEYS;
-        [MASTERS, ZK, a, b, c, d, e, f]
+        [MASTERS, ZK, a, b, c, d, e, f, TOKEN]
     },
     check,
     open,

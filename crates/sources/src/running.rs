@@ -4,12 +4,13 @@ use crate::first_reads::first_reads;
 use crate::follow::Progress;
 use crate::place::ThisNode;
 use crate::plug::{Configured, Scope, Tools};
+use crate::tokens::TOKEN;
 use crate::turns::Runner;
-use catalog::View;
+use catalog::{Token, View};
 use model::{NodeName, Owner, Tenant};
 use seams::{
-    BoxFuture, Candidacy, CatalogAccess, EventError, Inbox, Leases, NoLeases, Prober, Published,
-    RunsOn, SourceReport, Sources,
+    BoxFuture, Candidacy, CatalogAccess, Credential, EventError, Inbox, Leases, NoLeases, Prober,
+    Published, RunsOn, SourceReport, Sources,
 };
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
@@ -60,14 +61,14 @@ impl Running {
                 let owner = owner(configured, &self.this.name);
                 // One that is configured again withdraws nothing any more.
                 kept.retain(|one| one.owner != owner);
-                kept.push(self.start(owner, Some(configured.clone())));
+                kept.push(self.start(owner, Some(configured.clone()), token_of(Some(configured))));
             }
         }
         for one in ended {
-            let owner = one.owner.clone();
+            let (owner, token) = (one.owner.clone(), token_of(one.configured.as_ref()));
             drop(one);
             if !kept.iter().any(|other| other.owner == owner) {
-                kept.push(self.start(owner, None));
+                kept.push(self.start(owner, None, token));
             }
         }
         *followed = kept;
@@ -87,19 +88,19 @@ impl Running {
         let mut followed = self.lock();
         for owner in view.sources(Tenant::DEFAULT).filter(is_own) {
             if !followed.iter().any(|one| one.owner == *owner) {
-                followed.push(self.start(owner.clone(), None));
+                followed.push(self.start(owner.clone(), None, Token::default()));
             }
         }
     }
 
-    fn start(&self, owner: Owner, configured: Option<Configured>) -> Followed {
+    fn start(&self, owner: Owner, configured: Option<Configured>, token: Token) -> Followed {
+        let access = self.access.acting_as(Credential::configured(&token));
+        access.reader.configure_tokens(owner.as_str(), vec![token]);
         let (prober, this) = (Arc::clone(&self.prober), Arc::clone(&self.this));
-        let runner = Runner::new(self.access.clone(), prober, this, owner.clone());
+        let runner = Runner::new(access.clone(), prober, this, owner.clone());
         let (published, progress) = (runner.published(), runner.progress());
         let candidacy = match &configured {
-            Some(shared) if shared.plug.scope == Scope::Cluster => {
-                self.access.leases.compete(&owner)
-            }
+            Some(shared) if shared.plug.scope == Scope::Cluster => access.leases.compete(&owner),
             _ => NoLeases.compete(&owner),
         };
         let runs_on = candidacy.runs_on.clone();
@@ -125,6 +126,10 @@ impl Running {
     fn lock(&self) -> MutexGuard<'_, Vec<Followed>> {
         self.followed.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn token_of(configured: Option<&Configured>) -> Token {
+    Token::new(configured.map_or("", |it| it.settings.text(&TOKEN)))
 }
 
 /// Who owns the rows of a source that runs on a node.

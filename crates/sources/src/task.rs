@@ -77,7 +77,7 @@ impl ListedTask {
         let checks = checks(&id, phase, place, health);
         instance.mesos = Some(Arc::new(Mesos::Task(Box::new(task))));
         instance.id = id;
-        Some(Listed { host, registration: Registration { instance, checks } })
+        Some(Listed { host, registration: Registration { instance, checks, token: None } })
     }
 }
 

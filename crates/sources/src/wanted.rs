@@ -63,7 +63,7 @@ pub fn wanted(this: &ThisNode, view: &View, set: &Set) -> Held<(Wanted, Vec<Comp
     for listed in &set.instances {
         let (at, address) = nodes.at(listed, &places);
         let (node, by_id) = &mut nodes.filled[at];
-        let Registration { mut instance, checks } = listed.registration.clone();
+        let Registration { mut instance, checks, .. } = listed.registration.clone();
         instance.node = node.name.clone();
         if instance.address.is_empty() {
             instance.address = address;
@@ -111,7 +111,7 @@ mod tests {
             instance.mesos = Some(facts.into());
             Listed {
                 host: host.into(),
-                registration: Registration { instance, checks: Vec::new() },
+                registration: Registration { instance, checks: Vec::new(), token: None },
             }
         };
         let instances = vec![agent("db1.example.com", &["10.0.0.5"]), agent("gone.invalid", &[])];
@@ -136,7 +136,7 @@ mod tests {
                 Instance { id: id.into(), service: "web".into(), port, ..Instance::default() };
             Listed {
                 host: host.into(),
-                registration: Registration { instance, checks: Vec::new() },
+                registration: Registration { instance, checks: Vec::new(), token: None },
             }
         };
         let instances = vec![

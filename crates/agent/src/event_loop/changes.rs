@@ -59,7 +59,8 @@ impl EventLoop {
         if let Some(why) = &self.broken {
             return Err(RegisterError::Store(why.clone()));
         }
-        let operations = self.local.operations_for(&files.services, &files.checks);
+        let operations =
+            self.local.operations_for(&files.services, &files.checks, &files.check_tokens);
         let mut after = self.local.clone();
         let mut payloads = Vec::with_capacity(operations.len());
         for operation in &operations {
@@ -96,9 +97,9 @@ impl EventLoop {
             (self.config.scripts != Scripts::Off, self.config.scripts == Scripts::On);
         let (checks, permitted) = match operation {
             Operation::Register(registration, _) => (registration.checks.as_slice(), by_api),
-            Operation::RegisterCheck(check) => (std::slice::from_ref(&**check), by_api),
+            Operation::RegisterCheck(check, _) => (std::slice::from_ref(&**check), by_api),
             Operation::Define(registration) => (registration.checks.as_slice(), by_files),
-            Operation::DefineCheck(check) => (std::slice::from_ref(&**check), by_files),
+            Operation::DefineCheck(check, _) => (std::slice::from_ref(&**check), by_files),
             _ => return Ok(()),
         };
         let mut definitions = checks.iter().filter_map(|check| check.definition.as_deref());

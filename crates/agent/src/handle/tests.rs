@@ -97,12 +97,14 @@ async fn reports_do_not_wait_behind_changes_that_wait_for_the_disk() {
     let access = FakeCatalog::new(Acl::default()).access();
     let (agent, hangs) = agent_on_hanging_disk(directory.path(), access);
     let registrar = agent.registrar();
-    registrar.register_check(check("alive", 1000), Author::default()).await.unwrap();
+    registrar.register_check(check("alive", 1000), None, Author::default()).await.unwrap();
     let changes: Vec<_> = (0..2 * MAX_QUEUED + 100)
         .map(|n| {
             let registrar = agent.registrar();
             let more = check(&format!("more{n}"), 1000);
-            tokio::spawn(async move { registrar.register_check(more, Author::default()).await })
+            tokio::spawn(
+                async move { registrar.register_check(more, None, Author::default()).await },
+            )
         })
         .collect();
     let handle = Arc::clone(&agent.registrar);

@@ -4,6 +4,7 @@
 //! as when Consul loads its configuration.
 
 use super::{Local, LocalCheck, Operation};
+use model::acl::Secret;
 use model::{Check, Folded, Instance, Registration};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +14,12 @@ impl Local {
     ///
     /// Definitions come before removals, so that a check that moves to another instance is not
     /// removed with the old one.
-    pub fn operations_for(&self, services: &[Registration], checks: &[Check]) -> Vec<Operation> {
+    pub fn operations_for(
+        &self,
+        services: &[Registration],
+        checks: &[Check],
+        tokens: &BTreeMap<Folded, Secret>,
+    ) -> Vec<Operation> {
         let mut operations = Vec::new();
         let (mut instances, mut wanted) = (BTreeSet::new(), BTreeSet::new());
         // The same file may be read twice.
@@ -33,8 +39,9 @@ impl Local {
             let on = check.instance.fold();
             let defined = services.get(&on).map(|service| &service.instance);
             let instance = defined.or(self.instances.get(&on).map(Arc::as_ref));
-            if !self.defines_check(check, instance) {
-                operations.push(Operation::DefineCheck(Box::new(check.clone())));
+            let token = tokens.get(&check.id.fold());
+            if !self.defines_check(check, instance, token) {
+                operations.push(Operation::DefineCheck(Box::new(check.clone()), token.cloned()));
             }
         }
         operations.extend(self.gone(&instances, &wanted));
@@ -63,15 +70,21 @@ impl Local {
         let instance = Instance { node: self.node.clone(), ..registration.instance.clone() };
         let same = self.instances.get(&id).is_some_and(|held| **held == instance);
         let attached = |check: &Check| Check { instance: instance.id.clone(), ..check.clone() };
-        same && self.defined.contains(&id)
+        let token = registration.token.as_ref();
+        same && self.origin(&id) == (true, token)
             && registration
                 .checks
                 .iter()
-                .all(|check| self.defines_check(&attached(check), Some(&instance)))
+                .all(|check| self.defines_check(&attached(check), Some(&instance), token))
     }
 
     /// Whether a check is already defined like this; ignores its results.
-    fn defines_check(&self, check: &Check, instance: Option<&Instance>) -> bool {
+    fn defines_check(
+        &self,
+        check: &Check,
+        instance: Option<&Instance>,
+        token: Option<&Secret>,
+    ) -> bool {
         let Some(held) = self.checks.get(&check.id.fold()) else { return false };
         let wanted = self.new_check(check.clone(), instance, true);
         let known = Check {
@@ -80,7 +93,7 @@ impl Local {
             ..wanted.check
         };
         let LocalCheck { expires, unproven, .. } = **held;
-        **held == LocalCheck { check: known, expires, unproven, ..wanted }
+        **held == LocalCheck { check: known, expires, unproven, token: token.cloned(), ..wanted }
     }
 }
 
@@ -92,7 +105,11 @@ mod tests {
 
     fn service(id: &str, port: i64, checks: &[&str]) -> Registration {
         let instance = Instance { id: id.into(), service: id.into(), port, ..Instance::default() };
-        Registration { instance, checks: checks.iter().map(|id| check(id, "")).collect() }
+        Registration {
+            instance,
+            checks: checks.iter().map(|id| check(id, "")).collect(),
+            token: None,
+        }
     }
 
     fn check(id: &str, instance: &str) -> Check {
@@ -111,10 +128,10 @@ mod tests {
     /// Applies the needed operations and returns them as text; checks that afterwards none are
     /// needed.
     fn follow(local: &mut Local, services: &[Registration], checks: &[Check]) -> Vec<String> {
-        let operations = local.operations_for(services, checks);
+        let operations = local.operations_for(services, checks, &BTreeMap::new());
         let changes = operations.iter().map(|operation| match operation {
             Operation::Define(service) => format!("define {}", service.instance.id),
-            Operation::DefineCheck(check) => format!("define check {}", check.id),
+            Operation::DefineCheck(check, _) => format!("define check {}", check.id),
             Operation::Deregister(id) => format!("deregister {id}"),
             Operation::DeregisterCheck(id) => format!("deregister check {id}"),
             other => format!("{other:?}"),
@@ -123,7 +140,11 @@ mod tests {
         for operation in operations {
             local.apply(operation).expect("computed operations are valid");
         }
-        assert_eq!(local.operations_for(services, checks), [], "no further changes are needed");
+        assert_eq!(
+            local.operations_for(services, checks, &BTreeMap::new()),
+            [],
+            "no further changes are needed"
+        );
         let mut again = Local::new(local.node().clone());
         for operation in local.operations() {
             again.apply(operation).expect("accepted operations are accepted again");
@@ -179,7 +200,7 @@ mod tests {
         }
         let files = [service("both", 2, &["f"])];
         assert_eq!(follow(&mut local, &files, &[]), ["define both"]);
-        local.apply(Operation::RegisterCheck(Box::new(check("put", "both")))).unwrap();
+        local.apply(Operation::RegisterCheck(Box::new(check("put", "both")), None)).unwrap();
         assert_eq!(follow(&mut local, &files, &[]), Vec::<String>::new());
         // A client replaced the definition; it is restored when the files are read again.
         local.apply(Operation::Register(Box::new(service("both", 3, &[])), keep)).unwrap();

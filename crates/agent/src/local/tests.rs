@@ -35,7 +35,7 @@ fn register_with(id: &str, name: &str, checks: Vec<Check>, existing: ExistingChe
         tags: Arc::from([Text::new(name)]),
         ..Instance::default()
     };
-    Operation::Register(Box::new(Registration { instance, checks }), existing)
+    Operation::Register(Box::new(Registration { instance, checks, token: None }), existing)
 }
 
 fn report(id: &str, status: Status, output: &str, expires: u64) -> Operation {
@@ -105,13 +105,13 @@ fn a_renamed_service_renames_it_in_its_existing_checks() {
 
 #[test]
 fn deregistering_an_instance_removes_its_checks_and_no_others() {
-    let node_check = Operation::RegisterCheck(Box::new(ttl("node")));
+    let node_check = Operation::RegisterCheck(Box::new(ttl("node")), None);
     let of_web = Check { instance: "WEB".into(), ..ttl("late") };
     let operations = vec![
         node_check,
         register("web", vec![ttl("a")]),
         register("web2", vec![ttl("b")]),
-        Operation::RegisterCheck(Box::new(of_web)),
+        Operation::RegisterCheck(Box::new(of_web), None),
         Operation::Deregister("Web".into()),
     ];
     check(operations, &["b critical \"\" web2", "node critical \"\" "]);
@@ -123,7 +123,7 @@ fn a_check_belongs_to_the_instance_of_its_last_registration() {
     let operations = vec![
         register("a", vec![ttl("c")]),
         register("b", vec![]),
-        Operation::RegisterCheck(Box::new(moved)),
+        Operation::RegisterCheck(Box::new(moved), None),
         Operation::Deregister("a".into()),
     ];
     check(operations, &["c critical \"\" b"]);
@@ -143,7 +143,7 @@ fn a_rejected_operation_changes_nothing() {
         (Operation::Deregister("nope".into()), unknown("nope")),
         (Operation::Deregister("".into()), unknown("")),
         (
-            Operation::RegisterCheck(Box::new(Check { instance: "nope".into(), ..ttl("x") })),
+            Operation::RegisterCheck(Box::new(Check { instance: "nope".into(), ..ttl("x") }), None),
             unknown("nope"),
         ),
         (Operation::DeregisterCheck("web".into()), RegisterError::UnknownCheck("web".to_owned())),
@@ -163,7 +163,10 @@ fn after_a_restart_a_ttl_check_keeps_its_report_unless_the_outage_was_long() {
     let passing = |check: Check| Check { status: Status::Passing, ..check };
     let mut local = local(vec![
         register("web", vec![passing(ttl("initial")), ttl("fresh"), ttl("stale"), http("run")]),
-        Operation::RegisterCheck(Box::new(Check { definition: None, ..passing(ttl("given")) })),
+        Operation::RegisterCheck(
+            Box::new(Check { definition: None, ..passing(ttl("given")) }),
+            None,
+        ),
         report("fresh", Status::Passing, "fine", 2_000),
         report("stale", Status::Passing, "fine", 1_000),
     ]);
@@ -185,7 +188,7 @@ fn the_compacted_operations_result_in_the_same_state() {
     let mut before = local(vec![
         register("web", vec![ttl("a"), http("b")]),
         register("db", vec![]),
-        Operation::RegisterCheck(Box::new(ttl("node"))),
+        Operation::RegisterCheck(Box::new(ttl("node")), None),
         report("a", Status::Warning, "hm", 7),
     ]);
     before.observe(&Folded::new("b"), Status::Passing, "ok".into(), None);
@@ -215,7 +218,8 @@ fn a_definition_is_not_in_the_catalogs_check_and_limits_are_applied() {
         ..CheckDefinition::default()
     };
     let fast = Check { definition: Some(Box::new(definition)), ..ttl("fast") };
-    let node = Operation::RegisterCheck(Box::new(Check { id: "node".into(), ..fast.clone() }));
+    let node =
+        Operation::RegisterCheck(Box::new(Check { id: "node".into(), ..fast.clone() }), None);
     let local = local(vec![register("web", vec![fast]), node]);
     let held = local.check(&Folded::new("fast")).unwrap();
     assert_eq!(held.check.definition, None);
@@ -252,18 +256,21 @@ fn tags_from_the_catalog_are_copied_to_the_instance_and_its_checks() {
 }
 
 fn maintenance(id: &str, instance: &str) -> Operation {
-    Operation::RegisterCheck(Box::new(Check {
-        id: id.into(),
-        name: "Service Maintenance Mode".into(),
-        instance: instance.into(),
-        details: CheckDetails {
-            notes: "work".into(),
-            kind: "maintenance".into(),
-            ..CheckDetails::default()
-        }
-        .into(),
-        ..Check::default()
-    }))
+    Operation::RegisterCheck(
+        Box::new(Check {
+            id: id.into(),
+            name: "Service Maintenance Mode".into(),
+            instance: instance.into(),
+            details: CheckDetails {
+                notes: "work".into(),
+                kind: "maintenance".into(),
+                ..CheckDetails::default()
+            }
+            .into(),
+            ..Check::default()
+        }),
+        None,
+    )
 }
 
 #[test]

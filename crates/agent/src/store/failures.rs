@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 fn register(id: &str) -> Operation {
     let instance = Instance { id: id.into(), service: id.into(), ..Instance::default() };
-    let registration = Registration { instance, checks: Vec::new() };
+    let registration = Registration { instance, checks: Vec::new(), token: None };
     Operation::Register(Box::new(registration), ExistingChecks::Keep)
 }
 

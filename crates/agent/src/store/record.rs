@@ -9,6 +9,7 @@
 use crate::local::{Operation, TtlState};
 use crate::time::WallTime;
 use catalog::format::{decode_check, decode_instance, encode_check, encode_instance};
+use model::acl::Secret;
 use model::{CheckId, InstanceId, Registration, Status};
 use prost::Message;
 use seams::ExistingChecks;
@@ -24,6 +25,9 @@ struct Records {
 struct Record {
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     kind: Option<Kind>,
+    /// The token of a registration. An older version needs none, so it may drop this.
+    #[prost(string, optional, tag = "100")]
+    token: Option<String>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -85,7 +89,10 @@ pub fn encode(operations: &[Operation]) -> Vec<u8> {
 /// Decodes operations; `None` if this version does not know all records.
 pub fn decode(bytes: &[u8]) -> Option<Vec<Operation>> {
     let records = Records::decode(bytes).ok()?.records;
-    records.into_iter().map(|record| record.kind.and_then(operation)).collect()
+    records
+        .into_iter()
+        .map(|record| operation(record.kind?, record.token.map(|it| Secret(it.into()))))
+        .collect()
 }
 
 impl From<&Operation> for Record {
@@ -105,9 +112,9 @@ impl From<&Operation> for Record {
                     false => Kind::DefineWithPorts(record),
                 }
             }
-            Operation::DefineCheck(check) => Kind::DefineCheck(encode_check(check)),
+            Operation::DefineCheck(check, _) => Kind::DefineCheck(encode_check(check)),
             Operation::Deregister(id) => Kind::Deregister(id.as_str().to_owned()),
-            Operation::RegisterCheck(check) => Kind::RegisterCheck(encode_check(check)),
+            Operation::RegisterCheck(check, _) => Kind::RegisterCheck(encode_check(check)),
             Operation::DeregisterCheck(id) => Kind::DeregisterCheck(id.as_str().to_owned()),
             Operation::TtlState(state) => Kind::TtlState(TtlRecord {
                 id: state.id.as_str().to_owned(),
@@ -116,7 +123,12 @@ impl From<&Operation> for Record {
                 expires_ms: state.expires.0,
             }),
         };
-        Record { kind: Some(kind) }
+        let token = match operation {
+            Operation::Register(it, _) | Operation::Define(it) => &it.token,
+            Operation::RegisterCheck(_, token) | Operation::DefineCheck(_, token) => token,
+            _ => &None,
+        };
+        Record { kind: Some(kind), token: token.as_ref().map(|it| it.0.to_string()) }
     }
 }
 
@@ -128,26 +140,28 @@ fn written(registration: &Registration, replace: bool) -> RegisterRecord {
     }
 }
 
-fn read(record: &RegisterRecord) -> Option<Registration> {
+fn read(record: &RegisterRecord, token: Option<Secret>) -> Option<Registration> {
     let checks = record.checks.iter().map(|check| decode_check(check).ok());
     let instance = decode_instance(&record.instance).ok()?;
-    Some(Registration { instance, checks: checks.collect::<Option<_>>()? })
+    Some(Registration { instance, checks: checks.collect::<Option<_>>()?, token })
 }
 
-fn operation(kind: Kind) -> Option<Operation> {
+fn operation(kind: Kind, token: Option<Secret>) -> Option<Operation> {
     Some(match kind {
         Kind::Register(record) | Kind::RegisterWithPorts(record) => {
             let existing =
                 if record.replace { ExistingChecks::Replace } else { ExistingChecks::Keep };
-            Operation::Register(Box::new(read(&record)?), existing)
+            Operation::Register(Box::new(read(&record, token)?), existing)
         }
         Kind::Define(record) | Kind::DefineWithPorts(record) => {
-            Operation::Define(Box::new(read(&record)?))
+            Operation::Define(Box::new(read(&record, token)?))
         }
-        Kind::DefineCheck(check) => Operation::DefineCheck(Box::new(decode_check(&check).ok()?)),
+        Kind::DefineCheck(check) => {
+            Operation::DefineCheck(Box::new(decode_check(&check).ok()?), token)
+        }
         Kind::Deregister(id) => Operation::Deregister(InstanceId::new(id)),
         Kind::RegisterCheck(check) => {
-            Operation::RegisterCheck(Box::new(decode_check(&check).ok()?))
+            Operation::RegisterCheck(Box::new(decode_check(&check).ok()?), token)
         }
         Kind::DeregisterCheck(id) => Operation::DeregisterCheck(CheckId::new(id)),
         Kind::TtlState(record) => Operation::TtlState(TtlState {
@@ -169,14 +183,14 @@ mod tests {
         let registration = || {
             let instance = Instance { id: "web".into(), ..Instance::default() };
             let check = Check { id: "c".into(), ..Check::default() };
-            Box::new(Registration { instance, checks: vec![check] })
+            Box::new(Registration { instance, checks: vec![check], token: None })
         };
         let check = || Box::new(Check { id: "node".into(), ..Check::default() });
         let operations = vec![
             Operation::Register(registration(), ExistingChecks::Keep),
             Operation::Define(registration()),
-            Operation::RegisterCheck(check()),
-            Operation::DefineCheck(check()),
+            Operation::RegisterCheck(check(), None),
+            Operation::DefineCheck(check(), None),
         ];
         assert_eq!(decode(&encode(&operations)), Some(operations));
     }
@@ -186,7 +200,7 @@ mod tests {
         let registration = |ports| {
             let mut instance = Instance { id: "web".into(), ..Instance::default() };
             instance.name_ports(ports).expect("one of them is the default");
-            Box::new(Registration { instance, checks: Vec::new() })
+            Box::new(Registration { instance, checks: Vec::new(), token: None })
         };
         let kinds = |operation| {
             let bytes = encode(&[operation]);

@@ -14,7 +14,7 @@ use std::fs;
 
 fn register(id: &str) -> Operation {
     let instance = Instance { id: id.into(), service: id.into(), ..Instance::default() };
-    let registration = Registration { instance, checks: vec![Check::default()] };
+    let registration = Registration { instance, checks: vec![Check::default()], token: None };
     Operation::Register(Box::new(registration), ExistingChecks::Keep)
 }
 
@@ -335,11 +335,11 @@ proptest! {
         let operations = vec![
             Operation::Deregister(instance.id.clone()),
             Operation::Register(
-                Box::new(Registration { instance, checks }),
+                Box::new(Registration { instance, checks, token: None }),
                 ExistingChecks::Replace,
             ),
             Operation::DeregisterCheck(lone.id.clone()),
-            Operation::RegisterCheck(Box::new(lone)),
+            Operation::RegisterCheck(Box::new(lone), None),
             Operation::TtlState(state),
         ];
         let one_by_one: Vec<u8> = operations.chunks(1).flat_map(record::encode).collect();
@@ -360,7 +360,7 @@ fn the_current_encoding_never_changes() {
         details: CheckDetails { kind: "ttl".into(), ..CheckDetails::default() }.into(),
         ..Check::default()
     };
-    let registration = Registration { instance, checks: vec![check] };
+    let registration = Registration { instance, checks: vec![check], token: None };
     let operations = [
         Operation::Register(Box::new(registration), ExistingChecks::Keep),
         report("c"),

@@ -1,11 +1,13 @@
 //! A single pass: reads a view, computes the changes and proposes them.
 
 use super::plan::{CatalogTags, plan};
-use super::{FRESH_RETRY, LONGEST_RETRY, Pass};
+use super::tokens::{LeftOut, Tokens};
+use super::{FRESH_RETRY, LONGEST_RETRY, Pass, Scope};
 use crate::local::Local;
-use catalog::{Command, Conflict};
-use model::{Author, Origin, Owner};
-use seams::{CatalogAccess, Consistency, ReadError, Reconciler, WriteError, evaluate};
+use catalog::{Command, Conflict, Token, View};
+use model::{Author, Folded, Origin, Owner};
+use seams::{CatalogAccess, Consistency, ReadError, Reader, Reconciler, WriteError, evaluate};
+use std::sync::Arc;
 use std::time::Duration;
 use tracing::{debug, error, info, warn};
 
@@ -56,21 +58,34 @@ impl Failure {
     }
 }
 
-/// Runs a pass.
-pub async fn run(access: CatalogAccess, local: Local, pass: Pass) -> Result<Report, Failure> {
+/// Runs a pass. `of_files` is the token for definitions that name none.
+pub async fn run(
+    access: CatalogAccess,
+    mut local: Local,
+    mut pass: Pass,
+    of_files: Token,
+) -> Result<Report, Failure> {
     let owner = Owner::agent(&local.node().fold());
     let author = pass.author.clone().unwrap_or_else(|| Author {
         actor: owner.as_str().into(),
         origin: Origin::Agent,
         ..Author::default()
     });
-    let reconciler = Reconciler { owner, author, fence: None };
+    let mut reconciler = Reconciler { owner, author, fence: None, tokens: Vec::new() };
     let mut view = if pass.scope.everything {
         access.reader.current(Consistency::Default).await?
     } else {
         access.reader.view()
     };
     let mut report = Report { everything: pass.scope.everything, ..Report::default() };
+    if view.acl_settings().is_some() {
+        let tokens = Tokens { local: &local, of_files: of_files.secret() };
+        view = with_tokens(&*access.reader, view, tokens, &pass.scope).await?;
+        let find = |view: &View| tokens.left_out(view, &reconciler.owner, &pass.scope);
+        let left_out = evaluate(&*access.reader, Arc::clone(&view), HOLD_LIMIT, find).await?;
+        report.refused += left_out.len();
+        left_out.into_iter().for_each(|it| leave_out(&mut local, &mut pass.scope, it));
+    }
     for attempt in 1..=ATTEMPTS {
         let planned = evaluate(&*access.reader, view, HOLD_LIMIT, |view| {
             plan(view, &local, &reconciler.owner, &pass.scope)
@@ -79,11 +94,18 @@ pub async fn run(access: CatalogAccess, local: Local, pass: Pass) -> Result<Repo
         report.conflicts = planned.conflicts;
         report.tags = planned.tags;
         let is_last = attempt == ATTEMPTS;
+        if access.reader.view().is_filtered() {
+            reconciler.tokens = Tokens { local: &local, of_files: of_files.secret() }
+                .of_commands(&planned.commands);
+        }
         let proposed =
             reconciler.propose(&*access.writer, planned.commands, is_last, log_applied).await?;
         report.commands += proposed.commands;
         report.entries += proposed.entries;
-        report.refused += proposed.refused.len();
+        report.refused += proposed.refused.len() + proposed.denied.len();
+        if let Some((_, error)) = proposed.denied.first() {
+            warn!(%error, rows = proposed.denied.len(), "server refuses registrations; give them or the agent a token");
+        }
         for (_, refusal) in &proposed.refused {
             warn!(error = %refusal, "catalog rejected a row, retrying later");
         }
@@ -98,6 +120,30 @@ pub async fn run(access: CatalogAccess, local: Local, pass: Pass) -> Result<Repo
         view = access.reader.current(Consistency::Default).await?;
     }
     Ok(report)
+}
+
+/// A view that has the tokens of the definitions, if they exist. Alias checks read with those of all registrations.
+async fn with_tokens(
+    reader: &dyn Reader,
+    view: Arc<View>,
+    tokens: Tokens<'_>,
+    scope: &Scope,
+) -> Result<Arc<View>, ReadError> {
+    if scope.everything {
+        reader.configure_tokens("registrations", tokens.of_scope(scope, false));
+    }
+    seams::with_tokens(reader, view, &tokens.of_scope(scope, true)).await
+}
+
+/// Makes this pass treat a registration as removed.
+fn leave_out(local: &mut Local, scope: &mut Scope, (operation, error): LeftOut) {
+    // A check is gone already if its instance was left out.
+    let Ok(touched) = local.apply(operation) else { return };
+    let [service, check] =
+        [&touched.instances, &touched.checks].map(|ids| ids.first().map(Folded::as_str));
+    warn!(service, check, %error, "not registered because of its token, retrying later");
+    scope.instances.extend(touched.instances);
+    scope.checks.extend(touched.checks);
 }
 
 fn log_applied(command: &Command) {

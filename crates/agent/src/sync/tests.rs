@@ -139,7 +139,10 @@ fn run_check(id: &str, of: &str) -> Check {
 
 fn register(id: &str, port: i64, checks: Vec<Check>) -> Operation {
     let instance = instance(id, port);
-    Operation::Register(Box::new(Registration { instance, checks }), ExistingChecks::Keep)
+    Operation::Register(
+        Box::new(Registration { instance, checks, token: None }),
+        ExistingChecks::Keep,
+    )
 }
 
 #[test]
@@ -278,7 +281,7 @@ fn tags_that_others_may_change_are_kept() {
     let mut world = World::new();
     let mut open = instance("a", 1);
     open.enable_tag_override = true;
-    let registration = Registration { instance: open.clone(), checks: vec![] };
+    let registration = Registration { instance: open.clone(), checks: vec![], token: None };
     let operation = Operation::Register(Box::new(registration), ExistingChecks::Keep);
     let scope = world.change(operation);
     world.pass(&scope);
@@ -301,7 +304,7 @@ fn the_checks_of_an_instance_have_its_name_and_tags() {
         tags: std::sync::Arc::from(["v2".into()]),
         ..instance("a", 1)
     };
-    let registration = Registration { instance: other, checks: vec![] };
+    let registration = Registration { instance: other, checks: vec![], token: None };
     let scope = world.change(Operation::Register(Box::new(registration), ExistingChecks::Keep));
     assert_eq!(world.pass(&scope).0, ["put a", "put check c"]);
     let key = NodeKey::new(Tenant::DEFAULT, &"n1".into()).check(&"c".into());
@@ -348,7 +351,7 @@ impl World {
                     if checked { vec![run_check(&format!("c{number}"), "")] } else { vec![] };
                 let mut instance = instance(&id(number), port);
                 instance.enable_tag_override = enable_tag_override;
-                let registration = Registration { instance, checks };
+                let registration = Registration { instance, checks, token: None };
                 let existing = ExistingChecks::Keep;
                 let scope = self.change(Operation::Register(Box::new(registration), existing));
                 self.guarded_pass(&scope);

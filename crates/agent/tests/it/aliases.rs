@@ -19,7 +19,7 @@ fn alias(id: &str, of: &str, node: &str, service: &str) -> Check {
 
 impl World {
     async fn follow(&self, check: Check) {
-        self.registrar.register_check(check, Author::default()).await.unwrap();
+        self.registrar.register_check(check, None, Author::default()).await.unwrap();
     }
 
     /// Waits until a check has this status and output.

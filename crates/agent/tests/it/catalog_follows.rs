@@ -18,7 +18,7 @@ async fn a_registration_is_visible_in_the_catalog_when_it_is_confirmed() {
     world.registrar.deregister_check("c".into(), Author::default()).await.unwrap();
     assert_eq!(world.rows(), ["agent/n1 web"]);
     let node_check = Check { name: "node".into(), ..ttl("node", 60) };
-    world.registrar.register_check(node_check, Author::default()).await.unwrap();
+    world.registrar.register_check(node_check, None, Author::default()).await.unwrap();
     world.deregister("web").await.unwrap();
     assert_eq!(world.rows(), ["agent/n1 node critical "]);
     assert_eq!(world.metric("agent_changes_total"), 4);
@@ -41,7 +41,7 @@ async fn unknown_ids_are_rejected() {
     let unknown = RegisterError::UnknownInstance("nope".to_owned());
     assert_eq!(world.deregister("nope").await, Err(unknown.clone()));
     let check = Check { instance: "nope".into(), ..ttl("c", 60) };
-    assert_eq!(world.registrar.register_check(check, Author::default()).await, Err(unknown));
+    assert_eq!(world.registrar.register_check(check, None, Author::default()).await, Err(unknown));
     let unknown = RegisterError::UnknownCheck("nope".to_owned());
     assert_eq!(world.observe("nope", Status::Passing, "").await, Err(unknown));
 }
@@ -179,7 +179,7 @@ async fn a_registration_that_is_too_large_for_the_log_does_not_block_others() {
     let world = World::behind(narrow.access(), catalog, Config::new("n1".into())).await;
     let address = "x".repeat(20_000).into();
     let large = Instance { id: "large".into(), address, ..Instance::default() };
-    let large = Registration { instance: large, checks: vec![ttl("of-large", 60)] };
+    let large = Registration { instance: large, checks: vec![ttl("of-large", 60)], token: None };
     world.registrar.register(large, ExistingChecks::Keep, Author::default()).await.unwrap();
     world.register("web", vec![ttl("c", 60)]).await.unwrap();
     world.becomes(&["agent/n1 web", "agent/n1 c critical "]).await;
@@ -237,7 +237,7 @@ async fn lookups_match_the_lists_and_changes_end_a_wait() {
     results.await;
     let node_check = Check { name: "node".into(), ..ttl("node", 60) };
     let checks = registrar.changed();
-    registrar.register_check(node_check, Author::default()).await.unwrap();
+    registrar.register_check(node_check, None, Author::default()).await.unwrap();
     checks.await;
     assert_eq!(registrar.checks_of(&"".into()), [registrar.check(&"node".into()).unwrap()]);
 }
@@ -252,7 +252,8 @@ async fn retagged(enable_tag_override: bool) -> World {
         details: InstanceDetails { enable_tag_override, ..InstanceDetails::default() }.into(),
         ..Instance::default()
     };
-    let registration = Registration { instance: instance.clone(), checks: vec![ttl("c", 60)] };
+    let registration =
+        Registration { instance: instance.clone(), checks: vec![ttl("c", 60)], token: None };
     let existing = ExistingChecks::Keep;
     world.registrar.register(registration, existing, Author::default()).await.unwrap();
     let tags = std::sync::Arc::from(["new".into()]);
@@ -277,7 +278,7 @@ async fn tags_that_others_may_change_are_copied_from_the_catalog() {
     assert_eq!(tags(&world), ["new", "new", "new"]);
     let again = world.registrar.instance(&"web".into()).unwrap();
     let again = Instance { tags: std::sync::Arc::from(["own".into()]), ..again };
-    let again = Registration { instance: again, checks: vec![] };
+    let again = Registration { instance: again, checks: vec![], token: None };
     world.registrar.register(again, ExistingChecks::Keep, Author::default()).await.unwrap();
     assert_eq!(tags(&world), ["own", "own", "own"], "a new registration overrides them");
 }

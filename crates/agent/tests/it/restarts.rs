@@ -11,7 +11,7 @@ async fn registrations_and_valid_reports_survive_a_restart() {
     let world = World::on(directory.path(), catalog()).await;
     let passing = Check { status: Status::Passing, ..ttl("initial", 600) };
     world.register("web", vec![ttl("reported", 600), passing]).await.unwrap();
-    world.registrar.register_check(ttl("node", 600), Author::default()).await.unwrap();
+    world.registrar.register_check(ttl("node", 600), None, Author::default()).await.unwrap();
     world.register("gone", vec![]).await.unwrap();
     world.deregister("gone").await.unwrap();
     world.observe("reported", Status::Passing, "fine").await.unwrap();
@@ -48,7 +48,7 @@ async fn maintenance_mode_survives_a_restart_and_is_in_the_catalog() {
     world.register("web", vec![]).await.unwrap();
     for (id, instance) in [("_node_maintenance", ""), ("_service_maintenance:web", "web")] {
         let check = maintenance(id, instance);
-        world.registrar.register_check(check, Author::default()).await.unwrap();
+        world.registrar.register_check(check, None, Author::default()).await.unwrap();
     }
     let rows = world.rows();
     assert_eq!(rows.len(), 3);

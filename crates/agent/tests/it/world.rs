@@ -58,7 +58,7 @@ impl World {
 
     pub async fn register(&self, id: &str, checks: Vec<Check>) -> Result<(), RegisterError> {
         let instance = Instance { id: id.into(), service: id.into(), ..Instance::default() };
-        let registration = Registration { instance, checks };
+        let registration = Registration { instance, checks, token: None };
         self.registrar.register(registration, ExistingChecks::Keep, Author::default()).await
     }
 

@@ -245,15 +245,20 @@ impl Authorizer {
         sources.flat_map(move |source| source.rules.of(resource))
     }
 
-    fn identity(&self) -> (Tenant, Otherwise, bool, Option<u128>) {
-        let rules = self.grants.as_ref().map(|grants| grants.fingerprint);
-        (self.tenant, self.default, self.checks_key_lists, rules)
+    /// What is compared, as a value that refers to no rules.
+    pub fn fingerprint(&self) -> Fingerprint {
+        let rules = self.grants.as_ref().map(|grants| grants.fingerprint.to_le_bytes());
+        Fingerprint(self.tenant, self.default, self.checks_key_lists, rules)
     }
 }
 
+/// Equal for rights that allow the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Fingerprint(Tenant, Otherwise, bool, Option<[u8; 16]>);
+
 impl PartialEq for Authorizer {
     fn eq(&self, other: &Authorizer) -> bool {
-        self.identity() == other.identity()
+        self.fingerprint() == other.fingerprint()
     }
 }
 
@@ -261,6 +266,6 @@ impl Eq for Authorizer {}
 
 impl Hash for Authorizer {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.identity().hash(hasher);
+        self.fingerprint().hash(hasher);
     }
 }

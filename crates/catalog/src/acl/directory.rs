@@ -1,9 +1,10 @@
-//! Finds tokens, policies, roles, auth methods and binding rules. Every agent holds all of them, without secrets.
+//! Finds tokens, policies, roles, auth methods and binding rules. A client agent has only those of the tokens that it
+//! has presented.
 
-use super::Token;
+use super::{Change, Token};
 use crate::tables::acl::Tables;
 use crate::{Held, Interest, View};
-use model::acl::{Enabled, Key, Kind, Object, Secret};
+use model::acl::{AgentRules, Enabled, Enrolment, Exclusion, Key, Kind, Object, Secret};
 use model::{Index, Row, Tenant, Timestamp};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -41,6 +42,46 @@ impl<'v> Directory<'v> {
     /// The leader's settings; `None` if it has ACLs disabled.
     pub fn enabled(self) -> Option<&'v Enabled> {
         self.tables.enabled.as_ref()
+    }
+
+    /// What an operator has set for client agents.
+    pub fn agent_rules(self) -> Option<AgentRules> {
+        self.tables.agent_rules
+    }
+
+    /// Which agent gets the certificates of a node.
+    pub fn enrolment(self, node: &str) -> Option<&'v Enrolment> {
+        let Object::Enrolment(found) = &self.get(Kind::Enrolment.key(node))?.claim else {
+            return None;
+        };
+        Some(found)
+    }
+
+    /// Whether a node is or was shut out.
+    pub fn exclusion(self, node: &str) -> Option<&'v Exclusion> {
+        if self.tables.exclusions == 0 {
+            return None;
+        }
+        let Object::Exclusion(found) = &self.get(Kind::Exclusion.key(node))?.claim else {
+            return None;
+        };
+        Some(found)
+    }
+
+    /// The names of the nodes that are shut out now.
+    pub fn shut_out(self) -> impl Iterator<Item = &'v str> {
+        self.all(Kind::Exclusion).filter_map(|row| match &row.claim {
+            Object::Exclusion(Exclusion { node, lifted: None }) => Some(node.as_str()),
+            _ => None,
+        })
+    }
+
+    /// The change that creates or replaces an object other than a token.
+    pub fn put(self, object: Object) -> Change {
+        match self.get(object.key()) {
+            Some(_) => Change::Update(object),
+            None => Change::Create(object, None),
+        }
     }
 
     /// An object by its key. A token may have expired.

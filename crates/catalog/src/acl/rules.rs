@@ -134,6 +134,9 @@ impl Resource {
 }
 
 impl Access {
+    /// All kinds of access.
+    pub const ALL: [Access; 4] = [Access::Read, Access::List, Access::Write, Access::Deny];
+
     /// Its name in rules and errors.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -146,8 +149,7 @@ impl Access {
 
     /// The access with this name, in any case.
     pub fn named(name: &str) -> Option<Access> {
-        let all = [Access::Read, Access::List, Access::Write, Access::Deny];
-        all.into_iter().find(|one| one.as_str().eq_ignore_ascii_case(name))
+        Access::ALL.into_iter().find(|one| one.as_str().eq_ignore_ascii_case(name))
     }
 
     pub(super) fn includes(self, needed: Access) -> bool {

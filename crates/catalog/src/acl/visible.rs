@@ -1,17 +1,30 @@
 //! A view without the rows that a token may not read, for readers that do not check rights themselves.
 
 use super::{Access, Authorizer, Resource};
-use crate::View;
 use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Listed, Rows};
 use crate::tables::{checks, coordinates, holds, kv, nodes, services, vips};
+use crate::{AnyRow, View};
 use model::Instance;
 
 impl Authorizer {
     /// Whether the token may read an instance: its service and its node.
     pub fn instance_read(&self, instance: &Instance) -> bool {
         self.service_read(instance.service.as_str()) && self.node_read(instance.node.as_str())
+    }
+
+    /// Whether the token may read a row that a transaction returns.
+    pub fn row_read(&self, row: &AnyRow) -> bool {
+        match row {
+            AnyRow::Node(row) => self.node_read(row.name.as_str()),
+            AnyRow::Instance(row) => self.instance_read(row),
+            AnyRow::Check(row) => {
+                self.node_read(row.node.as_str())
+                    && (row.service.is_empty() || self.service_read(row.service.as_str()))
+            }
+            AnyRow::Kv(key, _) => self.key_read(&String::from_utf8_lossy(key.as_bytes())),
+        }
     }
 
     /// Whether the token may read all nodes and services.

@@ -5,8 +5,8 @@ use super::wire::acl::{self as wire, Kind};
 use super::wire::{strings, text_list, uuid, uuid_bytes};
 use crate::acl::Change;
 use model::acl::{
-    AuthMethod, BindingRule, Enabled, Identity, Key, Links, Object, Policy, Role, Secret,
-    SecretDigest, Settings, Templated, Token,
+    AgentRules, AuthMethod, BindingRule, Enabled, Enrolment, Exclusion, Identity, Key, Links,
+    Object, Policy, Role, Secret, SecretDigest, Settings, Templated, Token,
 };
 use model::{Index, Nanos, Text, Timestamp};
 
@@ -58,7 +58,9 @@ impl From<&Object> for wire::Object {
             Object::Role(it) => (Some(&it.id), &it.name, &it.description),
             Object::AuthMethod(it) => (None, &it.name, &it.description),
             Object::BindingRule(it) => (Some(&it.id), none, &it.description),
-            Object::Bootstrapped => (None, none, none),
+            Object::Bootstrapped | Object::AgentRules(_) => (None, none, none),
+            Object::Enrolment(it) => (None, &it.node, none),
+            Object::Exclusion(it) => (None, &it.node, none),
             Object::Enabled(it) => (None, &it.datacenter, none),
         };
         wire::Object {
@@ -74,7 +76,7 @@ impl From<&Object> for wire::Object {
 fn kind_of(object: &Object) -> Kind {
     match object {
         Object::Token(it) => Kind::Token(wire::Token {
-            digest: it.digest.0.map(u128::to_be_bytes).concat(),
+            digest: it.digest.to_vec(),
             is_local: it.is_local,
             auth_method: it.auth_method.to_string(),
             created: it.created.0,
@@ -100,6 +102,11 @@ fn kind_of(object: &Object) -> Kind {
             bind_variable: it.bind_variable.as_ref().map(Text::to_string),
         }),
         Object::Bootstrapped => Kind::Bootstrapped(()),
+        &Object::AgentRules(AgentRules { are_trusted, need_tokens }) => {
+            Kind::AgentRules(wire::AgentRules { are_trusted, need_tokens })
+        }
+        Object::Enrolment(it) => Kind::Enrolment(it.digest.to_vec()),
+        Object::Exclusion(it) => Kind::Exclusion(it.lifted.map_or(0, |time| time.0)),
         Object::Enabled(Enabled { settings, .. }) => Kind::Enabled(wire::Enabled {
             default_allows: settings.default_allows,
             checks_key_lists: settings.checks_key_lists,
@@ -113,7 +120,7 @@ impl TryFrom<wire::Object> for Object {
     fn try_from(object: wire::Object) -> Result<Self, Fault> {
         let (name, description) = (Text::from(object.name), Text::from(object.description));
         let (id, links) = (uuid(&object.id), object.links.unwrap_or_default().try_into()?);
-        let short = |_| Fault::Damaged("a token's digest of the wrong length".to_owned());
+        let short = |_| Fault::Damaged("a digest of the wrong length".to_owned());
         Ok(match object.kind.ok_or(Fault::Unknown("object of ACLs"))? {
             Kind::Token(it) => Object::Token(Token {
                 accessor: id?,
@@ -152,6 +159,17 @@ impl TryFrom<wire::Object> for Object {
                 bind_variable: it.bind_variable.map(Text::from),
             }),
             Kind::Bootstrapped(()) => Object::Bootstrapped,
+            Kind::AgentRules(wire::AgentRules { are_trusted, need_tokens }) => {
+                Object::AgentRules(AgentRules { are_trusted, need_tokens })
+            }
+            Kind::Enrolment(digest) => Object::Enrolment(Enrolment {
+                node: name,
+                digest: SecretDigest::from_bytes(digest.try_into().map_err(short)?),
+            }),
+            Kind::Exclusion(lifted) => Object::Exclusion(Exclusion {
+                node: name,
+                lifted: (lifted > 0).then_some(Timestamp(lifted)),
+            }),
             Kind::Enabled(wire::Enabled { default_allows, checks_key_lists }) => {
                 let settings = Settings { default_allows, checks_key_lists };
                 Object::Enabled(Enabled { settings, datacenter: name })

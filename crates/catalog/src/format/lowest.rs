@@ -38,6 +38,9 @@ const AUTHORITY: u32 = 13;
 /// The format since which the time of the log can be set back.
 const SET_TIME: u32 = 14;
 
+/// The format since which access control has objects about nodes.
+const NODE_ACCESS: u32 = 15;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -50,6 +53,7 @@ fn of_command(command: &Command) -> u32 {
         Command::HoldInstance(..) | Command::EndHolds(_) => HOLDS,
         Command::TakeLease(_) => SERVERS,
         Command::CloudMap(_) => CLOUD_MAP,
+        Command::Acl(change) if change.key().is_of_nodes() => NODE_ACCESS,
         Command::Acl(_) => ACL,
         Command::CreateQuery(_)
         | Command::UpdateQuery(_)
@@ -127,6 +131,13 @@ fn of_refusal(refusal: &Refusal) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+    if state.acl.objects.keys().any(|(_, key)| key.is_of_nodes())
+        || past
+            .any(|row| matches!(row, PastRow::Row(Before::Acl((_, key), _)) if key.is_of_nodes()))
+    {
+        return NODE_ACCESS;
+    }
     if state.authority.is_some() {
         return AUTHORITY;
     }

@@ -9,7 +9,7 @@ use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
 use super::wire;
 use crate::interest::Interest;
 use crate::keys::{KvRowKey, NodeKey, ServiceKey};
-use crate::replica::{Changes, Position};
+use crate::replica::{Changes, Omitted, Position};
 use crate::tables::history::HistoryEntry;
 use model::{Folded, Index, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
@@ -38,6 +38,20 @@ struct Head {
     items: u64,
     #[prost(bool, tag = "10")]
     has_all_coordinates: bool,
+    #[prost(fixed64, tag = "11")]
+    visibility: u64,
+    #[prost(message, optional, tag = "12")]
+    omitted: Option<Omissions>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Omissions {
+    #[prost(bool, tag = "1")]
+    hides_unlisted_keys: bool,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    incomplete: Vec<Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    complete: Vec<Vec<u8>>,
 }
 
 /// A row of a table, or an entry of the history with its rows.
@@ -66,6 +80,12 @@ pub fn encode_changes(changes: &Changes) -> Vec<u8> {
         has_all_coordinates: changes.has_all_coordinates,
         near: changes.near.iter().map(|key| encode_interest(&Interest::Kv(key.clone()))).collect(),
         dropped: changes.dropped.0,
+        visibility: changes.visibility,
+        omitted: changes.omitted.as_ref().map(|it| Omissions {
+            hides_unlisted_keys: it.hides_unlisted_keys,
+            incomplete: it.incomplete.iter().map(encode_interest).collect(),
+            complete: it.complete.iter().map(encode_interest).collect(),
+        }),
         items: (changes.rows.len() + changes.history.len()) as u64,
     };
     let rows = changes.rows.iter().map(record_of).map(|(table, record)| Item {
@@ -105,6 +125,12 @@ fn read_changes(mut bytes: &[u8]) -> Result<Changes, Fault> {
         has_all_coordinates: head.has_all_coordinates,
         near: near.collect(),
         dropped: Index(head.dropped),
+        visibility: head.visibility,
+        omitted: head.omitted.map(|it| Omitted {
+            hides_unlisted_keys: it.hides_unlisted_keys,
+            incomplete: it.incomplete.iter().filter_map(|it| decode_interest(it)).collect(),
+            complete: it.complete.iter().filter_map(|it| decode_interest(it)).collect(),
+        }),
         ..Changes::default()
     };
     let mut owners = Owners::default();
@@ -146,6 +172,8 @@ pub fn encode_interest(interest: &Interest) -> Vec<u8> {
         Interest::History => bytes(14, Tenant::DEFAULT, b""),
         Interest::Everything => bytes(15, Tenant::DEFAULT, b""),
         Interest::Queries(tenant) => bytes(16, *tenant, b""),
+        // A server that filters nothing takes it for all queries.
+        Interest::Query(tenant, name) => bytes(16, *tenant, name.as_bytes()),
         Interest::ConfigEntries(tenant) => bytes(17, *tenant, b""),
         Interest::Coordinates(tenant) => bytes(18, *tenant, b""),
         Interest::Authority => bytes(20, Tenant::DEFAULT, b""),
@@ -174,7 +202,8 @@ pub fn decode_interest(bytes: &[u8]) -> Option<Interest> {
         13 => Interest::CloudMap(tenant),
         14 => Interest::History,
         15 => Interest::Everything,
-        16 => Interest::Queries(tenant),
+        16 if name.is_empty() => Interest::Queries(tenant),
+        16 => Interest::Query(tenant, text?.into()),
         17 => Interest::ConfigEntries(tenant),
         18 => Interest::Coordinates(tenant),
         19 => Interest::Secrets(tenant),

@@ -30,6 +30,17 @@ impl View {
         held: &Interests,
         wanted: &[Interest],
     ) -> Changes {
+        self.collect(from, sent, (held, wanted), true)
+    }
+
+    /// The same, with or without the whole table of access control.
+    pub(super) fn collect(
+        &self,
+        from: Position,
+        sent: Option<&View>,
+        (held, wanted): (&Interests, &[Interest]),
+        has_acl: bool,
+    ) -> Changes {
         let state = self.state();
         let is_whole = !state.continues(from);
         let mut all = held.clone();
@@ -41,7 +52,9 @@ impl View {
         let near = if is_whole { Vec::new() } else { rows.changed_since(from.index) };
         if is_whole {
             rows.table::<leases::Leases>();
-            rows.table::<acl::Objects>();
+            if has_acl {
+                rows.table::<acl::Objects>();
+            }
             held.iter().for_each(|interest| rows.interest(interest));
         }
         wanted.iter().for_each(|interest| rows.interest(interest));
@@ -58,6 +71,8 @@ impl View {
             near,
             history: history.map(|(index, entry)| (*index, Arc::clone(entry))).collect(),
             dropped: state.history.dropped,
+            visibility: 0,
+            omitted: None,
         }
     }
 
@@ -70,6 +85,17 @@ impl View {
     pub fn near_watches(&self, held: &Interests) -> Vec<Watch> {
         empty_prefixes(self.state(), held).map(|(_, near)| Watch::KvPrefix(near)).collect()
     }
+}
+
+/// The rows of `interests` that belong to `of`.
+pub(super) fn rows_of<'i>(
+    state: &State,
+    interests: &Interests,
+    of: impl Iterator<Item = &'i Interest>,
+) -> impl Iterator<Item = Before> {
+    let mut rows = Collector { needs: Needs { interests, state }, rows: BTreeMap::new() };
+    of.for_each(|interest| rows.interest(interest));
+    rows.rows.into_values()
 }
 
 fn entries_after(
@@ -247,7 +273,7 @@ impl Collector<'_> {
             Interest::Coordinates(_) => self.table::<coordinates::Coordinates>(),
             Interest::Secrets(_) => self.table::<acl::Secrets>(),
             Interest::Authority => self.table::<crate::tables::authority::Table>(),
-            Interest::History => {}
+            Interest::History | Interest::Query(..) => {}
             Interest::Everything => state.rows().for_each(|row| self.add(row)),
         }
     }

@@ -1,7 +1,7 @@
 //! On an agent: applies the changes of a server to the rows that it holds.
 
 use super::needs::Needs;
-use super::{Changes, Position};
+use super::{Changes, Omitted, Position};
 use crate::acl::Acl;
 use crate::cloud_map::Directory;
 use crate::interest::{Holdings, Interest, Interests};
@@ -21,6 +21,8 @@ pub struct Replica {
     state: State,
     interests: Interests,
     position: Position,
+    visibility: u64,
+    omitted: Option<Arc<Omitted>>,
 }
 
 impl Replica {
@@ -36,12 +38,35 @@ impl Replica {
 
     /// A view in which lookups succeed for `shown`, which its interests must cover.
     pub fn view(&self, acl: Acl, shown: Interests) -> View {
-        View::new(acl).restricted(Holdings::Only(shown)).replaced_by(self.state.clone())
+        View::new(acl)
+            .restricted(Holdings::Only(shown))
+            .replaced_by(self.state.clone())
+            .omitting(self.omitted.clone())
+    }
+
+    /// The fingerprint of what the server has allowed it to receive.
+    pub fn visibility(&self) -> u64 {
+        self.visibility
+    }
+
+    /// Whether the server has left out what the agent's tokens may not read.
+    pub fn is_filtered(&self) -> bool {
+        self.omitted.is_some()
+    }
+
+    /// Whether changes fit its rows. A server of an older version continues as if none had been left out.
+    pub fn accepts(&self, changes: &Changes) -> bool {
+        changes.is_whole || changes.omitted.is_some() == self.is_filtered()
+    }
+
+    /// Makes the next changes have all rows.
+    pub fn forget_position(&mut self) {
+        self.position = Position::default();
     }
 
     /// Adds an interest if the others cover it, so that it needs no rows. Returns whether they do.
     pub fn add_covered(&mut self, interest: &Interest) -> bool {
-        let is_covered = self.interests.cover(interest);
+        let is_covered = Omitted::cover(self.omitted.as_deref(), &self.interests, interest);
         if is_covered {
             self.interests.insert(interest.clone());
         }
@@ -53,6 +78,11 @@ impl Replica {
         let Changes { position, time, tables, is_whole, rows, near, history, dropped, .. } =
             changes;
         wanted.iter().for_each(|interest| _ = self.interests.insert(interest.clone()));
+        let mode = |it: Option<&Omitted>| it.map(|it| it.hides_unlisted_keys);
+        let is_filtered_anew = mode(self.omitted.as_deref()) != mode(changes.omitted.as_ref());
+        let known = self.omitted.take().filter(|_| !is_whole);
+        self.omitted = changes.omitted.map(|news| Arc::new(news.after(known.as_deref())));
+        self.visibility = changes.visibility;
         let mut writing = Writing::new(&mut self.state);
         let sent = || rows.iter().map(Before::key).collect::<BTreeSet<RowKey>>();
         if is_whole {
@@ -70,7 +100,7 @@ impl Replica {
         let touched = writing.touched();
         // The indexes of rows that do not exist have changed too.
         let is_restored = tables.restored != self.state.tables.restored;
-        let touched = if is_restored { Touched::everything() } else { touched };
+        let touched = if is_restored || is_filtered_anew { Touched::everything() } else { touched };
         (self.state.index, self.state.time, self.state.tables) = (position.index, time, tables);
         self.position = position;
         let own = &mut self.state.history;
@@ -87,6 +117,15 @@ impl Replica {
     /// Removes interests, and the rows that only they needed.
     pub fn release(&mut self, released: &[Interest]) {
         released.iter().for_each(|interest| self.interests.remove(interest));
+        if let Some(omitted) = self.omitted.as_mut().map(Arc::make_mut) {
+            released.iter().for_each(|interest| omitted.incomplete.remove(interest));
+            // Its keys would be kept for a shorter prefix, for which the server may not update them.
+            let is_kept =
+                |it| matches!(it, &Interest::Key(_) | &Interest::Kv(_)) && self.interests.cover(it);
+            if omitted.hides_unlisted_keys && released.iter().any(is_kept) {
+                self.forget_position();
+            }
+        }
         let interests = &self.interests;
         let is_unneeded = |state: &State, row: &Before| !Needs { interests, state }.row(row);
         Writing::new(&mut self.state).remove_where(is_unneeded);
@@ -108,6 +147,8 @@ impl Replica {
             near: Vec::new(),
             history: state.history.entries.iter().map(|(at, it)| (*at, Arc::clone(it))).collect(),
             dropped: state.history.dropped,
+            visibility: self.visibility,
+            omitted: self.omitted.as_deref().cloned(),
         }
     }
 }

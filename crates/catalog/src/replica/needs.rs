@@ -16,21 +16,28 @@ pub(super) struct Needs<'n> {
     pub state: &'n State,
 }
 
+type Gets<'g> = &'g dyn Fn(&Instance) -> bool;
+
 impl Needs<'_> {
     /// Whether a row is needed; false for a key without a row.
     pub fn row(self, row: &Before) -> bool {
+        self.among(row, &|_| true)
+    }
+
+    /// The same for an agent that gets only some instances. The others make no row needed.
+    pub fn among(self, row: &Before, gets: Gets) -> bool {
         match row {
             _ if !row.exists() => false,
-            Before::Node(key, row) => row.as_ref().is_some_and(|row| self.node(key, row)),
+            Before::Node(key, row) => row.as_ref().is_some_and(|row| self.node(key, row, gets)),
             Before::NodeMark(key, _) => self.has_instances_of(key),
             Before::Instance(key, row) => {
-                row.as_ref().is_some_and(|row| self.instance(&key.node_key(), row))
+                row.as_ref().is_some_and(|row| self.instance(&key.node_key(), row, gets))
             }
             Before::Service(key, _) => {
                 self.has(Interest::Services(key.tenant)) || self.has(Interest::Service(key.clone()))
             }
             Before::Check(key, row) => {
-                row.as_ref().is_some_and(|row| self.check(&key.node_key(), row))
+                row.as_ref().is_some_and(|row| self.check(&key.node_key(), row, gets))
             }
             Before::Hold(key, _) => self.has_instances_of(&key.node_key()),
             Before::Kv(key, _) | Before::Tombstone(key, _) => self.has(Interest::Key(key.clone())),
@@ -41,7 +48,7 @@ impl Needs<'_> {
             Before::Session((tenant, id), _) => self.has(Interest::Session(*tenant, *id)),
             // They are few, and decide whether a source may write.
             Before::Lease(..) => true,
-            // Every request is authorized by them, also while no server responds.
+            // Every request is authorized by them, also while no server responds. `visibility` selects among them.
             Before::Acl(..) => true,
             Before::Secret((tenant, _), _) => self.has(Interest::Secrets(*tenant)),
             Before::Namespace((tenant, _), _)
@@ -71,25 +78,31 @@ impl Needs<'_> {
         self.has(Interest::Services(key.tenant)) || self.whole_node(key)
     }
 
-    fn node(self, key: &NodeKey, row: &Row<Node>) -> bool {
+    fn node(self, key: &NodeKey, row: &Row<Node>, gets: Gets) -> bool {
         self.has(Interest::Nodes(key.tenant))
             || self.whole_node(key)
             || self.has_owner(key.tenant, &row.owner)
             || self.has_address(key.tenant, &row.address)
-            || self.state.instances_of(key).any(|row| self.instance(key, row))
+            || self.state.instances_of(key).any(|row| self.instance(key, row, gets) && gets(row))
     }
 
-    fn instance(self, node: &NodeKey, row: &Row<Instance>) -> bool {
+    fn instance(self, node: &NodeKey, row: &Row<Instance>, gets: Gets) -> bool {
         let tenant = node.tenant;
         self.has_service(tenant, row)
             || self.has_instances_of(node)
             || self.has_owner(tenant, &row.owner)
             || self.has_address(tenant, &row.address)
-            || self.state.served_instead(tenant, row).is_some_and(|it| self.has_service(tenant, it))
-            || self.state.withheld_for(tenant, row).is_some_and(|it| self.has_service(tenant, it))
+            || self
+                .state
+                .served_instead(tenant, row)
+                .is_some_and(|it| self.has_service(tenant, it) && gets(it))
+            || self
+                .state
+                .withheld_for(tenant, row)
+                .is_some_and(|it| self.has_service(tenant, it) && gets(it))
     }
 
-    fn check(self, node: &NodeKey, row: &Row<Check>) -> bool {
+    fn check(self, node: &NodeKey, row: &Row<Check>, gets: Gets) -> bool {
         let tenant = node.tenant;
         if self.has(Interest::Checks(tenant))
             || self.whole_node(node)
@@ -98,13 +111,19 @@ impl Needs<'_> {
             return true;
         }
         if row.instance.is_empty() {
-            return self.state.instances_of(node).any(|row| self.has_service(tenant, row));
+            return self
+                .state
+                .instances_of(node)
+                .any(|row| self.has_service(tenant, row) && gets(row));
         }
-        let Some(instance) = self.state.instance(&node.instance(&row.instance)) else {
+        let Some(instance) =
+            self.state.instance(&node.instance(&row.instance)).filter(|it| gets(it))
+        else {
             return false;
         };
         let served = self.state.served_instead(tenant, instance);
-        self.has_service(tenant, instance) || served.is_some_and(|it| self.has_service(tenant, it))
+        self.has_service(tenant, instance)
+            || served.is_some_and(|it| self.has_service(tenant, it) && gets(it))
     }
 
     fn has_service(self, tenant: Tenant, row: &Instance) -> bool {

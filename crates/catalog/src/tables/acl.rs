@@ -1,4 +1,4 @@
-//! The objects of access control in one table, and the secrets of tokens in another, which agents need not hold.
+//! The objects of access control in one table, and the secrets of tokens in another, which no agent gets.
 
 use super::rows::{Rows, pairs, replace};
 use crate::Watch;
@@ -8,16 +8,25 @@ use crate::entry::Reply;
 use crate::state::{State, Tx};
 use imbl::{OrdMap, OrdSet};
 use model::acl::{
-    ANONYMOUS, Enabled, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Key, Kind, Object, Secret,
+    ANONYMOUS, AgentRules, Enabled, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Key, Kind, Object, Secret,
     SecretDigest, Token,
 };
 use model::{Folded, Index, Tenant, Timestamp};
 use std::collections::BTreeSet;
+use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// The key of an object.
 pub(crate) type ObjectKey = (Tenant, Key);
+
+/// A lookup touches less memory than in a sorted map. The hasher has no random key, and nothing iterates over it.
+type ByDigest<V> = imbl::GenericHashMap<
+    SecretDigest,
+    V,
+    BuildHasherDefault<DefaultHasher>,
+    imbl::shared_ptr::DefaultSharedPtr,
+>;
 
 /// Both tables, and what is derived from them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -30,9 +39,12 @@ pub(crate) struct Tables {
     links: OrdSet<(ObjectKey, Key)>,
     pub policies: OrdMap<ObjectKey, Arc<Source>>,
     /// The rules of each token. The anonymous one has the digest 0.
-    pub grants: OrdMap<SecretDigest, Arc<Grants>>,
+    pub grants: ByDigest<Arc<Grants>>,
     pub expiries: OrdSet<(Timestamp, Tenant, Uuid)>,
     pub enabled: Option<Enabled>,
+    pub agent_rules: Option<AgentRules>,
+    /// Their number, which saves most requests of agents a lookup.
+    pub exclusions: usize,
 }
 
 impl Tables {
@@ -95,7 +107,10 @@ impl Tables {
             }
             Object::Enabled(enabled) => self.enabled = is_added.then(|| enabled.clone()),
             Object::Role(_) | Object::AuthMethod(_) | Object::BindingRule(_) => {}
-            Object::Bootstrapped => {}
+            Object::AgentRules(rules) => self.agent_rules = is_added.then_some(*rules),
+            Object::Exclusion(_) if is_added => self.exclusions += 1,
+            Object::Exclusion(_) => self.exclusions -= 1,
+            Object::Bootstrapped | Object::Enrolment(_) => {}
         }
     }
 }

@@ -137,3 +137,10 @@ impl Requests {
         self.outcomes.iter().map(|(request, (time, outcome))| (request, *time, &**outcome))
     }
 }
+
+impl crate::View {
+    /// The outcome of a request that was applied, if it is still kept.
+    pub fn outcome_of(&self, request: &RequestKey) -> Option<&Outcome> {
+        self.state().requests.outcome(request)
+    }
+}

@@ -14,16 +14,16 @@ use model::{Index, Nanos, Tenant, Timestamp};
 use proptest::prelude::*;
 use uuid::Uuid;
 
-fn id(number: u8) -> Uuid {
+pub fn id(number: u8) -> Uuid {
     Uuid::from_u128(100 + u128::from(number))
 }
 
-fn policy(number: u8, rules: &str) -> Object {
+pub fn policy(number: u8, rules: &str) -> Object {
     let name = format!("p{number}").into();
     Object::Policy(Policy { id: id(number), name, rules: rules.into(), ..Policy::default() })
 }
 
-fn links(policies: &[u8], roles: &[u8]) -> Links {
+pub fn links(policies: &[u8], roles: &[u8]) -> Links {
     let ids = |numbers: &[u8]| numbers.iter().copied().map(id).collect();
     Links { policies: ids(policies), roles: ids(roles), ..Links::default() }
 }
@@ -32,7 +32,7 @@ fn create(token: Token, secret: &str) -> Change {
     Change::Create(Object::Token(token), Some(Secret(secret.into())))
 }
 
-fn token(number: u8, links: Links) -> Change {
+pub fn token(number: u8, links: Links) -> Change {
     create(Token { accessor: id(number), links, ..Token::default() }, &format!("s{number}"))
 }
 
@@ -41,16 +41,16 @@ fn enabled(default_allows: bool) -> Change {
     Change::Create(Object::Enabled(Enabled { settings, datacenter: "dc1".into() }), None)
 }
 
-fn entry_of(changes: impl IntoIterator<Item = Change>) -> Entry {
+pub fn entry_of(changes: impl IntoIterator<Item = Change>) -> Entry {
     let commands = changes.into_iter().map(|change| Command::Acl(Box::new(change))).collect();
     Entry { request: None, ..entry(commands) }
 }
 
-fn after(view: &View, changes: impl IntoIterator<Item = Change>) -> View {
+pub fn after(view: &View, changes: impl IntoIterator<Item = Change>) -> View {
     apply(view, [(Index(view.index().0 + 1), entry_of(changes))]).view
 }
 
-fn rights(view: &View, number: u8) -> Authorizer {
+pub fn rights(view: &View, number: u8) -> Authorizer {
     view.authorizer(&catalog::Token::new(&format!("s{number}")))
 }
 

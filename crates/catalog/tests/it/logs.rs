@@ -86,6 +86,14 @@ impl Writer {
         }
     }
 
+    /// Applies these commands as the next entry.
+    pub fn write(&mut self, commands: Vec<Command>) {
+        self.index += 1;
+        self.view =
+            apply(&self.view, [(Index(self.index), Entry::new(Timestamp(self.time), commands))])
+                .view;
+    }
+
     /// Generates and applies the next entry.
     pub fn step(&mut self) -> ((Index, Entry), Applied) {
         self.index += 1 + u64::from(self.dice.one_in(5));

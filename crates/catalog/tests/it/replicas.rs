@@ -14,7 +14,7 @@ const TENANT: Tenant = Tenant::DEFAULT;
 const SEEDS: u64 = 16;
 const HELD: &str = "the view holds the interest";
 
-fn interest(dice: &mut Dice, view: &View) -> Interest {
+pub fn interest(dice: &mut Dice, view: &View) -> Interest {
     let key = |dice: &mut Dice| KvRowKey::new(TENANT, dice.pick(&KEYS).as_bytes());
     match dice.below(26) {
         0 => Interest::Nodes(TENANT),
@@ -93,7 +93,7 @@ fn answer(view: &View, interest: &Interest) -> String {
     }
 }
 
-fn view_of(replica: &Replica) -> View {
+pub fn view_of(replica: &Replica) -> View {
     replica.view(Acl::Off, replica.interests().clone())
 }
 

@@ -4,9 +4,12 @@
 //! or after [`HEARTBEAT`]. A feed only saves the agent from sending all its interests each time: a server that does not
 //! have it says so.
 
-use super::wire::{Cause, Failure, Follow, Response, Server, decode_interests, millis};
+use super::findings::Follower;
+use super::presented::{Presented, Sent};
+use super::sender::Sender;
+use super::wire::{Cause, Failure, Follow, Relayed, Response, Server, decode_interests, millis};
 use bytes::Bytes;
-use catalog::{Changes, Interest, Interests, Position, View, format};
+use catalog::{Changes, Interest, Interests, Position, Visibility, format};
 use consensus::Consensus;
 use model::{Index, Tenant};
 use seams::{Consistency, Reader, Subscription};
@@ -33,7 +36,7 @@ const MOST_AGENTS: usize = 8192;
 const MOST_INTERESTS: usize = 4 * crate::client::MOST_SHOWN;
 
 /// The most bytes of changes in one response.
-const PAGE_BYTES: usize = 4 << 20;
+pub(super) const PAGE_BYTES: usize = 4 << 20;
 
 /// How many agents get the rows of new interests at a time: by their keys, and from whole tables. The latter keep their
 /// permits until they have all pages.
@@ -45,6 +48,8 @@ pub(crate) struct Feeds {
     reader: Arc<dyn Reader>,
     consensus: Consensus,
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
+    /// The same agents for operators, because a feed is locked while it waits.
+    followers: Mutex<HashMap<u64, Follower>>,
     fetches: Arc<Semaphore>,
     table_fetches: Arc<Semaphore>,
 }
@@ -55,24 +60,63 @@ struct Feed {
     sequence: u64,
     interests: Interests,
     subscription: Subscription,
-    /// The view of the last changes, if the agent holds coordinates.
-    sent: Option<Arc<View>>,
+    presented: Presented,
     /// The changes that the agent has yet to request.
     unsent: Bytes,
     permit: Option<OwnedSemaphorePermit>,
     is_used: bool,
 }
 
+/// The rows that an agent has.
+struct Held {
+    from: Position,
+    applied: Option<Sent>,
+    /// That of their visibility, by which it continues at another server.
+    fingerprint: u64,
+}
+
+impl Held {
+    /// Their visibility, if it is known.
+    fn before<'v>(&'v self, now: &'v Visibility) -> Option<&'v Visibility> {
+        self.applied
+            .as_ref()
+            .map(|(_, it)| it)
+            .or(Some(now).filter(|it| it.fingerprint() == self.fingerprint))
+    }
+
+    fn changes(&self, (view, now): &Sent, interests: (&Interests, &[Interest])) -> Changes {
+        let sent = self.applied.as_ref().map(|(view, _)| &**view);
+        view.visible_changes(self.from, sent, interests, (self.before(now), now))
+    }
+
+    /// Whether the history has all that the agent lacks.
+    fn continues(&self, (view, now): &Sent) -> bool {
+        view.continues(self.from) && self.before(now).is_some_and(|before| now.shows_as(before))
+    }
+}
+
 impl Feeds {
     pub fn new(reader: Arc<dyn Reader>, consensus: Consensus) -> Feeds {
         let [fetches, table_fetches] =
             [FETCHES, TABLE_FETCHES].map(|n| Arc::new(Semaphore::new(n)));
-        Feeds { reader, consensus, feeds: Mutex::default(), fetches, table_fetches }
+        Feeds {
+            reader,
+            consensus,
+            feeds: Mutex::default(),
+            followers: Mutex::default(),
+            fetches,
+            table_fetches,
+        }
     }
 
     /// The number of agents that follow this server.
     pub fn agents(&self) -> usize {
         self.lock().len()
+    }
+
+    /// The agents that follow this server, or did so until some seconds ago.
+    pub(super) fn followers(&self) -> MutexGuard<'_, HashMap<u64, Follower>> {
+        self.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Forgets the feeds of agents that have gone, for ever.
@@ -83,29 +127,51 @@ impl Feeds {
                 Ok(mut feed) => std::mem::take(&mut feed.is_used),
                 Err(_in_use) => true,
             });
+            let feeds = self.lock();
+            self.followers().retain(|agent, _| feeds.contains_key(agent));
         }
     }
 
     /// Responds with the changes since the agent's position.
-    pub async fn follow(&self, request: Follow) -> Result<Response, Failure> {
+    pub async fn follow(
+        &self,
+        sender: &Sender,
+        request: Follow,
+        failovers: Relayed,
+    ) -> Result<Response, Failure> {
         let cluster = self.consensus.status().cluster_id.filter(|_| self.reader.is_complete());
         let cluster = cluster.ok_or_else(|| unavailable("the server has no cluster yet"))?;
         let cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
         let feed = self.feed(request.agent, request.is_first)?;
         let mut feed = feed.lock().await;
         feed.update(&request, &*self.reader)?;
+        feed.presented.update(&request, failovers)?;
         let from =
             if request.cluster == cluster { request.position() } else { Position::default() };
         let is_confirmed = self.catch_up(&request, from).await?;
         let wanted = decode_interests(&request.wanted)?;
+        let applied =
+            feed.presented.applied(from, (!sender.is_older).then_some(request.visibility));
+        let mut held = Held { from, applied, fingerprint: request.visibility };
         let changes = match wanted.is_empty() {
-            true => self.next_changes(&mut feed, from, request.waits).await,
+            true => self.next_changes(&mut feed, sender, &mut held, request.waits).await?,
             false => None,
         };
         feed.unsent = match changes {
             Some(changes) => format::encode_changes(&changes).into(),
-            None => self.fetch(&mut feed, from, wanted).await?,
+            None => self.fetch(&mut feed, sender, held, wanted).await?,
         };
+        if request.is_first
+            || request.configured.is_some()
+            || ![&request.wanted, &request.added, &request.released].iter().all(|it| it.is_empty())
+        {
+            let (interests, tokens) =
+                (feed.interests.clone(), Arc::clone(&feed.presented.configured));
+            self.followers().insert(
+                request.agent,
+                Follower { sender: sender.clone(), interests, tokens, noted: Instant::now() },
+            );
+        }
         Ok(Response { is_confirmed, cluster, ..self.with_state(feed.page()) })
     }
 
@@ -153,26 +219,30 @@ impl Feeds {
         }
     }
 
-    /// The changes since a position; `None` if the history does not have them.
+    /// The changes since a position; `None` if more than the history must be read for them.
     async fn next_changes(
         &self,
         feed: &mut Feed,
-        mut from: Position,
+        sender: &Sender,
+        held: &mut Held,
         waits: bool,
-    ) -> Option<Changes> {
+    ) -> Result<Option<Changes>, Failure> {
         let deadline = Instant::now() + HEARTBEAT;
         let mut leadership = self.consensus.leadership();
         leadership.mark_unchanged();
         let mut waits = waits;
         loop {
             let near = self.reader.subscribe(&self.reader.view().near_watches(&feed.interests));
-            let view = Some(self.reader.view()).filter(|view| view.continues(from))?;
-            let changes = view.changes(from, feed.sent.as_deref(), &feed.interests, &[]);
-            feed.remember(view);
-            if !waits || !changes.is_empty() {
-                return Some(changes);
+            let now = feed.current(&*self.reader, sender)?;
+            if !held.continues(&now) {
+                return Ok(None);
             }
-            from = changes.position();
+            let changes = held.changes(&now, (&feed.interests, &[]));
+            if !waits || !changes.is_empty() {
+                feed.presented.send(now);
+                return Ok(Some(changes));
+            }
+            (held.from, held.applied) = (changes.position(), Some(now));
             tokio::select! {
                 () = feed.subscription.changed() => {}
                 () = near.changed() => {}
@@ -186,22 +256,21 @@ impl Feeds {
     async fn fetch(
         &self,
         feed: &mut Feed,
-        from: Position,
+        sender: &Sender,
+        rows: Held,
         wanted: Vec<Interest>,
     ) -> Result<Bytes, Failure> {
         let held = feed.interests.clone();
-        let continues = self.reader.view().continues(from);
+        let continues = rows.continues(&feed.current(&*self.reader, sender)?);
         let repeated = held.iter().filter(|_| !continues);
         let reads_tables = !repeated.chain(&wanted).all(Interest::has_one_key);
         let permits = if reads_tables { &self.table_fetches } else { &self.fetches };
         let permit = Arc::clone(permits).acquire_owned().await.ok();
         feed.add(&wanted);
-        let view: Arc<View> = self.reader.view();
-        let sent = feed.sent.take();
-        feed.remember(Arc::clone(&view));
-        let encode = move || {
-            (format::encode_changes(&view.changes(from, sent.as_deref(), &held, &wanted)), permit)
-        };
+        let now = feed.current(&*self.reader, sender)?;
+        feed.presented.send(now.clone());
+        let encode =
+            move || (format::encode_changes(&rows.changes(&now, (&held, &wanted))), permit);
         let encoded = tokio::task::spawn_blocking(encode).await;
         let (bytes, permit) = encoded.map_err(|error| unavailable(error.to_string()))?;
         feed.permit = permit.filter(|_| reads_tables);
@@ -234,10 +303,18 @@ impl Feeds {
 
 impl Feed {
     fn new(reader: &dyn Reader) -> Feed {
-        // Every agent holds the objects of access control.
+        // They decide what the agent receives.
         let subscription = reader.subscribe(&[catalog::Watch::Acl(Tenant::DEFAULT)]);
-        let (interests, sent, unsent) = Default::default();
-        Feed { sequence: 0, interests, subscription, sent, unsent, permit: None, is_used: true }
+        let (interests, presented, unsent) = Default::default();
+        Feed {
+            sequence: 0,
+            interests,
+            subscription,
+            presented,
+            unsent,
+            permit: None,
+            is_used: true,
+        }
     }
 
     /// Takes over the changes of the agent's interests.
@@ -254,7 +331,11 @@ impl Feed {
         }
         if request.is_first || !released.is_empty() {
             released.iter().for_each(|interest| kept.remove(interest));
-            *self = Feed::new(reader);
+            let presented = std::mem::replace(self, Feed::new(reader)).presented;
+            if !request.is_first {
+                self.presented = presented;
+                self.presented.release();
+            }
             self.add(kept.iter());
         }
         self.add(&added);
@@ -267,12 +348,19 @@ impl Feed {
         for interest in interests {
             if self.interests.insert(interest.clone()) {
                 self.subscription.extend(&interest.watches());
+                if let Interest::Query(_, name) = interest {
+                    self.presented.add_query(name);
+                }
             }
         }
     }
 
-    fn remember(&mut self, view: Arc<View>) {
-        self.sent = self.interests.cover(&Interest::Coordinates(Tenant::DEFAULT)).then_some(view);
+    /// The newest view, and what the agent may receive of it.
+    fn current(&mut self, reader: &dyn Reader, sender: &Sender) -> Result<Sent, Failure> {
+        let view = reader.view();
+        sender.admit(&view)?;
+        let visibility = self.presented.visibility(&view, sender, &self.interests);
+        Ok((view, visibility))
     }
 
     fn page(&mut self) -> Response {

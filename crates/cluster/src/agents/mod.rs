@@ -1,35 +1,49 @@
-//! What a server does for client agents: it sends them the rows that they hold, and executes their requests as it
-//! would those of its own clients.
+//! What a server does for client agents: it authorizes and executes their requests, and sends them the rows that they
+//! hold and may read.
 //!
 //! | to find | look in |
 //! |---|---|
-//! | the rows and their changes | `feeds` |
+//! | who sends a request; what it needs | `sender`; `permissions`, `writes`, `enrolment` |
+//! | what is done for it | `execute`, `relay` |
+//! | the rows and their changes; which of them an agent gets | `feeds`; `presented` |
+//! | what operators are shown | `findings` |
 //! | the messages | `wire` |
 //! | the other end | `client/` |
 //!
-//! Decision 0022.
+//! Decisions 0022 and 0028.
 
+mod enrolment;
+mod execute;
 mod feeds;
+mod findings;
+mod permissions;
+mod presented;
+mod relay;
+mod sender;
 pub(crate) mod wire;
+mod writes;
 
+use crate::authority::wire::Operation::Sign;
 use crate::backups::ServerBackups;
 use crate::membership::Members;
-use crate::network::{Handler, Kind};
+use crate::network::AgentHandler;
 use crate::writer::Writer;
 use bytes::Bytes;
-use catalog::format;
-use model::SessionId;
+use catalog::View;
+use findings::Topic;
+use model::Tenant;
+use net::peers::Peer;
 use prost::Message;
-use seams::{Backups, BoxFuture, CatalogAccess, Membership, ServerRef, WriteError};
+use seams::{BoxFuture, CatalogAccess, Consistency, Denied};
+use sender::Sender;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
-use uuid::Uuid;
-use wire::{Failure, Operation, Request, Response};
+use wire::{Cause, Failure, Operation, Request, Response};
 
 pub(crate) use feeds::{Feeds, HEARTBEAT};
+pub(crate) use findings::Findings;
+pub(crate) use sender::rules;
 
 /// Responds to the requests of client agents.
-#[derive(Clone)]
 pub(crate) struct Agents {
     pub access: CatalogAccess,
     pub writer: Arc<Writer>,
@@ -40,94 +54,107 @@ pub(crate) struct Agents {
     pub wan: Arc<crate::sites::pool::ServerWan>,
 }
 
-impl Handler for Agents {
-    fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
-        let this = self.clone();
-        Box::pin(async move {
-            let failed = |failure| Response { failure: Some(failure), ..Response::default() };
-            this.execute(request).await.unwrap_or_else(failed).encode_to_vec().into()
-        })
+impl AgentHandler for Agents {
+    fn answer(self: Arc<Self>, peer: Arc<Peer>, request: Bytes) -> BoxFuture<'static, Bytes> {
+        Box::pin(async move { self.respond(peer, request).await })
     }
 }
 
 impl Agents {
-    /// The changes, with what the follower needs to know about datacenters.
-    async fn follow(&self, follow: wire::Follow) -> Result<Response, Failure> {
-        let changes = self.feeds.follow(follow).await?;
-        let clock = &self.members.clock;
-        let (clock_ms, log_clock_ms) =
-            (Some(clock.time_of_day().0), clock.is_known().then(|| clock.now().0));
-        Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, log_clock_ms, ..changes })
+    async fn respond(&self, peer: Arc<Peer>, request: Bytes) -> Bytes {
+        let mut request = Request::decode(request).unwrap_or_default();
+        let is_server = request.relayed.is_none()
+            && self.wan.is_server(&peer, request.sender.as_ref().map(|it| it.is_server));
+        let (cluster, now) = (self.members.identity.load().cluster, self.access.reader.now());
+        let sender = Sender { is_server, ..Sender::new(peer, &mut request, cluster, now) };
+        let topic =
+            request.operation.as_ref().and_then(topic).filter(|topic| {
+                sender.is_older || sender.own.is_some() || *topic == Topic::Snapshot
+            });
+        let result = self.authorize_and_execute(&sender, request).await;
+        let is_shut_out = || {
+            self.access
+                .reader
+                .view()
+                .acl(Tenant::DEFAULT)
+                .exclusion(&sender.name)
+                .is_some_and(|it| it.lifted.is_none())
+        };
+        match (topic, &result) {
+            (Some(topic), Err(failure)) if failure.denied().is_some() && !is_shut_out() => {
+                self.members.agents.refused(&sender, topic, &failure.text)
+            }
+            // One write says nothing about the next.
+            (Some(topic), Ok(_)) if topic != Topic::Write => {
+                self.members.agents.allowed(&sender, topic)
+            }
+            _ => {}
+        }
+        let response = result.unwrap_or_else(|mut failure| {
+            if sender.is_older && failure.denied().is_some() {
+                failure.set_cause(Cause::Unsupported);
+            }
+            Response { failure: Some(failure), ..Response::default() }
+        });
+        response.encode_to_vec().into()
     }
 
-    async fn execute(&self, request: Bytes) -> Result<Response, Failure> {
-        let Request { operation, enforces_acls } = Request::decode(request).unwrap_or_default();
-        if !enforces_acls && self.access.reader.view().acl_settings().is_some() {
+    async fn authorize_and_execute(
+        &self,
+        sender: &Sender,
+        request: Request,
+    ) -> Result<Response, Failure> {
+        let operation = request.operation.ok_or_else(Failure::too_new)?;
+        let view = self.access.reader.view();
+        // Until then it may not know that the cluster has ACLs.
+        if !self.access.reader.is_complete() {
+            return Err(Failure::new(Cause::Unavailable, "the server has no cluster yet"));
+        }
+        if !request.enforces_acls && view.acl_settings().is_some() {
             let text = "the cluster has ACLs, which this agent cannot enforce; upgrade it";
-            return Err(Failure::new(wire::Cause::Unsupported, text));
+            return Err(Failure::new(Cause::Unsupported, text));
         }
-        match operation.ok_or_else(Failure::too_new)? {
-            Operation::Follow(follow) => self.follow(follow).await,
-            Operation::Sites(request) => {
-                self.wan.execute(request.operation.ok_or_else(Failure::too_new)?).await
+        sender.admit(&view)?;
+        if let Some(fault) = sender
+            .certificate_fault(&view)
+            .filter(|_| topic(&operation) != Some(Topic::Certificate))
+        {
+            if sender.certified().is_some() {
+                self.members.agents.refused(sender, Topic::Following, &fault);
             }
-            Operation::NextPage(agent) => self.feeds.next_page(agent).await,
-            Operation::Write(write) => {
-                let committed = self.writer.relay(write.entry, write.is_repeated).await?;
-                let bytes = format::encode_outcome(&committed.outcome);
-                Ok(Response { index: committed.index.0, bytes, ..Response::default() })
-            }
-            Operation::Renew(id) => {
-                let id = SessionId::from_slice(&id).map_err(|_| Failure::too_new())?;
-                let renewed: Result<_, WriteError> = self.access.sessions.renew(id).await;
-                // An agent that has the session's last change has its row. No row has the index 0.
-                let index = renewed?.map_or(0, |row| row.modified.0);
-                Ok(Response { index, ..Response::default() })
-            }
-            Operation::Save(save) => {
-                let backup = self.backups.save(save.is_stale).await?;
-                let index = backup.index.0;
-                self.backups.pages.keep(save.id, backup);
-                Ok(Response { index, ..Response::default() })
-            }
-            Operation::NextSaved(id) => {
-                let piece = self.backups.pages.next(id).await?;
-                let (has_more, bytes) = (piece.is_some(), piece.unwrap_or_default());
-                Ok(Response { has_more, bytes, ..Response::default() })
-            }
-            Operation::AdmitBackup(origin) => {
-                let origin = Uuid::from_slice(&origin).map_err(|_| Failure::too_new())?;
-                self.backups.admit(origin).await?;
-                Ok(Response::default())
-            }
-            Operation::ListServers(()) => {
-                let servers = self.members.servers_at_leader().await?;
-                let servers = servers.into_iter().map(Into::into).collect();
-                Ok(Response { servers, ..Response::default() })
-            }
-            Operation::ListConditions(()) => {
-                let bytes = crate::conditions::encode(self.members.conditions().await);
-                Ok(Response { bytes, ..Response::default() })
-            }
-            Operation::Authority(request) => {
-                let signed =
-                    self.signer.for_agent(request.operation.ok_or_else(Failure::too_new)?).await?;
-                Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })
-            }
-            Operation::ReadAutopilot(is_stale) => {
-                let (configuration, index) = self.members.autopilot(is_stale).await?;
-                let bytes = format::encode_autopilot(&configuration).into();
-                Ok(Response { index: index.0, bytes, ..Response::default() })
-            }
-            Operation::RemoveServer(server) => {
-                let server = Option::<ServerRef>::from(server).ok_or_else(Failure::too_new)?;
-                self.members.remove_server(server).await?;
-                Ok(Response::default())
-            }
-            Operation::TransferLeadership(to) => {
-                self.members.transfer_leadership(to.into()).await?;
-                Ok(Response::default())
-            }
+            return Err(Failure::new(Cause::Unavailable, fault));
         }
+        drop(view);
+        self.decide(|view| permissions::check(view, sender, &operation)).await?;
+        self.execute(sender, operation, request.relayed.unwrap_or_default()).await
+    }
+
+    /// Makes a decision. A refusal is repeated on a current view, because this server may lack a new token or row.
+    async fn decide<T>(
+        &self,
+        mut decision: impl FnMut(&View) -> Result<T, Denied>,
+    ) -> Result<T, Failure> {
+        if let Ok(allowed) = decision(&self.access.reader.view()) {
+            return Ok(allowed);
+        }
+        let view = self.access.reader.current(Consistency::Default).await;
+        Ok(decision(&*view.map_err(|_| Failure::new(Cause::NoLeader, ""))?)?)
     }
 }
+
+/// What an agent cannot do if this request is refused.
+fn topic(operation: &Operation) -> Option<Topic> {
+    match operation {
+        Operation::Follow(follow) if follow.is_first => Some(Topic::Following),
+        Operation::Write(_) => Some(Topic::Write),
+        Operation::Save(_) => Some(Topic::Snapshot),
+        Operation::Authority(request) => {
+            matches!(&request.operation, Some(Sign(it)) if it.service.is_empty())
+                .then_some(Topic::Certificate)
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,42 +1,89 @@
 //! The messages between a client agent and a server, as protobuf: fields that the receiver does not know are skipped.
 
 use bytes::Bytes;
-use catalog::{Interest, Position, format};
+use catalog::{Interest, Position, Token, format};
 use model::{Index, Timestamp};
-use prost::{Enumeration, Message, Oneof};
-use seams::{
-    BackupError, DiskSpace, LogServer, MembershipError, ReadError, ServerHealth, ServerRef,
-    WriteError,
-};
+use prost::{Message, Oneof};
+use seams::{DiskSpace, LogServer, ServerHealth, ServerRef};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// Whether a request is the one that an agent without a certificate may send.
-pub(crate) fn requests_own_certificate(request: &Bytes) -> bool {
-    use crate::authority::wire::{Operation::Sign, Request as ToAuthority};
-    let operation = Request::decode(request.clone()).ok().and_then(|it| it.operation);
-    matches!(operation, Some(Operation::Authority(ToAuthority { operation: Some(Sign(it)) })) if it.service.is_empty())
-}
+mod failure;
+mod forwarded;
 
-/// The response to a request that was not executed.
-pub(crate) fn unavailable(cause: &str) -> Bytes {
-    Response { failure: Some(Failure::new(Cause::Unavailable, cause)), ..Response::default() }
-        .encode_to_vec()
-        .into()
-}
+pub(crate) use failure::{Cause, Failure};
+pub(crate) use forwarded::{Forwarded, Header};
 
 /// The bytes of a request.
-pub(crate) fn encode(operation: Operation) -> Bytes {
-    Request { operation: Some(operation), enforces_acls: true }.encode_to_vec().into()
+pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
+    let (operation, sender) = (Some(operation), Some(sender));
+    Request { operation, sender, enforces_acls: true, ..Request::default() }.encode_to_vec().into()
 }
 
 /// A request of an agent.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
-    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 20, 30, 31, 32, 40, 50")]
+    #[prost(
+        oneof = "Operation",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 30, 31, 32, 40, 50"
+    )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
     #[prost(bool, tag = "100")]
     pub enforces_acls: bool,
+    /// `None` from versions that send no tokens.
+    #[prost(message, optional, tag = "101")]
+    pub sender: Option<Statement>,
+    /// Added by a server that passes the request on to another datacenter.
+    #[prost(message, optional, tag = "102")]
+    pub relayed: Option<Relayed>,
+}
+
+/// What a node states about a request.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Statement {
+    #[prost(string, tag = "1")]
+    pub node: String,
+    #[prost(bool, tag = "2")]
+    pub is_server: bool,
+    /// Each command must be allowed to one of them.
+    #[prost(message, optional, tag = "3")]
+    pub tokens: Option<Tokens>,
+    /// With the agent's own permissions: `acl.tokens.agent` and `acl.tokens.default`, which may be empty.
+    #[prost(message, optional, tag = "4")]
+    pub own: Option<Tokens>,
+}
+
+/// The secrets of tokens.
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+pub(crate) struct Tokens {
+    #[prost(string, repeated, tag = "1")]
+    pub secrets: Vec<String>,
+}
+
+impl Tokens {
+    pub fn of<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> Tokens {
+        Tokens { secrets: tokens.into_iter().map(|token| token.secret().0.to_string()).collect() }
+    }
+
+    pub fn read(&self) -> impl Iterator<Item = Token> {
+        self.secrets.iter().map(|secret| Token::new(secret))
+    }
+}
+
+impl std::fmt::Debug for Tokens {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "{} tokens", self.secrets.len())
+    }
+}
+
+/// The prepared queries that an agent executes here in a failover: the token and the service of each.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Relayed {
+    #[prost(message, required, tag = "1")]
+    pub tokens: Tokens,
+    #[prost(string, repeated, tag = "2")]
+    pub services: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -60,6 +107,14 @@ pub(crate) enum Operation {
     /// The faults that the servers see.
     #[prost(message, tag = "8")]
     ListConditions(()),
+    /// A write that the agent could not check, and that an older server must therefore refuse.
+    #[prost(message, tag = "9")]
+    UncheckedWrite(Write),
+    #[prost(message, tag = "10")]
+    Forward(Forwarded),
+    /// The agent leaves, so that another one may get certificates for its name.
+    #[prost(message, tag = "11")]
+    ReleaseName(()),
     /// Reads the configuration of autopilot; whether it may be stale.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
@@ -69,7 +124,7 @@ pub(crate) enum Operation {
     Sites(crate::sites::wire::Request),
     #[prost(message, tag = "30")]
     Save(Save),
-    /// The next piece of the backup with this number.
+    /// The next piece of the backup or the response with this number.
     #[prost(fixed64, tag = "31")]
     NextSaved(u64),
     /// Checks whether a backup of the cluster with this ID may be restored.
@@ -128,6 +183,20 @@ pub(crate) struct Follow {
     /// Whether the server waits for a change, up to its heartbeat.
     #[prost(bool, tag = "14")]
     pub waits: bool,
+    /// The fingerprint of what the agent was allowed to receive.
+    #[prost(fixed64, tag = "15")]
+    pub visibility: u64,
+    /// New tokens of its clients, or with `replaces_tokens` all.
+    #[prost(message, optional, tag = "16")]
+    pub tokens: Option<Tokens>,
+    #[prost(bool, tag = "17")]
+    pub replaces_tokens: bool,
+    /// All tokens of its configuration and its registrations, if they have changed.
+    #[prost(message, optional, tag = "18")]
+    pub configured: Option<Tokens>,
+    /// For the server that passes this on to another datacenter: the names of all queries among the interests.
+    #[prost(string, repeated, tag = "19")]
+    pub queries: Vec<String>,
 }
 
 impl Follow {
@@ -217,6 +286,11 @@ pub(crate) struct Response {
     pub clock_ms: Option<u64>,
     #[prost(uint64, optional, tag = "12")]
     pub log_clock_ms: Option<u64>,
+    /// For a request of the HTTP API.
+    #[prost(uint32, tag = "13")]
+    pub status: u32,
+    #[prost(message, repeated, tag = "14")]
+    pub headers: Vec<Header>,
 }
 
 /// A server of the log. With changes, only its address and its vote are sent.
@@ -283,164 +357,5 @@ impl From<Server> for ServerHealth {
         let disk = server.disk_free.map(|free| DiskSpace { free, reserve: server.disk_reserve });
         let server = LogServer { id, name, address, is_leader, has_vote };
         ServerHealth { server, last_index, last_term, last_contact, stable_since, disk }
-    }
-}
-
-/// Why a server did not execute a request.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct Failure {
-    #[prost(enumeration = "Cause", tag = "1")]
-    pub cause: i32,
-    #[prost(string, tag = "2")]
-    pub text: String,
-    /// A size, and its limit.
-    #[prost(uint64, tag = "3")]
-    amount: u64,
-    #[prost(uint64, tag = "4")]
-    limit: u64,
-}
-
-/// The kinds of failures. One that the receiver does not know leaves the outcome unknown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
-pub(crate) enum Cause {
-    Unknown = 0,
-    NoLeader = 1,
-    Busy = 2,
-    TooLarge = 3,
-    DiskFull = 4,
-    Unsupported = 5,
-    /// This server cannot do it now; another one may.
-    Unavailable = 6,
-    /// The server does not have the agent's interests, which it must send again.
-    NoFeed = 7,
-    NotFound = 8,
-    Refused = 9,
-}
-
-impl Failure {
-    pub fn new(cause: Cause, text: impl Into<String>) -> Failure {
-        Failure { cause: cause.into(), text: text.into(), amount: 0, limit: 0 }
-    }
-
-    /// The request is from a newer version.
-    pub fn too_new() -> Failure {
-        let text = "the server does not know this request; upgrade the servers before the agents";
-        Failure::new(Cause::Unsupported, text)
-    }
-}
-
-impl From<BackupError> for Failure {
-    fn from(error: BackupError) -> Failure {
-        match error {
-            BackupError::Read(_) => Failure::new(Cause::NoLeader, ""),
-            BackupError::Write(error) => error.into(),
-            BackupError::Busy => Failure::new(Cause::Busy, ""),
-            BackupError::Refused(text) => Failure::new(Cause::Refused, text),
-        }
-    }
-}
-
-impl From<Failure> for BackupError {
-    fn from(failure: Failure) -> BackupError {
-        match failure.cause() {
-            Cause::NoLeader | Cause::Unavailable => ReadError::NoLeader.into(),
-            Cause::Busy => BackupError::Busy,
-            _ => BackupError::Refused(failure.text),
-        }
-    }
-}
-
-impl From<WriteError> for Failure {
-    fn from(error: WriteError) -> Failure {
-        let sized = |cause, amount, limit| Failure { amount, limit, ..Failure::new(cause, "") };
-        match error {
-            WriteError::NoLeader => Failure::new(Cause::NoLeader, ""),
-            WriteError::Busy => Failure::new(Cause::Busy, ""),
-            WriteError::TooLarge { size, limit } => {
-                sized(Cause::TooLarge, size as u64, limit as u64)
-            }
-            WriteError::DiskFull { free, reserve } => sized(Cause::DiskFull, free, reserve),
-            WriteError::Unsupported(text) => Failure::new(Cause::Unsupported, text),
-            WriteError::Unknown(text) => Failure::new(Cause::Unknown, text),
-            WriteError::Stopped => Failure::new(Cause::Unavailable, "the server shuts down"),
-        }
-    }
-}
-
-impl From<Failure> for WriteError {
-    fn from(failure: Failure) -> WriteError {
-        let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
-        match failure.cause() {
-            Cause::NoLeader | Cause::Unavailable => WriteError::NoLeader,
-            Cause::Busy => WriteError::Busy,
-            Cause::TooLarge => {
-                WriteError::TooLarge { size: size(failure.amount), limit: size(failure.limit) }
-            }
-            Cause::DiskFull => {
-                WriteError::DiskFull { free: failure.amount, reserve: failure.limit }
-            }
-            Cause::Unsupported => WriteError::Unsupported(failure.text),
-            _ => WriteError::Unknown(failure.text),
-        }
-    }
-}
-
-impl From<MembershipError> for Failure {
-    fn from(error: MembershipError) -> Failure {
-        match error {
-            MembershipError::NoLeader => Failure::new(Cause::NoLeader, ""),
-            MembershipError::NotFound(text) => Failure::new(Cause::NotFound, text),
-            MembershipError::Refused(text) => Failure::new(Cause::Refused, text),
-            MembershipError::Unknown(text) => Failure::new(Cause::Unknown, text),
-        }
-    }
-}
-
-impl From<Failure> for MembershipError {
-    fn from(failure: Failure) -> MembershipError {
-        match failure.cause() {
-            Cause::NoLeader | Cause::Unavailable => MembershipError::NoLeader,
-            Cause::NotFound => MembershipError::NotFound(failure.text),
-            Cause::Refused | Cause::Unsupported => MembershipError::Refused(failure.text),
-            _ => MembershipError::Unknown(failure.text),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn sent(failure: Failure) -> Failure {
-        Failure::decode(&failure.encode_to_vec()[..]).expect("what was written is read")
-    }
-
-    #[test]
-    fn an_error_is_the_same_at_the_agent() {
-        for error in [
-            WriteError::NoLeader,
-            WriteError::Busy,
-            WriteError::TooLarge { size: 5, limit: 4 },
-            WriteError::DiskFull { free: 1, reserve: 2 },
-            WriteError::Unsupported("too new".into()),
-            WriteError::Unknown("lost".into()),
-        ] {
-            assert_eq!(WriteError::from(sent(error.clone().into())), error);
-        }
-        for error in [
-            MembershipError::NoLeader,
-            MembershipError::NotFound("a server".into()),
-            MembershipError::Refused("no majority".into()),
-            MembershipError::Unknown("lost".into()),
-        ] {
-            assert_eq!(MembershipError::from(sent(error.clone().into())), error);
-        }
-    }
-
-    #[test]
-    fn a_server_that_stops_is_replaced_and_an_unknown_cause_leaves_the_outcome_open() {
-        assert_eq!(WriteError::from(sent(WriteError::Stopped.into())), WriteError::NoLeader);
-        let newer = Failure { cause: 99, ..Failure::new(Cause::Busy, "new") };
-        assert_eq!(WriteError::from(sent(newer)), WriteError::Unknown("new".into()));
     }
 }

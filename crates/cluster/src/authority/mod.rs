@@ -27,7 +27,8 @@ use model::{Index, Row};
 use pki::{Algorithm, Certificate, Key};
 use prometheus_client::metrics::counter::Counter;
 use seams::{
-    AuthorityChange, BoxFuture, CertificateError, Certificates, Issued, NodeCertificate, Reader,
+    AuthorityChange, BoxFuture, CertificateError, Certificates, Credential, Issued,
+    NodeCertificate, Reader,
 };
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -36,6 +37,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracing::warn;
 use wire::{Operation, Signed, Signing};
 
+pub(crate) use rotation::BACKDATED_SECONDS;
 pub(crate) use signer::Signer;
 
 /// The most services whose certificates a node caches. The one that was not requested for longest is dropped.
@@ -68,7 +70,11 @@ pub(crate) trait Server: Send + Sync {
     fn authority(&self) -> BoxFuture<'_, Result<Arc<Row<Authority>>, CertificateError>>;
 
     /// Executes a request. Afterwards this node has the authority of the response's index.
-    fn execute(&self, operation: Operation) -> BoxFuture<'_, Result<Signed, CertificateError>>;
+    fn execute(
+        &self,
+        credential: Credential,
+        operation: Operation,
+    ) -> BoxFuture<'_, Result<Signed, CertificateError>>;
 }
 
 /// The authority on one node.
@@ -117,7 +123,11 @@ impl Local {
 
     /// Makes a key, and has a server sign it. A node gets the roots with it, since without a certificate it may not be
     /// allowed to read them.
-    async fn issue(&self, signing: Signing) -> Result<(Issued, String), CertificateError> {
+    async fn issue(
+        &self,
+        credential: Credential,
+        signing: Signing,
+    ) -> Result<(Issued, String), CertificateError> {
         let issued = async {
             if !signing.service.is_empty() {
                 self.server.authority().await?;
@@ -125,7 +135,7 @@ impl Local {
             let key = Key::generate(Algorithm::P256).map_err(unavailable)?;
             let signing = Signing { public_key: key.public().der(), ..signing };
             let Signed { chain, uri, root, index, roots } =
-                self.server.execute(Operation::Sign(signing)).await?;
+                self.server.execute(credential, Operation::Sign(signing)).await?;
             let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
             let time = |second: i64| UNIX_EPOCH + Duration::from_secs(second.unsigned_abs());
             let (begin, not_after) = (self.now(), time(certificate.not_after));
@@ -177,7 +187,11 @@ impl Local {
         Arc::clone(&cached.renewing)
     }
 
-    async fn cached_leaf(&self, service: &str) -> Result<(Arc<Issued>, bool), CertificateError> {
+    async fn cached_leaf(
+        &self,
+        credential: Credential,
+        service: &str,
+    ) -> Result<(Arc<Issued>, bool), CertificateError> {
         terms::check_name("service", service)?;
         let renewing = self.entry(service);
         let mut failed_at = renewing.lock().await;
@@ -187,7 +201,10 @@ impl Local {
         if let Some(valid) = valid.clone().filter(|it| has_just_failed || !self.is_due(it)) {
             return Ok((valid, true));
         }
-        match self.issue(Signing { service: service.to_owned(), ..Signing::default() }).await {
+        match self
+            .issue(credential, Signing { service: service.to_owned(), ..Signing::default() })
+            .await
+        {
             Ok((mut new, _)) => {
                 new.index = new.index.max(Index(old.map_or(0, |old| old.index.0) + 1));
                 let new = Arc::new(new);
@@ -224,18 +241,23 @@ impl Certificates for Local {
         })
     }
 
-    fn configure(&self, change: AuthorityChange) -> BoxFuture<'_, Result<(), CertificateError>> {
+    fn configure(
+        &self,
+        credential: Credential,
+        change: AuthorityChange,
+    ) -> BoxFuture<'_, Result<(), CertificateError>> {
         Box::pin(async move {
             self.server.authority().await?;
-            self.server.execute(Operation::Configure(change.into())).await.map(drop)
+            self.server.execute(credential, Operation::Configure(change.into())).await.map(drop)
         })
     }
 
     fn leaf<'c>(
         &'c self,
+        credential: Credential,
         service: &'c str,
     ) -> BoxFuture<'c, Result<(Arc<Issued>, bool), CertificateError>> {
-        Box::pin(self.cached_leaf(service))
+        Box::pin(self.cached_leaf(credential, service))
     }
 
     fn due<'c>(&'c self, issued: &'c Issued) -> BoxFuture<'c, ()> {
@@ -257,7 +279,7 @@ impl Certificates for Local {
             let addresses = addresses.iter().map(ToString::to_string).collect();
             let signing =
                 Signing { node: self.node.clone(), dns_names, addresses, ..Signing::default() };
-            let (issued, roots) = self.issue(signing).await?;
+            let (issued, roots) = self.issue(Credential::OWN, signing).await?;
             Ok(NodeCertificate { roots_index: issued.authority_index, issued, roots })
         })
     }

@@ -13,7 +13,7 @@ use seams::{AuthorityChange, CertificateError};
 const MOST_ROOTS: usize = 16;
 
 /// A certificate is valid this long before it was made, for machines whose clocks are behind.
-pub(super) const BACKDATED_SECONDS: i64 = 60;
+pub(crate) const BACKDATED_SECONDS: i64 = 60;
 
 /// The key of the active root: it is here, or the error says why not.
 pub(super) type Active<'a> = Result<&'a Issuer, CertificateError>;
@@ -82,6 +82,16 @@ pub(super) fn next(
     }
     authority.roots.push(root);
     Ok((authority, Some(new.into_key())))
+}
+
+/// When the leader replaces the active root: early enough for all certificates to be renewed under the next, but not
+/// before two thirds of its lifetime. Servers warn from 30 days before its end on.
+pub(super) fn due_at(root: &Root) -> i64 {
+    const MARGIN: i64 = 15 * 24 * 3600;
+    root.not_after
+        - MARGIN
+            .max(2 * root.longest_leaf)
+            .min((root.not_after - root.not_before - BACKDATED_SECONDS) / 3)
 }
 
 /// The authority without the roots whose time is over; `None` if there are none.

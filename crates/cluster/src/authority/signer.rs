@@ -10,10 +10,12 @@ use crate::clock::{COMPARISON_WAIT, Clock};
 use crate::network::{Handler, Messenger};
 use catalog::{Command, Outcome, Reply, Watch};
 use consensus::Consensus;
-use model::authority::{Authority, Root};
+use model::authority::{Authority, Root, Settings};
 use model::{Author, Index, Origin, Owner, Row};
 use pki::{Certificate, Issuer, Key, PublicKey, Terms};
-use seams::{AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Proposal};
+use seams::{
+    AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Credential, Proposal,
+};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -233,7 +235,7 @@ impl Signer {
         Ok(Signed { chain, uri, root: root.id.to_string(), index: authority.modified.0, roots })
     }
 
-    /// For ever: gets the key of the active root, warns of its end, and as the leader removes former roots.
+    /// For ever: gets the key of the active root, warns of its end, and as the leader replaces it and removes former ones.
     pub async fn maintain(self: Arc<Self>) {
         let changes = self.access.reader.subscribe(&[Watch::Authority]);
         let mut reported: Option<(Instant, String)> = None;
@@ -248,7 +250,10 @@ impl Signer {
             let now = self.now().await;
             let left = authority.active().map_or(0, |root| root.not_after - now);
             let ending = (left < WARNING_SECONDS).then(|| {
-                format!("the active root ends in {} days; {ROTATE}", left.max(0) / 86_400)
+                format!(
+                    "the active root ends in {} days; the leader replaces it in time, or {ROTATE}",
+                    left.max(0) / 86_400
+                )
             });
             let pause = if missing.is_some() { RETRY } else { CLOCK_PERIOD };
             let is_new = |text: &String| {
@@ -263,9 +268,33 @@ impl Signer {
                 }
                 reported = Some((Instant::now(), error));
             }
+            let pause = pause.min(self.rotate_if_due(&authority, now).await);
             let next_removal = self.prune(authority, now).await;
             _ = tokio::time::timeout(next_removal.min(pause), changes.changed()).await;
         }
+    }
+
+    /// Replaces a root that ends soon. Returns the time until that is to be tried.
+    async fn rotate_if_due(&self, authority: &Row<Authority>, now: i64) -> Duration {
+        let Some(root) = authority.active() else { return Duration::MAX };
+        if let left @ 1.. = rotation::due_at(root) - now {
+            return Duration::from_secs(left.unsigned_abs());
+        }
+        // A root that has ended cannot sign the next.
+        let settings = Settings { is_forced: root.not_after <= now, ..authority.settings.clone() };
+        let change = AuthorityChange {
+            settings,
+            rotates: true,
+            unchanged: Some(authority.modified),
+            ..AuthorityChange::default()
+        };
+        if self.access.reader.leadership().is_leader
+            && let Err(error) = self.change(Some(change)).await
+        {
+            error!(%error, "the root ends soon, and was not replaced");
+            return CLOCK_PERIOD;
+        }
+        RETRY
     }
 
     /// Removes former roots and their keys. Returns the time until the next root is to be removed.
@@ -294,7 +323,11 @@ impl Server for Signer {
         Box::pin(self.created())
     }
 
-    fn execute(&self, operation: Operation) -> BoxFuture<'_, Result<Signed, CertificateError>> {
+    fn execute(
+        &self,
+        _: Credential,
+        operation: Operation,
+    ) -> BoxFuture<'_, Result<Signed, CertificateError>> {
         Box::pin(self.carry_out(operation, Requester::Server))
     }
 }

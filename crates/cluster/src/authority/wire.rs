@@ -38,6 +38,11 @@ pub(crate) struct Signing {
     pub dns_names: Vec<String>,
     #[prost(string, repeated, tag = "5")]
     pub addresses: Vec<String>,
+    /// The digest of the node's secret, and within TLS the secret itself.
+    #[prost(bytes = "vec", tag = "6")]
+    pub digest: Vec<u8>,
+    #[prost(message, optional, tag = "7")]
+    pub secret: Option<crate::agents::wire::Tokens>,
 }
 
 /// An [`AuthorityChange`].

@@ -21,8 +21,8 @@ use model::Index;
 use pages::Pages;
 use restoring::Restorer;
 use seams::{
-    Backup, BackupError, Backups, BoxFuture, CatalogAccess, Consistency, ReadError, Reader,
-    RestoreRequest,
+    Backup, BackupError, Backups, BoxFuture, CatalogAccess, Consistency, Credential, ReadError,
+    Reader, RestoreRequest,
 };
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -109,7 +109,7 @@ impl ServerBackups {
 }
 
 impl Backups for ServerBackups {
-    fn save(&self, is_stale: bool) -> BoxFuture<'_, Result<Backup, BackupError>> {
+    fn save(&self, _: Credential, is_stale: bool) -> BoxFuture<'_, Result<Backup, BackupError>> {
         Box::pin(self.begin(is_stale))
     }
 

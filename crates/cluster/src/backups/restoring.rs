@@ -10,7 +10,7 @@ use catalog::{Claim, Command, LARGEST_RESTORE_BYTES, Outcome, Protection, Restor
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use model::{Author, Index, Owner, RequestKey, Tenant};
-use seams::{BackupError, Proposal, RestoreRequest, WriteError, Writer};
+use seams::{BackupError, Credential, Proposal, RestoreRequest, WriteError, Writer};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,32 +41,49 @@ impl Restorer {
     /// Restores an archive if `admit` accepts the cluster that has written it.
     pub async fn restore<F: Future<Output = Result<(), BackupError>>>(
         &self,
-        RestoreRequest { pieces, author, force, check }: RestoreRequest,
+        RestoreRequest { pieces, author, credential, force, check }: RestoreRequest,
         admit: impl FnOnce(Uuid) -> F,
     ) -> Result<Index, BackupError> {
         let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
         let received = tokio::task::spawn_blocking(move || receive(pieces)).await;
         let (archive, protection, pieces) = received.map_err(refused)?.map_err(refused)?;
         let origin = archive.provenance.cluster;
-        check(protection)?;
+        let keeps_settings = check(protection)?;
         if !force {
             admit(origin).await?;
         }
-        let (id, format) = (Uuid::new_v4(), archive.contents.format);
+        let (id, stored) = (Uuid::new_v4(), archive.contents.format);
+        let mut format = if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
         let steps = pieces.into_iter().map(RestoreStep::Piece).chain([RestoreStep::Finish(origin)]);
         let mut index = Index(0);
         for (number, step) in (0..).zip(steps) {
-            index = self.write(Restore { id, format, number, step }, &author).await?;
+            let restore = Restore { id, format, number, step };
+            index = match self.write(restore.clone(), &author, &credential).await {
+                // During an upgrade. The leader then writes the settings again.
+                Err(BackupError::Write(WriteError::Unsupported(_)))
+                    if number == 0 && format != stored =>
+                {
+                    format = stored;
+                    self.write(Restore { format, ..restore }, &author, &credential).await?
+                }
+                written => written?,
+            };
         }
         info!(snapshot = archive.id, index = index.0, peer = %author.remote, "snapshot restored");
         Ok(index)
     }
 
-    async fn write(&self, restore: Restore, author: &Author) -> Result<Index, BackupError> {
+    async fn write(
+        &self,
+        restore: Restore,
+        author: &Author,
+        credential: &Credential,
+    ) -> Result<Index, BackupError> {
         let (is_first, is_last) =
             (restore.number == 0, matches!(restore.step, RestoreStep::Finish(_)));
         let proposal = Proposal {
             author: author.clone(),
+            credential: credential.clone(),
             owner: Owner::http(),
             claim: Claim::Explicit,
             tenant: Tenant::DEFAULT,

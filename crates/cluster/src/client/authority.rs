@@ -2,14 +2,16 @@
 
 use super::{Shared, follower, servers};
 use crate::agents::wire::Operation as AgentOperation;
+use crate::agents::wire::Tokens;
 use crate::authority::Server;
-use crate::authority::wire::{Operation, Request, Signed};
+use crate::authority::wire::{Operation, Request, Signed, Signing};
 use crate::forward::route::PATIENCE;
+use crate::kept::Kept;
 use catalog::{Interest, Interests};
 use model::authority::Authority;
 use model::{Index, Row};
 use prost::Message;
-use seams::{BoxFuture, CertificateError};
+use seams::{BoxFuture, CertificateError, Credential};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::time::Instant;
@@ -21,6 +23,8 @@ pub(super) struct Remote {
     /// Whether the agent holds the authority from now on. It does so only after the first use, because older servers
     /// do not know it.
     pub is_pinned: AtomicBool,
+    /// The files with this node's secret, and its TLS; `None` for another datacenter.
+    pub own: Option<(Arc<Kept>, net::tls::Tls)>,
 }
 
 impl Remote {
@@ -31,7 +35,7 @@ impl Remote {
     async fn held(&self) -> Result<Arc<Row<Authority>>, CertificateError> {
         let stored = self.stored();
         if stored.is_none() {
-            self.call(Operation::Create(())).await?;
+            self.call(Credential::OWN, Operation::Create(())).await?;
         }
         if !self.is_pinned.load(Relaxed) {
             let mut interests = Interests::default();
@@ -50,11 +54,30 @@ impl Remote {
         self.stored().ok_or_else(late)
     }
 
-    async fn call(&self, operation: Operation) -> Result<Signed, CertificateError> {
+    /// Adds this node's secret to the request for its certificate; without TLS only the digest.
+    fn prove(&self, signing: &mut Signing) -> Result<(), CertificateError> {
+        let Some((kept, tls)) = &self.own else { return Ok(()) };
+        let secret = kept.node_secret().map_err(|error| {
+            CertificateError::Unavailable(format!("cannot write the file node-secret: {error}"))
+        })?;
+        signing.digest = catalog::acl::digest(secret).to_vec();
+        signing.secret = tls.outgoing().0.then(|| Tokens { secrets: vec![secret.to_owned()] });
+        Ok(())
+    }
+
+    async fn call(
+        &self,
+        credential: Credential,
+        mut operation: Operation,
+    ) -> Result<Signed, CertificateError> {
         // A repeated change could rotate twice.
         let is_repeatable = !matches!(operation, Operation::Configure(_));
         let is_for_node = matches!(&operation, Operation::Sign(it) if it.service.is_empty());
-        let request = AgentOperation::Authority(Request { operation: Some(operation) });
+        if let (Operation::Sign(signing), true) = (&mut operation, is_for_node) {
+            self.prove(signing)?;
+        }
+        let request =
+            (AgentOperation::Authority(Request { operation: Some(operation) }), credential);
         let response = match is_repeatable {
             // Without a certificate, this agent may not be able to follow any server yet.
             true if is_for_node => {
@@ -86,7 +109,11 @@ impl Server for Remote {
         Box::pin(self.held())
     }
 
-    fn execute(&self, operation: Operation) -> BoxFuture<'_, Result<Signed, CertificateError>> {
-        Box::pin(self.call(operation))
+    fn execute(
+        &self,
+        credential: Credential,
+        operation: Operation,
+    ) -> BoxFuture<'_, Result<Signed, CertificateError>> {
+        Box::pin(self.call(credential, operation))
     }
 }

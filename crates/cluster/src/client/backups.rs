@@ -7,7 +7,7 @@ use crate::backups::restoring::Restorer;
 use crate::forward::route::PATIENCE;
 use bytes::Bytes;
 use model::Index;
-use seams::{Backup, BackupError, Backups, BoxFuture, ReadError, RestoreRequest};
+use seams::{Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -24,23 +24,26 @@ pub(super) struct ClientBackups {
 }
 
 impl ClientBackups {
-    async fn begin(&self, is_stale: bool) -> Result<Backup, BackupError> {
+    async fn begin(&self, credential: Credential, is_stale: bool) -> Result<Backup, BackupError> {
         let shared = Arc::clone(&self.shared);
         shared.link.rounds(Reached::Server, Instant::now() + PATIENCE, |_| {}).await;
         // All pieces come from this server, also if the agent follows another one meanwhile.
         let server = shared.link.contact.borrow().server.clone().ok_or(ReadError::NoLeader)?;
         let id = super::follower::random();
-        let save = Operation::Save(Save { id, is_stale });
+        let save = (Operation::Save(Save { id, is_stale }), credential);
         let index = Index(shared.link.send(&server, save, PIECE_LIMIT).await?.index);
         let (sender, pieces) = mpsc::channel(1);
         tokio::spawn(async move {
             loop {
-                let piece =
-                    match shared.link.send(&server, Operation::NextSaved(id), PIECE_LIMIT).await {
-                        Ok(response) if !response.has_more => return,
-                        Ok(response) => Ok(response.bytes),
-                        Err(failure) => Err(failure.into()),
-                    };
+                let piece = match shared
+                    .link
+                    .send(&server, Operation::NextSaved(id).own(), PIECE_LIMIT)
+                    .await
+                {
+                    Ok(response) if !response.has_more => return,
+                    Ok(response) => Ok(response.bytes),
+                    Err(failure) => Err(failure.into()),
+                };
                 let has_failed = piece.is_err();
                 if sender.send(piece).await.is_err() || has_failed {
                     return;
@@ -50,19 +53,26 @@ impl ClientBackups {
         Ok(Backup { index, pieces })
     }
 
-    async fn admit(&self, origin: Uuid) -> Result<(), BackupError> {
-        let request = |_| Operation::AdmitBackup(Bytes::copy_from_slice(origin.as_bytes()));
+    async fn admit(&self, credential: Credential, origin: Uuid) -> Result<(), BackupError> {
+        let request = |_| {
+            (Operation::AdmitBackup(Bytes::copy_from_slice(origin.as_bytes())), credential.clone())
+        };
         self.shared.link.call_repeatedly(request).await?;
         Ok(())
     }
 }
 
 impl Backups for ClientBackups {
-    fn save(&self, is_stale: bool) -> BoxFuture<'_, Result<Backup, BackupError>> {
-        Box::pin(self.begin(is_stale))
+    fn save(
+        &self,
+        credential: Credential,
+        is_stale: bool,
+    ) -> BoxFuture<'_, Result<Backup, BackupError>> {
+        Box::pin(self.begin(credential, is_stale))
     }
 
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
-        Box::pin(self.restorer.restore(request, |origin| self.admit(origin)))
+        let credential = request.credential.clone();
+        Box::pin(self.restorer.restore(request, |origin| self.admit(credential, origin)))
     }
 }

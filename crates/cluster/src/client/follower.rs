@@ -9,7 +9,7 @@ use super::{Shared, servers};
 use crate::agents::HEARTBEAT;
 use crate::agents::wire::{Cause, Failure, Follow, Operation, Response, encode_interests};
 use crate::sites::wire::millis;
-use catalog::{Interest, format};
+use catalog::{Interest, Interests, format};
 use gossip::Member;
 use model::Timestamp;
 use net::peers::Target;
@@ -44,6 +44,9 @@ const REBALANCE: Duration = Duration::from_secs(600);
 /// How often an agent without a server says so.
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
 
+/// How often the first request is repeated because clients have come with further tokens of the last run.
+const MOST_REPETITIONS: u32 = 3;
+
 /// The task that follows a server.
 pub(super) struct Follower {
     shared: Arc<Shared>,
@@ -51,6 +54,8 @@ pub(super) struct Follower {
     /// This process, for the server's feed.
     agent: u64,
     sequence: u64,
+    /// How often the first request was repeated since the last response that was applied.
+    repetitions: u32,
     /// The server that has this agent's interests, and when to choose again.
     server: Option<(Target, Instant)>,
     /// The servers that have failed since the last pause or the last response with a leader.
@@ -87,6 +92,7 @@ impl Follower {
             members,
             agent: random(),
             sequence: 0,
+            repetitions: 0,
             server: None,
             failed: Vec::new(),
             released: Vec::new(),
@@ -99,7 +105,17 @@ impl Follower {
     }
 
     /// Follows for ever.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let shared = Arc::clone(&self.shared);
+        // The first request has the agent's tokens.
+        tokio::select! {
+            biased;
+            () = shared.link.tokens.follow_agent(|| shared.link.wake()) => {}
+            () = self.follow() => {}
+        }
+    }
+
+    async fn follow(mut self) {
         let mut needed_until = Instant::now();
         loop {
             let round = self.shared.link.take_round();
@@ -148,6 +164,13 @@ impl Follower {
                 Ok(reached) => return reached,
                 // The server has restarted, or has forgotten this agent while it was stopped.
                 Err(failure) if failure.cause() == Cause::NoFeed && !is_first => self.server = None,
+                // The request must be repeated with more in it.
+                Err(failure)
+                    if failure.cause() == Cause::NoFeed && self.repetitions <= MOST_REPETITIONS =>
+                {
+                    self.repetitions += 1;
+                    self.server = None;
+                }
                 Err(failure) => {
                     debug!(peer = server.address, error = failure.text, "server not followed");
                     reason = format!("{}: {}", server.address, failure.text);
@@ -224,7 +247,7 @@ impl Follower {
         let waits = request.waits;
         let mut response = tokio::select! {
             biased;
-            response = link.send(server, Operation::Follow(request), limit) => response?,
+            response = link.send(server, Operation::Follow(request).own(), limit) => response?,
             // Such a request changes nothing at the server, and nobody waits for it.
             () = link.woken(), if waits => return Ok(Reached::Server),
         };
@@ -232,11 +255,20 @@ impl Follower {
         let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
         let mut has_more = response.has_more;
         while has_more && bytes.len() < MOST_BYTES {
-            let page = link.send(server, Operation::NextPage(self.agent), FETCH_LIMIT).await?;
+            let page =
+                link.send(server, Operation::NextPage(self.agent).own(), FETCH_LIMIT).await?;
             bytes.extend_from_slice(&page.bytes);
             has_more = page.has_more;
         }
+        // The response would remove these tokens, and end the requests that wait with them.
+        if is_first
+            && self.repetitions < MOST_REPETITIONS
+            && link.tokens.has_unsent(&self.shared.published.view.load())
+        {
+            return Err(Failure::new(Cause::NoFeed, "further tokens are in use"));
+        }
         self.apply(bytes, wanted, &response).await?;
+        self.repetitions = 0;
         let reached = if response.is_confirmed { Reached::Leader } else { Reached::Server };
         self.heard(server, response);
         Ok(reached)
@@ -278,7 +310,7 @@ impl Follower {
         let is_quiet = added.is_empty() && released.is_empty() && wanted.is_empty();
         let position = holding.replica.position();
         self.sequence += 1;
-        let request = Follow {
+        let mut request = Follow {
             agent: self.agent,
             sequence: self.sequence,
             is_first,
@@ -296,7 +328,20 @@ impl Follower {
             confirms: round.confirm.is_some(),
             needs_quorum: round.confirm == Some(Consistency::Consistent),
             waits: is_quiet && !is_first && !round.is_requested(),
+            visibility: holding.replica.visibility(),
+            ..Follow::default()
         };
+        self.shared.link.tokens.add_to(&mut request);
+        if self.shared.site.is_some() {
+            let new = Interests::from_iter(wanted.iter().cloned());
+            request.queries = holding
+                .replica
+                .interests()
+                .queries()
+                .chain(new.queries())
+                .map(str::to_owned)
+                .collect();
+        }
         (request, wanted)
     }
 
@@ -309,10 +354,15 @@ impl Follower {
         let (shared, cluster) = (Arc::clone(&self.shared), response.cluster.clone());
         let is_large = bytes.len() > LARGE_BYTES;
         let apply = async move {
-            let changes = format::decode_changes(&bytes).map_err(|error| error.to_string())?;
+            let changes = format::decode_changes(&bytes)
+                .map_err(|error| Failure::new(Cause::Unsupported, error.to_string()))?;
             drop(bytes);
             shared.meters.rows.inc_by(changes.rows() as u64);
             let mut holding = shared.holding.lock().await;
+            if !holding.replica.accepts(&changes) {
+                holding.start_again();
+                return Err(Failure::new(Cause::NoFeed, "the server must send all rows"));
+            }
             holding.cluster = cluster;
             holding.apply(changes, &wanted);
             if !wanted.is_empty() {
@@ -320,14 +370,13 @@ impl Follower {
             }
             Ok(())
         };
-        let applied = if is_large {
+        if is_large {
             let runtime = tokio::runtime::Handle::current();
             let applied = tokio::task::spawn_blocking(move || runtime.block_on(apply)).await;
-            applied.unwrap_or_else(|error| Err(error.to_string()))
+            applied.unwrap_or_else(|error| Err(Failure::new(Cause::Unsupported, error.to_string())))
         } else {
             apply.await
-        };
-        applied.map_err(|text: String| Failure::new(Cause::Unsupported, text))
+        }
     }
 
     /// Publishes what a response says about the cluster.

@@ -75,7 +75,7 @@ impl Holding {
         if is_new && self.is_full() {
             // Without a server there is no sweep. The interests that cover this one need no room.
             let all = self.replica.interests().clone();
-            let covers = all.cover(interest);
+            let covers = self.replica.clone().add_covered(interest);
             if covers {
                 self.shown = all;
                 self.publish(&Touched::everything());
@@ -95,6 +95,16 @@ impl Holding {
         let touched = self.replica.apply(changes, wanted);
         self.version += u64::from(!wanted.is_empty() || !touched.is_empty());
         self.publish_with(touched, wanted);
+    }
+
+    /// Prepares for a server that filters nothing: it must send all rows, and takes one query for all.
+    pub fn start_again(&mut self) {
+        let queries =
+            self.replica.interests().iter().filter(|it| matches!(it, Interest::Query(..)));
+        let queries: Vec<_> = queries.cloned().collect();
+        queries.iter().for_each(|interest| self.shown.remove(interest));
+        self.replica.release(&queries);
+        self.replica.forget_position();
     }
 
     /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.

@@ -1,5 +1,6 @@
 //! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
 
+use super::tokens::Presenter;
 use crate::agents::wire::{Cause, Failure, Operation, Response, Server};
 use crate::forward::route::PATIENCE;
 use crate::network::Kind;
@@ -7,7 +8,7 @@ use catalog::Interest;
 use model::Index;
 use net::peers::{Peers, Target};
 use prost::Message;
-use seams::Consistency;
+use seams::{Consistency, Credential};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::{Mutex, PoisonError};
@@ -16,7 +17,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// The time between two attempts of a request that found no server or no leader.
-const PAUSE: Duration = Duration::from_millis(50);
+pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
 /// How long a server may take to execute a request; it waits for a leader itself.
 const CALL_LIMIT: Duration = Duration::from_secs(12);
@@ -24,9 +25,20 @@ const CALL_LIMIT: Duration = Duration::from_secs(12);
 /// The connection of an agent.
 pub(super) struct Link {
     route: Route,
+    pub tokens: Presenter,
     pub contact: watch::Sender<Contact>,
     next: Mutex<Round>,
     wake: Notify,
+}
+
+/// A request with the rights with which it is made.
+pub(super) type Authorized = (Operation, Credential);
+
+impl Operation {
+    /// This request with the agent's own permissions.
+    pub(super) fn own(self) -> Authorized {
+        (self, Credential::OWN)
+    }
 }
 
 /// How requests reach a server.
@@ -103,7 +115,7 @@ impl Round {
 
 impl Link {
     /// A link without a server; `age` is that of the rows from the last run.
-    pub fn new(route: Route, age: Option<Duration>) -> Link {
+    pub fn new(route: Route, tokens: Presenter, age: Option<Duration>) -> Link {
         let heard = Instant::now();
         let contact = Contact {
             server: None,
@@ -118,7 +130,7 @@ impl Link {
             has_failed: false,
         };
         let (next, wake) = Default::default();
-        Link { route, contact: watch::Sender::new(contact), next, wake }
+        Link { route, tokens, contact: watch::Sender::new(contact), next, wake }
     }
 
     /// Waits for the end of a round that begins after this call, with what `add` adds to it.
@@ -176,10 +188,11 @@ impl Link {
     pub async fn send(
         &self,
         server: &Target,
-        operation: Operation,
+        operation: Authorized,
         limit: Duration,
     ) -> Result<Response, Failure> {
-        self.send_encoded(server, crate::agents::wire::encode(operation), limit).await
+        let request = crate::agents::wire::encode(operation.0, self.tokens.statement(&operation.1));
+        self.send_encoded(server, request, limit).await
     }
 
     /// The same with the bytes of a request.
@@ -203,7 +216,7 @@ impl Link {
                     request,
                 };
                 let operation = Operation::Sites(Request { operation: Some(Relayed(relay)) });
-                return Box::pin(home.link.send(&own, operation, limit)).await;
+                return Box::pin(home.link.send(&own, operation.own(), limit)).await;
             }
         };
         let bytes = match timeout(limit, peers.call(server.clone(), Kind::Agent as u8, request))
@@ -228,14 +241,18 @@ impl Link {
     }
 
     /// Sends a request to the server that is followed; waits for one until the deadline.
-    pub async fn call(&self, operation: Operation, deadline: Instant) -> Result<Response, Failure> {
+    pub async fn call(
+        &self,
+        operation: Authorized,
+        deadline: Instant,
+    ) -> Result<Response, Failure> {
         self.call_within(operation, deadline, CALL_LIMIT).await
     }
 
     /// The same with the time that the server may take.
     pub async fn call_within(
         &self,
-        operation: Operation,
+        operation: Authorized,
         deadline: Instant,
         limit: Duration,
     ) -> Result<Response, Failure> {
@@ -262,7 +279,7 @@ impl Link {
     /// `request` gets whether an earlier attempt may have been executed.
     pub async fn call_repeatedly(
         &self,
-        request: impl Fn(bool) -> Operation,
+        request: impl Fn(bool) -> Authorized,
     ) -> Result<Response, Failure> {
         let deadline = Instant::now() + PATIENCE;
         let mut uncertain = None;

@@ -8,7 +8,8 @@ use crate::tags::{ServerTags, server_address};
 use catalog::format::decode_autopilot;
 use model::{Autopilot, Index};
 use seams::{
-    BoxFuture, Condition, LogServer, Member, Membership, MembershipError, ServerHealth, ServerRef,
+    BoxFuture, Condition, Credential, LogServer, Member, Membership, MembershipError, ServerHealth,
+    ServerRef,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,8 +27,12 @@ impl LogServers {
         Arc::clone(&self.members.borrow())
     }
 
-    async fn at_server(&self, operation: Operation) -> Result<Response, MembershipError> {
-        Ok(self.shared.link.call(operation, Instant::now() + PATIENCE).await?)
+    async fn at_server(
+        &self,
+        credential: Credential,
+        operation: Operation,
+    ) -> Result<Response, MembershipError> {
+        Ok(self.shared.link.call((operation, credential), Instant::now() + PATIENCE).await?)
     }
 }
 
@@ -75,43 +80,52 @@ impl Membership for LogServers {
         listed.collect()
     }
 
-    fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
+    fn servers_at_leader(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
         Box::pin(async move {
-            let response = self.at_server(Operation::ListServers(())).await?;
+            let response = self.at_server(credential, Operation::ListServers(())).await?;
             Ok(response.servers.into_iter().map(Into::into).collect())
         })
     }
 
-    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>> {
+    fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
         Box::pin(async move {
-            let response = self.at_server(Operation::ListConditions(())).await;
+            let response = self.at_server(credential, Operation::ListConditions(())).await;
             crate::conditions::decode(response.unwrap_or_default().bytes)
         })
     }
 
     fn autopilot(
         &self,
+        credential: Credential,
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
         Box::pin(async move {
-            let response = self.at_server(Operation::ReadAutopilot(is_stale)).await?;
+            let response = self.at_server(credential, Operation::ReadAutopilot(is_stale)).await?;
             let unreadable = || MembershipError::Refused("the server's response is invalid".into());
             let configuration = decode_autopilot(&response.bytes).ok_or_else(unreadable)?;
             Ok((configuration, Index(response.index)))
         })
     }
 
-    fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {
+    fn remove_server(
+        &self,
+        credential: Credential,
+        server: ServerRef,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
         let operation = Operation::RemoveServer(Some(server).into());
-        Box::pin(async move { self.at_server(operation).await.map(drop) })
+        Box::pin(async move { self.at_server(credential, operation).await.map(drop) })
     }
 
     fn transfer_leadership(
         &self,
+        credential: Credential,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         let operation = Operation::TransferLeadership(to.into());
-        Box::pin(async move { self.at_server(operation).await.map(drop) })
+        Box::pin(async move { self.at_server(credential, operation).await.map(drop) })
     }
 
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {

@@ -1,6 +1,7 @@
 //! The members of the datacenter as a client agent knows them.
 
 use super::Shared;
+use crate::agents::wire::Operation;
 use crate::following::to_remember;
 use crate::joining::SearchState;
 use crate::kept::Kept;
@@ -10,17 +11,20 @@ use gossip::{Affiliation, Gossip, JoinError};
 use model::{Autopilot, Index};
 use net::peers::Identity;
 use seams::{
-    BoxFuture, Condition, ConditionKind, LogServer, Member, Membership, MembershipError,
-    ServerHealth, ServerRef, Surroundings,
+    BoxFuture, Condition, ConditionKind, Credential, LogServer, Member, Membership,
+    MembershipError, ServerHealth, ServerRef, Surroundings,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// How long `join` waits until the leader has registered this node, so that the caller can use it at once.
 const REGISTERED_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long an agent that leaves waits until its name is free.
+const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 
 /// The members of a client agent.
 pub(super) struct ClientMembers {
@@ -116,6 +120,11 @@ impl Membership for ClientMembers {
     fn leave(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.kept.set_left();
+            if self.kept.has_node_secret() {
+                let release =
+                    self.shared.link.call(Operation::ReleaseName(()).own(), Instant::now());
+                let _else_by_the_leader = timeout(RELEASE_LIMIT, release).await;
+            }
             self.gossip.leave().await;
         })
     }
@@ -124,18 +133,21 @@ impl Membership for ClientMembers {
         self.log.servers()
     }
 
-    fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
-        self.log.servers_at_leader()
+    fn servers_at_leader(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
+        self.log.servers_at_leader(credential)
     }
 
-    fn conditions(&self) -> BoxFuture<'_, Vec<Condition>> {
+    fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
         Box::pin(async move {
             let (own, contact) =
                 (self.shared.node.name.as_str(), self.shared.link.contact.borrow().clone());
             let mut conditions = crate::conditions::of_gossip(&self.gossip, own);
             conditions.extend(self.shared.published.clock.conditions(own, false));
             if contact.server.is_some() {
-                conditions.extend(self.log.conditions().await);
+                conditions.extend(self.log.conditions(credential).await);
                 return conditions;
             }
             let causes: Vec<_> =
@@ -150,20 +162,26 @@ impl Membership for ClientMembers {
 
     fn autopilot(
         &self,
+        credential: Credential,
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
-        self.log.autopilot(is_stale)
+        self.log.autopilot(credential, is_stale)
     }
 
-    fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {
-        self.log.remove_server(server)
+    fn remove_server(
+        &self,
+        credential: Credential,
+        server: ServerRef,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
+        self.log.remove_server(credential, server)
     }
 
     fn transfer_leadership(
         &self,
+        credential: Credential,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
-        self.log.transfer_leadership(to)
+        self.log.transfer_leadership(credential, to)
     }
 
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {

@@ -8,6 +8,7 @@
 //! | how they stay up to date | `follower`; the server's end is `agents/` |
 //! | which server is used, and what is known of it | `servers`, `link` |
 //! | reads, and writes | `reader`, `writer` |
+//! | the tokens that decide which rows it gets; requests for which it lacks them | `tokens`; `api` |
 //! | the same parts for another datacenter | `site` |
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved` |
@@ -15,6 +16,7 @@
 //!
 //! Decision 0022.
 
+mod api;
 mod authority;
 mod backups;
 mod follower;
@@ -28,6 +30,7 @@ mod saved;
 mod search;
 pub(crate) mod servers;
 pub(crate) mod site;
+mod tokens;
 mod writer;
 
 use crate::authority::Local;
@@ -60,6 +63,7 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 pub(crate) use holding::MOST_SHOWN;
+pub(crate) use tokens::MOST_TOKENS;
 
 /// A running client agent. Cloning shares it.
 #[derive(Clone)]
@@ -105,6 +109,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let lock = data.as_deref().map(claim).transpose()?;
     let kept = Arc::new(Kept::open(data.clone())?);
     let remembered = kept.members_to_rejoin(options.rejoins);
+    let own = Some((Arc::clone(&kept), network.tls.clone()));
     let (gossip, peers, identity) = connect(network, options.sockets)?;
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
     let mut pinned = options.pinned;
@@ -113,8 +118,9 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
     let age = saved.as_ref().and_then(|saved| saved.load(&mut holding));
     let cluster = kept.cluster().or(cluster_id(&holding.cluster));
-    let shared =
-        Shared::new(node, published, holding, Link::new(link::Route::Direct(peers), age), None);
+    let tokens = tokens::Presenter::new(node.name.as_str(), Some(options.tokens));
+    let link = Link::new(link::Route::Direct(peers), tokens, age);
+    let shared = Shared::new(node, published, holding, link, None);
     shared.cluster.send_replace(cluster);
     let access = access(&shared);
     let members = ClientMembers::open(gossip, &shared, Arc::clone(&kept), identity);
@@ -126,6 +132,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let gossip = members.gossip.clone();
     let mut tasks = vec![
         tokio::spawn(follower.run()),
+        tokio::spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
         tokio::spawn(Arc::clone(&wan).run()),
         tokio::spawn(async move { own_node::follow(&of_node, &this.node, &this.own).await }),
         tokio::spawn(Arc::clone(&members).follow(changed)),
@@ -144,6 +151,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         shared: Arc::clone(&shared),
         members: members.gossip.members(),
         is_pinned: false.into(),
+        own,
     });
     let certificates = Local::new(Arc::clone(&access.reader), remote, shared.node.name.to_string());
     Ok(Client {
@@ -221,6 +229,11 @@ impl Client {
     /// Saves and restores the catalog.
     pub fn backups(&self) -> Arc<dyn Backups> {
         Arc::clone(&self.backups)
+    }
+
+    /// The HTTP API of its server.
+    pub fn server_api(&self) -> Arc<dyn seams::ServerApi> {
+        Arc::<Shared>::clone(&self.shared)
     }
 
     /// This node's part in gossip.

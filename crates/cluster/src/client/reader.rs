@@ -3,7 +3,7 @@
 use super::Shared;
 use super::link::{Reached, Round};
 use crate::forward::route::PATIENCE;
-use catalog::{Interest, View, Watch};
+use catalog::{Interest, Token, View, Watch};
 use model::Index;
 use seams::{
     BoxFuture, Consistency, Consumers, Leadership, LogPosition, Marks, ReadError, Subscription,
@@ -95,6 +95,18 @@ impl seams::Reader for Reader {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
         Box::pin(self.0.hold(interest, limit))
+    }
+
+    fn present(&self, token: &Token) {
+        if self.0.link.tokens.present(token, || self.view()) {
+            self.0.link.wake();
+        }
+    }
+
+    fn configure_tokens(&self, part: &str, tokens: Vec<Token>) {
+        if self.0.link.tokens.configure(part, tokens) {
+            self.0.link.wake();
+        }
     }
 
     fn leadership(&self) -> Leadership {

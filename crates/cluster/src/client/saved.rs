@@ -34,6 +34,9 @@ struct Contents {
     interests: Vec<Vec<u8>>,
     #[prost(bytes = "bytes", tag = "3")]
     rows: Bytes,
+    /// In place of `cluster` if a server has left rows out. So an older version requests all again.
+    #[prost(bytes = "bytes", tag = "4")]
+    filtered_by: Bytes,
 }
 
 /// The file of an agent.
@@ -110,7 +113,8 @@ fn read(path: &Path, holding: &mut Holding) -> Result<(), String> {
     let interests =
         decode_interests(&contents.interests).map_err(|_| "a newer version wrote it")?;
     let changes = format::decode_changes(&contents.rows).map_err(|error| error.to_string())?;
-    holding.cluster = contents.cluster;
+    holding.cluster =
+        if contents.cluster.is_empty() { contents.filtered_by } else { contents.cluster };
     holding.apply(changes, &interests);
     Ok(())
 }
@@ -118,14 +122,16 @@ fn read(path: &Path, holding: &mut Holding) -> Result<(), String> {
 /// Writes the file completely or not at all. Only its owner may read it, because it has values of keys.
 fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime) -> io::Result<()> {
     let mut replica = replica.clone();
-    // An operator has listed tokens through this agent; their secrets stay off its disk.
+    // An operator has listed tokens through this agent and an older server; their secrets stay off its disk.
     let secrets = catalog::Interest::Secrets(model::Tenant::DEFAULT);
     if replica.interests().contains(&secrets) {
         replica.release(&[secrets]);
     }
     let interests = encode_interests(replica.interests().iter());
     let rows = format::encode_changes(&replica.as_changes()).into();
-    let bytes = Contents { cluster, interests, rows }.encode_to_vec();
+    let (cluster, filtered_by) =
+        if replica.is_filtered() { (Bytes::new(), cluster) } else { (cluster, Bytes::new()) };
+    let bytes = Contents { cluster, interests, rows, filtered_by }.encode_to_vec();
     let draft = Draft::at(path.with_extension("new"))?;
     let draft = draft.with(crc32fast::hash(&bytes).to_be_bytes())?.with(&bytes)?;
     draft.file().set_modified(current_at)?;

@@ -5,6 +5,7 @@ use super::follower::Follower;
 use super::holding::Holding;
 use super::link::{Link, Route};
 use super::log_servers::LogServers;
+use super::tokens::Presenter;
 use super::{Shared, access, authority};
 use crate::agents::wire::{self, Cause, Failure, Response};
 use crate::authority::Local;
@@ -21,7 +22,8 @@ use model::Node;
 use net::peers::{Peers, Secrets};
 use prost::Message;
 use seams::{
-    BoxFuture, Following, KeyAction, KeyReport, MembershipError, Site, SiteGossip, Waiters,
+    BoxFuture, Credential, Following, KeyAction, KeyReport, MembershipError, Site, SiteGossip,
+    Waiters,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +58,7 @@ impl Home {
 
     /// Sends a request about datacenters to its server.
     pub async fn request<T: Message + Default>(&self, operation: Operation) -> Result<T, Failure> {
-        decode(self.0.link.call(about_sites(operation), Instant::now() + PATIENCE).await?)
+        decode(self.0.link.call(about_sites(operation).own(), Instant::now() + PATIENCE).await?)
     }
 }
 
@@ -92,6 +94,8 @@ impl Followed {
             }
             Way::Through(home) => Route::Through(Arc::clone(&home.0), name.to_owned()),
         };
+        let tokens =
+            if let Way::Through(home) = way { home.0.link.tokens.agent.clone() } else { None };
         // Its leader's settings of ACLs apply, which are among its rows.
         let projections = options.projection.iter().map(|make| make(name)).collect();
         let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
@@ -100,7 +104,7 @@ impl Followed {
             node.clone(),
             published,
             holding,
-            Link::new(route, None),
+            Link::new(route, Presenter::new(node.name.as_str(), tokens), None),
             Some(name.to_owned()),
         );
         let (servers, members) = watch::channel(Arc::default());
@@ -108,8 +112,12 @@ impl Followed {
             Follower::new(Arc::clone(&shared), members.clone(), options.idle_time).run(),
         );
         let (access, of) = (access(&shared), || Arc::clone(&shared));
-        let signer =
-            authority::Remote { shared: of(), members: members.clone(), is_pinned: false.into() };
+        let signer = authority::Remote {
+            shared: of(),
+            members: members.clone(),
+            is_pinned: false.into(),
+            own: None,
+        };
         let site = Site {
             name: name.to_owned(),
             membership: Arc::new(LogServers { shared: of(), members }),
@@ -172,7 +180,7 @@ struct ItsGossip(Arc<Shared>);
 
 impl SiteGossip for ItsGossip {
     fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let request = about_sites(Operation::Fire(content));
+        let request = about_sites(Operation::Fire(content)).own();
         Box::pin(async move {
             Ok(self.0.link.call(request, Instant::now() + PATIENCE).await.map(drop)?)
         })
@@ -180,6 +188,7 @@ impl SiteGossip for ItsGossip {
 
     fn keys(
         &self,
+        credential: Credential,
         change: Option<(KeyAction, Vec<u8>)>,
     ) -> BoxFuture<'_, Result<KeyReport, MembershipError>> {
         let (action, key) = match change {
@@ -188,7 +197,7 @@ impl SiteGossip for ItsGossip {
             Some((KeyAction::Use, key)) => (2, key),
             Some((KeyAction::Remove, key)) => (3, key),
         };
-        let request = about_sites(Operation::Keys(KeyChange { action, key }));
+        let request = (about_sites(Operation::Keys(KeyChange { action, key })), credential);
         Box::pin(async move {
             let response =
                 self.0.link.call_within(request, Instant::now() + PATIENCE, KEYS_LIMIT).await?;

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use catalog::{Entry, Interest, format};
 use model::{Index, Owner, RequestKey, Row, Session, SessionId, Tenant, Timestamp};
 use net::peers::LARGEST_MESSAGE_BYTES;
-use seams::{BoxFuture, Committed, Proposal, Sessions, WriteError};
+use seams::{BoxFuture, Committed, Credential, Proposal, Sessions, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::timeout;
 use uuid::Uuid;
 
-/// The most bytes of an entry that fit into a request. The server's own limit is lower.
-const LARGEST_ENTRY_BYTES: usize = LARGEST_MESSAGE_BYTES - 64;
+/// The most bytes of an entry that fit into a request with its tokens. The server's own limit is lower.
+const LARGEST_ENTRY_BYTES: usize = LARGEST_MESSAGE_BYTES - (1 << 20);
 
 /// The writer of a client agent.
 pub(super) struct Writer {
@@ -36,7 +36,7 @@ impl Writer {
         Writer { shared, waiting, client: Uuid::new_v4(), sequence }
     }
 
-    async fn write(&self, proposal: Proposal) -> Result<Committed, WriteError> {
+    async fn write(&self, mut proposal: Proposal) -> Result<Committed, WriteError> {
         let shared = &*self.shared;
         // Otherwise the node would be created without an address, or again after it has left.
         if proposal.owner == Owner::agent(&shared.node.name.fold()) {
@@ -48,6 +48,15 @@ impl Writer {
         // The leader stamps the entry. No attempt is applied before the newest entry that this agent knows.
         let time = Timestamp(shared.published.view.load().time().0.saturating_add(1));
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
+        let mut credential = std::mem::replace(&mut proposal.credential, Credential::OWN);
+        // A deregistration has no token of its own. With its caller's, the server records that one as the author.
+        if credential.is_own && credential.tokens.is_empty() && !proposal.author.request.is_empty()
+        {
+            credential.tokens.extend(
+                shared.link.tokens.of_author(&shared.published.view.load(), &proposal.author),
+            );
+        }
+
         let entry = entry_of(proposal, time, || RequestKey { client: self.client, sequence });
         let priority = priority(&entry.commands);
         let entry = format::encode_entry(&Entry { first_tried: Some(time), ..entry });
@@ -55,7 +64,10 @@ impl Writer {
             return Err(WriteError::TooLarge { size: entry.len(), limit: LARGEST_ENTRY_BYTES });
         }
         let _space = self.waiting.admit(entry.len(), priority)?;
-        let request = |is_repeated| Operation::Write(Write { entry: entry.clone(), is_repeated });
+        let kind =
+            if credential.is_unchecked { Operation::UncheckedWrite } else { Operation::Write };
+        let request =
+            |is_repeated| (kind(Write { entry: entry.clone(), is_repeated }), credential.clone());
         let response = shared.link.call_repeatedly(request).await?;
         let committed = committed(response.index, &response.bytes)?;
         // The client reads its own write here.
@@ -63,12 +75,20 @@ impl Writer {
         Ok(committed)
     }
 
-    async fn renewed(&self, id: SessionId) -> Result<Option<Arc<Row<Session>>>, WriteError> {
+    async fn renewed(
+        &self,
+        credential: Credential,
+        id: SessionId,
+    ) -> Result<Option<Arc<Row<Session>>>, WriteError> {
         let shared = &*self.shared;
-        let request = |_| Operation::Renew(Bytes::copy_from_slice(id.as_bytes()));
+        let request =
+            |_| (Operation::Renew(Bytes::copy_from_slice(id.as_bytes())), credential.clone());
         // A renewal changes nothing in the log, so its outcome is never unknown.
         let response =
-            shared.link.call_repeatedly(request).await.map_err(|_| WriteError::NoLeader)?;
+            shared.link.call_repeatedly(request).await.map_err(|failure| match failure.into() {
+                denied @ WriteError::Denied(_) => denied,
+                _ => WriteError::NoLeader,
+            })?;
         if response.index == 0 {
             return Ok(None);
         }
@@ -91,7 +111,11 @@ impl seams::Writer for Writer {
 }
 
 impl Sessions for Writer {
-    fn renew(&self, id: SessionId) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
-        Box::pin(self.renewed(id))
+    fn renew(
+        &self,
+        credential: Credential,
+        id: SessionId,
+    ) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
+        Box::pin(self.renewed(credential, id))
     }
 }

@@ -93,9 +93,11 @@ fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Ve
     let missing =
         policies.into_iter().chain([anonymous]).filter(|(it, _)| known.get(it.key()).is_none());
     changes.extend(missing.map(|(object, secret)| Change::Create(object, secret)));
-    // The settings are also missing after a snapshot from the time before ACLs was restored.
-    let initial =
-        setup.initial_management.clone().filter(|_| is_new_leader || known.enabled().is_none());
+    // It is also missing after a snapshot from the time before ACLs was restored.
+    let initial = setup
+        .initial_management
+        .clone()
+        .filter(|_| is_new_leader || known.enabled().is_none() || known.bootstrapped().0 == 0);
     if let Some(secret) =
         initial.filter(|it| known.presented(&catalog::Token::new(&it.0)).is_none())
     {

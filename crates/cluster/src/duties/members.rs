@@ -147,3 +147,9 @@ pub(super) fn liveness(node: &NodeName, status: Status) -> Check {
         ..Check::default()
     }
 }
+
+/// Whether the catalog has the node as a server.
+pub(crate) fn is_server(name: &NodeName, view: &View) -> Held<bool> {
+    let key = NodeKey::new(Tenant::DEFAULT, name).instance(&InstanceId::from(SERVERS));
+    Ok(view.instance(&key)?.is_some_and(|row| row.owner == Owner::leader()))
+}

@@ -7,6 +7,7 @@
 pub(crate) mod acl;
 mod critical;
 pub(crate) mod damping;
+mod enrolments;
 pub(crate) mod holds;
 pub(crate) mod members;
 pub(crate) mod own_node;
@@ -18,7 +19,7 @@ pub(crate) mod sessions;
 pub(crate) mod tombstones;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
-use catalog::{Claim, Command, Watch};
+use catalog::{Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
 use damping::Damping;
@@ -191,10 +192,11 @@ impl Runner {
             }
         };
         tokio::select! {
-            () = schedule => {}
-            () = servers => {}
-            () = self.follow_acl(!has_acl) => {}
-        }
+                    () = schedule => {}
+                    () = servers => {}
+        () = self.forget_enrolments() => {}
+                    () = self.follow_acl(!has_acl) => {}
+                }
     }
 
     async fn run_schedule(&self) {
@@ -322,15 +324,7 @@ impl Runner {
         // The rows of a source can only be written under its lease.
         let view = self.access.reader.view();
         let fence = view.lease(Tenant::DEFAULT, &owner).map(|lease| lease.term);
-        let proposal = Proposal {
-            author,
-            owner,
-            claim: Claim::Reconcile,
-            tenant: Tenant::DEFAULT,
-            request: None,
-            fence,
-            commands,
-        };
+        let proposal = Proposal { fence, ..Proposal::reconcile(author, owner, commands) };
         match self.access.writer.propose(proposal).await {
             Ok(committed) => match committed.outcome {
                 catalog::Outcome::Done(_) => Ok(()),

@@ -4,7 +4,7 @@ use super::RETRY;
 use super::members::{LIVENESS, PERIOD};
 use catalog::{Command, NodeKey, Outcome, Watch};
 use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};
-use seams::{CatalogAccess, Proposal};
+use seams::{CatalogAccess, Proposal, WriteError};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
@@ -22,6 +22,8 @@ pub(crate) struct OwnNode {
 pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Sender<OwnNode>) {
     let key = NodeKey::new(Tenant::DEFAULT, &own.name);
     let subscription = access.reader.subscribe(&[Watch::Node(key.clone())]);
+    // Without the permission, the row stays as the leader has written it, and services are registered on that.
+    let mut is_denied = false;
     loop {
         let view = access.reader.view();
         let liveness = view.check(&key.check(&CheckId::from(LIVENESS))).ok().flatten();
@@ -32,29 +34,36 @@ pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Se
         let is_of_other = row.is_some_and(|row| row.id.is_some() && row.id != own.id);
         drop(view);
         let now = OwnNode {
-            registered: liveness.filter(|_| is_complete).map(|(created, _)| created),
+            registered: liveness.filter(|_| is_complete || is_denied).map(|(created, _)| created),
             is_alive: liveness.is_some_and(|(_, is_passing)| is_passing),
         };
         state.send_if_modified(|before| std::mem::replace(before, now) != now);
-        let is_done = is_complete || is_of_other || liveness.is_none() || write(access, own).await;
+        let is_done = is_complete
+            || is_of_other
+            || liveness.is_none()
+            || match write(access, own).await {
+                Err(error @ WriteError::Denied(_)) if !is_denied => {
+                    warn!(%error, hint = "set acl.tokens.agent", "this node's row was not written");
+                    is_denied = true;
+                    continue;
+                }
+                // Without a leader, it is written later.
+                written => written.unwrap_or(is_denied),
+            };
         // An error means that the time is over.
         let _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()).await;
     }
 }
 
 /// Writes the node through the leader; returns whether that succeeded.
-async fn write(access: &CatalogAccess, node: &Node) -> bool {
+async fn write(access: &CatalogAccess, node: &Node) -> Result<bool, WriteError> {
     let actor = Owner::agent(&node.name.fold()).as_str().into();
     let author = Author { actor, origin: Origin::Agent, ..Author::default() };
     let commands = vec![Command::PutNode(node.clone())];
     let proposal = Proposal::reconcile(author, Owner::leader(), commands);
-    match access.writer.propose(proposal).await.map(|committed| committed.outcome) {
-        Ok(Outcome::Done(_)) => true,
-        Ok(Outcome::Refused(refusal)) => {
-            warn!(%refusal, "this node's row was not written");
-            false
-        }
-        // Without a leader, it is written later.
-        Err(_) => false,
-    }
+    let Outcome::Refused(refusal) = access.writer.propose(proposal).await?.outcome else {
+        return Ok(true);
+    };
+    warn!(%refusal, "this node's row was not written");
+    Ok(false)
 }

@@ -12,14 +12,16 @@
 //!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
-use super::members::{LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, liveness};
+use super::members::{
+    LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, is_server, liveness,
+};
 use crate::autopilot::Settings;
 use crate::membership::Members;
 use crate::tags::{ServerTags, is_client};
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;
 use gossip::{Member, Status};
-use model::{CheckId, Folded, InstanceId, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
+use model::{CheckId, Folded, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -258,12 +260,6 @@ fn node_of(member: &Member, view: &View) -> Held<Node> {
 fn is_passing(name: &NodeName, view: &View) -> Held<bool> {
     let key = NodeKey::new(Tenant::DEFAULT, name).check(&CheckId::from(LIVENESS));
     Ok(view.check(&key)?.is_some_and(|row| row.status != model::Status::Critical))
-}
-
-/// Whether the catalog has the node as a server.
-fn is_server(name: &NodeName, view: &View) -> Held<bool> {
-    let key = NodeKey::new(Tenant::DEFAULT, name).instance(&InstanceId::from(SERVERS));
-    Ok(view.instance(&key)?.is_some_and(|row| row.owner == Owner::leader()))
 }
 
 /// The command that makes all services of a node critical.

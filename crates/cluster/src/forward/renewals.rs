@@ -6,7 +6,7 @@ use super::route::{Leader, Route};
 use super::wire::Done;
 use crate::network::Kind;
 use model::{Row, Session, SessionId, Tenant};
-use seams::{BoxFuture, ReadError, Sessions, WriteError};
+use seams::{BoxFuture, Credential, ReadError, Sessions, WriteError};
 use std::sync::Arc;
 
 /// Renews sessions at the leader.
@@ -47,7 +47,11 @@ impl Renewals {
 }
 
 impl Sessions for Renewals {
-    fn renew(&self, id: SessionId) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
+    fn renew(
+        &self,
+        _: Credential,
+        id: SessionId,
+    ) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
         Box::pin(async move {
             let (is_alive, index) = self.renewed(id).await.map_err(write_error)?;
             if !is_alive {

@@ -5,7 +5,7 @@ use super::route::PATIENCE;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply};
 use consensus::ProposeError;
 use model::{Index, KvKey, Nanos, Node, NodeName, Session, SessionId, Tenant};
-use seams::{Consistency, ReadError, Reader, WriteError};
+use seams::{Consistency, Credential, ReadError, Reader, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -240,7 +240,7 @@ async fn a_session_is_renewed_at_the_leader_from_any_server() {
     let timers = |server: usize| Arc::clone(&network.server(server).connected().timers);
     let renew = |server: usize, id| {
         let sessions = Arc::clone(&network.server(server).connected().access.sessions);
-        async move { sessions.renew(id).await.map(|row| row.map(|row| row.id)) }
+        async move { sessions.renew(Credential::OWN, id).await.map(|row| row.map(|row| row.id)) }
     };
     let next =
         |server: usize| timers(server).update(&network.server(server).view(), Instant::now());

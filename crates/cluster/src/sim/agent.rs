@@ -4,7 +4,7 @@
 use super::clients::put;
 use super::server::Server;
 use crate::client::servers::choose;
-use crate::network::{Handler, Kind};
+use crate::network::{AgentHandler, Kind};
 use crate::tags::ServerTags;
 use crate::writer::{Writer, entry_of};
 use bytes::{Buf, Bytes};
@@ -14,7 +14,7 @@ use consensus::planted::{self, Bug};
 use consensus::sim::{Port, SimNetwork, Simulated, address, within};
 use gossip::{Member, Status, Tags};
 use model::{RequestKey, Timestamp};
-use net::peers::{Identity, Target};
+use net::peers::{Identity, Peer, Target};
 use seams::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,8 +77,8 @@ pub(super) struct AgentPort {
     pub writer: Arc<Writer>,
 }
 
-impl Handler for AgentPort {
-    fn answer(&self, _: Kind, mut request: Bytes) -> BoxFuture<'static, Bytes> {
+impl AgentHandler for AgentPort {
+    fn answer(self: Arc<Self>, _: Arc<Peer>, mut request: Bytes) -> BoxFuture<'static, Bytes> {
         let (cluster, node) = (Some(request.get_u128()), Some(request.get_u128()));
         let own = Identity {
             cluster: self.consensus.status().cluster_id,
@@ -89,7 +89,8 @@ impl Handler for AgentPort {
             || planted::is(Bug::AddressAsIdentity);
         let writer = Arc::clone(&self.writer);
         Box::pin(async move {
-            let is_written = is_admitted && writer.relay(request, false).await.is_ok();
+            let entry = format::decode_entry(&request).expect("the agent has encoded it");
+            let is_written = is_admitted && writer.relay(entry, false).await.is_ok();
             Bytes::from(if is_written { "ok" } else { "" })
         })
     }

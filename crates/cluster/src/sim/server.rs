@@ -12,7 +12,8 @@ use bytes::Bytes;
 use catalog::{Acl, format};
 use consensus::sim::{self, Machine, Port, Simulated};
 use consensus::{Consensus, Limits, Options, StartError, Timing};
-use net::peers::Answer;
+use net::peers::{Answer, Peer};
+use net::tls::Role;
 use seams::{BoxFuture, CatalogAccess, Projection};
 use std::io;
 use std::sync::Arc;
@@ -171,8 +172,14 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
         addresses: Arc::default(),
         root_keys: Arc::new(NoOperator),
     };
+    let peer = Arc::new(Peer {
+        role: Role::Server,
+        address: [0; 4].into(),
+        identity: None,
+        certificate: None,
+    });
     port.listen(Arc::new(move |kind, request| {
-        let response = answers.answer(kind, request);
+        let response = answers.answer(Arc::clone(&peer), kind, request);
         Box::pin(async move { response.await.unwrap_or_default() })
     }));
     let is_ready = Arc::<AtomicBool>::default();

@@ -10,6 +10,8 @@ use crate::membership::{Members, all};
 use crate::network::Kind;
 use crate::options::Join;
 use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
+use net::peers::Peer;
+use net::tls::Role;
 use prost::Message;
 use seams::{BoxFuture, CatalogAccess, MembershipError, Replication, Site, Wan, WanMember};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -141,6 +143,32 @@ impl ServerWan {
         Pool { members, order: self.sites.sites().iter().map(|site| site.name.clone()).collect() }
     }
 
+    /// Whether a node is a server, of this datacenter or another. Older versions do not state it.
+    pub fn is_server(&self, peer: &Peer, stated: Option<bool>) -> bool {
+        if stated == Some(false) {
+            return false;
+        }
+        let pool = self
+            .members
+            .wan
+            .as_ref()
+            .map(|wan| Arc::clone(&wan.members().borrow()))
+            .unwrap_or_default();
+        let mut distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
+        match (peer.role, &peer.certificate) {
+            (Role::Server, _) => {
+                stated.unwrap_or_else(|| distant.any(|it| it.address.ip() == peer.address))
+            }
+            (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
+                let own = peer.identity.iter().map(|it| it.datacenter.as_str());
+                let domain = self.sites.options.domain.trim_matches('.');
+                own.chain(distant.map(order::datacenter))
+                    .any(|name| certificate.has_name(&format!("server.{name}.{domain}")))
+            }
+            _ => false,
+        }
+    }
+
     /// Executes the request of an agent or of another datacenter.
     pub async fn execute(&self, operation: Operation) -> Result<Response, Failure> {
         let lan = || {
@@ -198,7 +226,10 @@ impl ServerWan {
             let call = self.members.messenger.as_ref()?.call(
                 leader?,
                 Kind::Agent,
-                agents::encode(operation),
+                agents::encode(
+                    operation,
+                    agents::Statement { is_server: true, ..Default::default() },
+                ),
             );
             Response::decode(timeout(LEADER_LIMIT, call).await.ok()?.ok()?).ok()
         };

@@ -6,7 +6,7 @@
 use super::lock;
 use super::pool::ServerWan;
 use catalog::acl::Change;
-use catalog::{Claim, Command, Held, Outcome, Reply, View, Watch};
+use catalog::{Command, Held, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
 use seams::{Consistency, Proposal, Site};
@@ -121,9 +121,7 @@ async fn round(wan: &ServerWan, primary: &Site) -> Result<Index, String> {
 async fn write(wan: &ServerWan, commands: Vec<Command>) -> Result<bool, String> {
     let author =
         Author { actor: "replication".into(), origin: Origin::Leader, ..Author::default() };
-    let (owner, claim) = (Owner::leader(), Claim::Reconcile);
-    let proposal =
-        Proposal { author, owner, claim, tenant: TENANT, request: None, fence: None, commands };
+    let proposal = Proposal::reconcile(author, Owner::leader(), commands);
     match wan.access.writer.propose(proposal).await.map_err(|error| error.to_string())?.outcome {
         Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
         Outcome::Refused(refusal) => Err(refusal.to_string()),
@@ -207,9 +205,7 @@ mod tests {
 
     async fn apply(catalog: &Arc<FakeCatalog>, changes: Vec<Change>) {
         let commands = changes.into_iter().map(|it| Command::Acl(Box::new(it))).collect();
-        let (author, owner, claim) = (Author::default(), Owner::leader(), Claim::Reconcile);
-        let proposal =
-            Proposal { author, owner, claim, tenant: TENANT, request: None, fence: None, commands };
+        let proposal = Proposal::reconcile(Author::default(), Owner::leader(), commands);
         let outcome = catalog.access().writer.propose(proposal).await.unwrap().outcome;
         assert!(
             matches!(outcome, Outcome::Done(replies) if !replies.contains(&Reply::ConditionFailed))

@@ -193,6 +193,7 @@ async fn a_retried_registration_does_not_overwrite_a_later_one() {
     let request = Some(RequestKey { client: Uuid::from_u128(1), sequence: 1 });
     let propose = |request, port| {
         let proposal = Proposal {
+            credential: seams::Credential::OWN,
             author: Author::default(),
             owner: Owner::http(),
             claim: Claim::Explicit,

@@ -5,7 +5,7 @@ mod several;
 use catalog::{Acl, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Touched, View};
 use cluster::{Cluster, Options, ServerRow};
 use model::{Author, KvKey, Node, Owner, Session, Tenant};
-use seams::{Consistency, Projection, Proposal};
+use seams::{Consistency, Credential, Projection, Proposal};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -127,7 +127,7 @@ async fn a_session_without_renewals_expires_and_releases_its_lock() {
         condition: KvCondition::Acquire(id),
     };
     write(&cluster, vec![Command::KvPut(acquire)]).await;
-    assert!(cluster.access().sessions.renew(id).await.expect("leads").is_some());
+    assert!(cluster.access().sessions.renew(Credential::OWN, id).await.expect("leads").is_some());
     let key = KvRowKey::new(Tenant::DEFAULT, b"lock");
     let watch = [catalog::Watch::Kv(key.clone())];
     let freed = async {
@@ -143,6 +143,6 @@ async fn a_session_without_renewals_expires_and_releases_its_lock() {
     };
     let row = tokio::time::timeout(Duration::from_secs(10), freed).await.expect("it ends");
     assert_eq!((&*row.value, row.lock_index), (&b"me"[..], 1));
-    assert!(cluster.access().sessions.renew(id).await.expect("leads").is_none());
+    assert!(cluster.access().sessions.renew(Credential::OWN, id).await.expect("leads").is_none());
     cluster.shutdown().await;
 }

@@ -4,7 +4,7 @@ use super::{put, value, write};
 use catalog::{Acl, NodeKey};
 use cluster::{Cluster, Expect, Join, Network, Options, ServerRow};
 use model::{Node, NodeId, Status, Tenant};
-use seams::{Consistency, MemberStatus, MembershipError, ServerRef};
+use seams::{Consistency, Credential, MemberStatus, MembershipError, ServerRef};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -268,7 +268,11 @@ async fn one_server_grows_to_three_and_shrinks_again() {
     let address =
         b.cluster.membership().servers().into_iter().find(|one| one.name == Some("b".into()));
     let to = ServerRef::Address(address.expect("b is a server").address);
-    c.cluster.membership().transfer_leadership(Some(to)).await.expect("b takes over");
+    c.cluster
+        .membership()
+        .transfer_leadership(Credential::OWN, Some(to))
+        .await
+        .expect("b takes over");
     until("servers after the transfer", "a b* c", || c.servers()).await;
     b.cluster.membership().leave().await;
     b.stop().await;
@@ -281,7 +285,7 @@ async fn one_server_grows_to_three_and_shrinks_again() {
     .await;
     write(&c.cluster, vec![put("after", "1")]).await;
     let unknown = ServerRef::Id("none".into());
-    let refused = a.cluster.membership().remove_server(unknown).await;
+    let refused = a.cluster.membership().remove_server(Credential::OWN, unknown).await;
     assert!(matches!(refused, Err(MembershipError::NotFound(_))), "{refused:?}");
     a.stop().await;
     c.stop().await;
@@ -359,7 +363,11 @@ async fn a_server_that_an_operator_removed_stays_out_also_after_a_restart() {
     until("servers", "a b c", || a.servers().replace('*', "")).await;
     let servers = a.cluster.membership().servers();
     let of_c = servers.into_iter().find(|one| one.name.as_deref() == Some("c")).expect("it is one");
-    a.cluster.membership().remove_server(ServerRef::Id(of_c.id)).await.expect("removed");
+    a.cluster
+        .membership()
+        .remove_server(Credential::OWN, ServerRef::Id(of_c.id))
+        .await
+        .expect("removed");
     until("servers", "a b", || a.servers().replace('*', "")).await;
     let (data, expect) = c.stop().await;
     let c = start("c", &data, expect, Some(a.gossip)).await;

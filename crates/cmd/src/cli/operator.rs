@@ -1,5 +1,6 @@
 //! `rutter operator`: inspect and change the servers of the cluster.
 
+mod agents;
 mod allow_join;
 mod autopilot;
 mod health;
@@ -21,6 +22,8 @@ pub struct Operator {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Show or set what servers allow client agents
+    Agents(agents::Agents),
     /// Let other servers join a server whose data is from a version without clusters
     AllowJoin(allow_join::AllowJoin),
     /// Inspect and change how the leader manages the servers
@@ -35,12 +38,15 @@ enum Command {
     ResetTime(reset_time::ResetTime),
     /// Give a running cluster TLS, a gossip key and ACLs
     Secure(secure::Secure),
+    /// Shut a client agent out of the cluster
+    ShutOut(agents::ShutOut),
 }
 
 impl Operator {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
         match self.command {
+            Command::Agents(command) => command.run().await,
             Command::AllowJoin(command) => command.run().await,
             Command::Autopilot(command) => command.run().await,
             Command::Health(command) => command.run().await,
@@ -48,6 +54,7 @@ impl Operator {
             Command::Raft(command) => command.run().await,
             Command::ResetTime(command) => command.run().await,
             Command::Secure(command) => command.run().await,
+            Command::ShutOut(command) => command.run().await,
         }
     }
 }

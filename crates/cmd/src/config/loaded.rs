@@ -55,15 +55,18 @@ impl Loaded {
     pub fn definitions(&self, registered: Vec<Instance>) -> anyhow::Result<agent::Definitions> {
         let mut found = agent::Definitions::default();
         let mut known = registered;
-        for (_, Definition { defined, .. }) in &self.definitions {
-            match defined {
+        for (_, definition) in &self.definitions {
+            match &definition.defined {
                 Defined::Service(service) => {
                     let sidecar = service.sidecar(&known).map_err(anyhow::Error::msg)?;
                     found.services.push(service.registration.clone());
                     known.extend(sidecar.iter().map(|sidecar| sidecar.instance.clone()));
                     found.services.extend(sidecar);
                 }
-                Defined::Check(check) => found.checks.push(Check::clone(check)),
+                Defined::Check(check) => {
+                    found.check_tokens.extend(definition.token().map(|it| (check.id.fold(), it)));
+                    found.checks.push(Check::clone(check));
+                }
             }
         }
         Ok(found)

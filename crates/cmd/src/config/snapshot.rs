@@ -27,7 +27,13 @@ const KEEP: Key = Key::whole(
     100_000,
 );
 
-const KEYS: &[Key] = &[PATH, INTERVAL, KEEP];
+const TOKEN: Key = Key::text_or(
+    "token",
+    "with ACLs on a client agent, the secret of a token with `acl = \"write\"`; without it, the agent's own permissions",
+    "",
+);
+
+const KEYS: &[Key] = &[PATH, INTERVAL, KEEP, TOKEN];
 
 /// Reads the block. The error is everything that is wrong with it.
 pub fn read(block: Tree) -> Result<Schedule, Vec<Complaint>> {
@@ -36,6 +42,7 @@ pub fn read(block: Tree) -> Result<Schedule, Vec<Complaint>> {
         let path = Some(settings.text(&PATH)).filter(|path| !path.is_empty());
         Schedule {
             interval: settings.duration(&INTERVAL),
+            token: catalog::Token::new(settings.text(&TOKEN)),
             keep: settings.whole(&KEEP).unsigned_abs() as usize,
             path: errors.take(PATH, path.map(Into::into).ok_or("must not be empty".to_owned())),
         }

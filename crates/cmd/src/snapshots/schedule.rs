@@ -39,6 +39,8 @@ pub struct Schedule {
     pub keep: usize,
     /// Their directory.
     pub path: PathBuf,
+    /// With which a client agent requests them.
+    pub token: catalog::Token,
 }
 
 /// The backups of this node. Cloning shares the metrics.
@@ -100,7 +102,10 @@ impl Scheduled {
     }
 
     async fn save(&self, backups: &dyn Backups) -> anyhow::Result<()> {
-        let (this, backup) = (self.clone(), backups.save(false).await?);
+        let (this, backup) = (
+            self.clone(),
+            backups.save(seams::Credential::configured(&self.schedule.token), false).await?,
+        );
         let written = spawn_blocking(move || this.write(backup)).await?;
         written.with_context(|| self.schedule.path.display().to_string())
     }

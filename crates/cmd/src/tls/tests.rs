@@ -63,7 +63,7 @@ async fn role(client: &Inputs, behind: u64, server: &Inputs) -> Result<Role, Str
     let (_open, accepted) =
         tokio::join!(dial, server.accept_node(listener.accept().await.unwrap().0));
     accepted
-        .and_then(|(_, presented)| server.role(presented))
+        .and_then(|(_, presented)| server.role(&presented))
         .map_err(|refusal| refusal.to_string())
 }
 

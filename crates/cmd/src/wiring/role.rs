@@ -43,6 +43,8 @@ pub struct Ports {
     pub secrets: Secrets,
     /// Limits the connections of agents.
     pub connections: Connections,
+    /// What a client agent presents to servers.
+    pub tokens: seams::AgentTokens,
 }
 
 /// The size limit of a log entry: the largest value and the largest transaction must fit.
@@ -104,6 +106,7 @@ async fn start_client(
         sockets: ports.gossip.context("a client agent needs the port for gossip")?,
         join: members.join.clone(),
         rejoins: members.rejoins,
+        tokens: ports.tokens,
         pinned: own.pinned(),
         idle_time: own.replica_idle_time,
         sites,
@@ -198,6 +201,13 @@ impl Role {
         match self {
             Role::Server(_) => None,
             Role::Client(client) => Some(client),
+        }
+    }
+
+    /// On a server: has its HTTP API handle what agents pass on.
+    pub fn serve_api(&self, api: &httpapi::Server) {
+        if let Role::Server(server) = self {
+            server.serve_api(api.for_agents());
         }
     }
 

@@ -69,7 +69,7 @@ impl Protocol {
         std::mem::take(&mut self.has_changed).then(|| self.members())
     }
 
-    pub(super) fn members(&self) -> Vec<Member> {
+    pub(crate) fn members(&self) -> Vec<Member> {
         let mut named = BTreeMap::new();
         let mut peers: Vec<&Peer> = self.peers.values().collect();
         // Of several nodes of one name, one is a member: the living one, and if two live, the one that did so first.

@@ -55,6 +55,7 @@ impl Shell {
         ring: &Ring,
         request: impl FnOnce() -> Vec<u8>,
     ) -> Result<Response, CallError> {
+        self.admit_address(to).map_err(io::Error::other)?;
         let (mut stream, challenge) = self.connect(to).await?;
         let sent = RequestHead { caller: self.introduction(), expected: expected.clone() };
         let request = match challenge.starts_with(READS_ENVELOPES) {
@@ -94,6 +95,7 @@ impl Shell {
         let head = ResponseHead { callee: self.introduction(), knows_caller, holder: None };
         let meeting = self.meeting(request, &head);
         let refusal = meeting.check().map_err(|it| meeting.explain(it)).and_then(|()| {
+            self.admit(&caller.name)?;
             [caller, &head.callee].into_iter().try_for_each(|node| {
                 check_reachable(node, from).inspect_err(|_| self.notice(NoticeKind::Loopback, node))
             })

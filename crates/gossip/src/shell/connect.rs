@@ -49,7 +49,7 @@ impl Shell {
             }
             io::Error::other(refusal)
         })?;
-        let refusal = self.tls.role(presented).err();
+        let refusal = self.tls.role(&presented).err();
         refusal.iter().for_each(|refusal| self.tls.refuse(from, refusal));
         Ok((stream, challenge, refusal))
     }

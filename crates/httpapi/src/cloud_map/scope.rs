@@ -7,7 +7,6 @@ use super::input::Input;
 use super::protocol::Protocol;
 use super::{Api, consul_namespace};
 use crate::aws::Settings;
-use crate::problem::Problem;
 use bytes::Bytes;
 use catalog::View;
 use catalog::cloud_map::{Change, Directory, Revision};
@@ -84,26 +83,6 @@ impl Scope<'_> {
     /// Whether the caller may read a service and its instances.
     pub fn may_read(&self, service: &Service) -> bool {
         self.rights.service_read(service.consul_name.as_str())
-    }
-
-    /// Rejects a change that the caller may not make. A namespace is a zone of DNS, so it is for operators.
-    pub fn must_write(&self, change: &Change) -> Result<(), Problem> {
-        let stored = |id: &Text| self.directory.service(id).map(|row| &row.consul_name);
-        let service = match change {
-            Change::CreateService(service) => Some(&service.consul_name),
-            Change::Register(instance) => Some(&instance.service),
-            Change::UpdateService { id, .. }
-            | Change::DeleteService(id)
-            | Change::ChangeAttributes { id, .. }
-            | Change::ChangeTags { id, .. }
-            | Change::Deregister(id, _)
-            | Change::SetHealth { service: id, .. } => stored(id),
-            _ => None,
-        };
-        match service.map(|name| name.as_str()) {
-            Some(name) => Problem::unless(self.rights.service_write(name), "service:write", name),
-            None => Problem::unless(self.rights.operator_write(), "operator:write", ""),
-        }
     }
 
     /// The region in which namespaces are created.

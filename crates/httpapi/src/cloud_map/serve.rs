@@ -102,10 +102,7 @@ async fn respond(
     let body = match evaluate(&scope)? {
         Step::Respond(value) => protocol.encode(value),
         Step::Encoded(body) => body,
-        Step::Write(write) => {
-            scope.must_write(&write.change)?;
-            protocol.encode(propose(call, settings, input, *write).await?)
-        }
+        Step::Write(write) => protocol.encode(propose(call, settings, input, *write).await?),
     };
     let answer = protocol.answer(StatusCode::OK, body);
     Ok(match age {

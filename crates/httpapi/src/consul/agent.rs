@@ -44,6 +44,7 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     // These are two separate writes, as in Consul. If the sidecar's fails, the service stays registered.
     for mut registration in registrations.into_iter().flatten() {
         registration.instance.node = node.clone();
+        registration.token = call.token_to_keep();
         for check in &mut registration.checks {
             check.node = node.clone();
         }
@@ -91,13 +92,13 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
         check.service = instance.service;
         check.service_tags = instance.tags;
     }
-    call.context.registrar.register_check(check, call.author()).await?;
+    call.context.registrar.register_check(check, call.token_to_keep(), call.author()).await?;
     Ok(Answer::empty())
 }
 
 fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
     let node = call.context.identity.node_name.as_str();
-    rights::must_write_check(&call.authorizer(), node, service.unwrap_or_default())
+    Ok(call.authorizer().require_for_check(node, service.unwrap_or_default())?)
 }
 
 /// The id of the check in the path, if it exists and the caller may write it.

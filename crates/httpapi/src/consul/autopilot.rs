@@ -23,7 +23,7 @@ const LONGEST_TAG: usize = 512;
 /// The configuration in effect, and the index of its last change.
 async fn in_effect(call: &Call, is_stale: bool) -> Result<(Autopilot, Index), Problem> {
     if let Some(membership) = call.membership() {
-        return Ok(membership.autopilot(is_stale).await?);
+        return Ok(membership.autopilot(call.credential(), is_stale).await?);
     }
     let view = call.here().reader.view();
     let stored = view.autopilot().map(|row| (row.claim.clone(), row.modified));

@@ -82,7 +82,13 @@ impl ReadFormat for ReadKind {
         if options.cached {
             answer = with_cache(answer, call, contact.1.as_secs());
         }
-        if found.filtered && !call.token.is_anonymous() {
+        let is_omitted = || {
+            let view = reader.view();
+            view.omits_any() && view.omits(&view.authorizer(&call.token), &found.watches)
+        };
+        if !call.token.is_anonymous()
+            && (found.filtered || !call.context.identity.server && is_omitted())
+        {
             let header = name("x-consul-results-filtered-by-acls");
             answer = answer.with(header, HeaderValue::from_static("true"));
         }

@@ -145,7 +145,7 @@ pub async fn leaf(call: Call) -> Result<Answer, Problem> {
     let may_have =
         || Problem::unless(call.authorizer().service_write(&service), "service:write", &service);
     may_have()?;
-    let (first, mut is_cached) = certificates.leaf(&service).await?;
+    let (first, mut is_cached) = certificates.leaf(call.credential(), &service).await?;
     let mut issued = first.clone();
     let mut pause = Duration::ZERO;
     while issued.index.0 <= options.index && issued.serial == first.serial {
@@ -158,7 +158,7 @@ pub async fn leaf(call: Call) -> Result<Answer, Problem> {
         if !is_due {
             break;
         }
-        (issued, is_cached) = certificates.leaf(&service).await?;
+        (issued, is_cached) = certificates.leaf(call.credential(), &service).await?;
         pause = PAUSE;
     }
     let index = HeaderName::from_static("x-consul-index");
@@ -210,6 +210,8 @@ pub async fn configure(mut call: Call) -> Result<Answer, Problem> {
     let body: Value =
         serde_json::from_slice(&call.body().await?).map_err(|error| wrong(error.to_string()))?;
     let change = settings::of_request(&body).map_err(Problem::Bad)?;
-    certificates(&call)?.configure(seams::AuthorityChange { unchanged, ..change }).await?;
+    certificates(&call)?
+        .configure(call.credential(), seams::AuthorityChange { unchanged, ..change })
+        .await?;
     Ok(Answer::empty())
 }

@@ -19,7 +19,7 @@ use crate::call::Call;
 use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, Read, ReadInput, ReadOutput};
-use catalog::acl::{Access, Resource};
+use catalog::acl::config_entries;
 use catalog::{Authorizer, Command, ConfigEntryKey, Watch};
 use entry::{Entry, undecodable};
 use http::header::{HeaderName, HeaderValue};
@@ -42,40 +42,14 @@ fn absent(call: &Call) -> String {
     format!("Config entry not found for {} / {}", quote(kind), quote(name))
 }
 
-/// The right that reading an entry needs; `None` for those that every proxy reads.
-fn to_read(kind: &str) -> Option<(Resource, &'static str)> {
-    match kind {
-        "proxy-defaults" | "mesh" => None,
-        "service-intentions" => Some((Resource::Intention, "intention:read")),
-        _ if kind.starts_with("service-") || kind.ends_with("-gateway") => {
-            Some((Resource::Service, "service:read"))
-        }
-        _ => Some((Resource::Mesh, "mesh:read")),
-    }
-}
-
 /// Whether a token may read an entry.
 pub fn may_read(auth: &Authorizer, kind: &str, name: &str) -> bool {
-    to_read(kind).is_none_or(|(resource, _)| allows(auth, resource, name, Access::Read))
+    config_entries::read(auth, kind, name).is_ok()
 }
 
 /// Returns an error unless a token may write an entry.
 pub(super) fn must_write(auth: &Authorizer, kind: &str, name: &str) -> Result<(), Problem> {
-    let (resource, right) = match kind {
-        "service-intentions" => (Resource::Intention, "intention:write"),
-        _ if kind.starts_with("service-") => (Resource::Service, "service:write"),
-        _ => (Resource::Mesh, "mesh:write"),
-    };
-    Problem::unless(allows(auth, resource, name, Access::Write), right, name)
-}
-
-/// The intentions of `*` concern every service: they are shown with those of any, and changed only with those of all.
-fn allows(auth: &Authorizer, resource: Resource, name: &str, access: Access) -> bool {
-    match (resource, name, access) {
-        (Resource::Intention, "*", Access::Read) => auth.allows_any(resource, access),
-        (Resource::Intention, "*", _) => auth.allows_all(resource, "", access),
-        _ => auth.allows(resource, name, access),
-    }
+    Ok(config_entries::write(auth, kind, name)?)
 }
 
 fn read(input: &ReadInput) -> Result<ReadOutput, Stop> {
@@ -87,8 +61,7 @@ fn read(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
     let watches = vec![Watch::ConfigEntries(input.tenant())];
     let Some(name) = name else { return list(input, kind, watches) };
-    let right = to_read(kind).map_or("", |(_, right)| right);
-    Problem::unless(may_read(input.auth, kind, name), right, name)?;
+    config_entries::read(input.auth, kind, name).map_err(Problem::from)?;
     let found = input.view.config_entry(&ConfigEntryKey::new(input.tenant(), kind, name))?;
     let body = found.value.map_or(Body::Absent, |row| {
         let mut out = Vec::new();
@@ -135,7 +108,7 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     let (unchanged, access) = (cas(&call)?, call.access()?);
     let entry = given.finish(false)?;
     let auth = call.authorizer();
-    must_write(&auth, &entry.kind, &entry.name)?;
+
     let (kind, name) = (entry.kind.clone(), entry.name.clone());
     let command = Command::PutConfigEntry(Box::new(entry), unchanged);
     Ok(match call.write(&access, &auth, vec![command], "").await? {
@@ -161,7 +134,7 @@ pub async fn delete(call: Call) -> Result<Answer, Problem> {
     let (unchanged, access) = (cas(&call)?, call.access()?);
     let name = entry::stored_name(kind, name).map_err(Problem::Invalid)?;
     let auth = call.authorizer();
-    must_write(&auth, kind, name)?;
+
     let command = Command::RemoveConfigEntry { kind: kind.into(), name: name.into(), unchanged };
     let is_gone = call.write(&access, &auth, vec![command], "").await?;
     Ok(match unchanged {

@@ -35,7 +35,10 @@ impl Service {
     pub fn sidecar(&self, registered: &[Instance]) -> Result<Option<Registration>, String> {
         let Some(given) = &self.sidecar else { return Ok(None) };
         let given = ServiceDefinition::clone(given);
-        sidecar::complete(given, &self.registration.instance, registered).map(Some).map_err(text)
+        let mut sidecar =
+            sidecar::complete(given, &self.registration.instance, registered).map_err(text)?;
+        sidecar.token = sidecar.token.or_else(|| self.registration.token.clone());
+        Ok(Some(sidecar))
     }
 }
 

@@ -63,7 +63,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         here(action)?,
         if is_local_only { Default::default() } else { call.context.datacenters.sites() },
     );
-    let mut reports = of_sites(&sites, None, "nothing was changed").await?;
+    let mut reports = of_sites(&call, &sites, None, "nothing was changed").await?;
     if let Some(action) = action {
         // Each datacenter checks its own members again, but by then another may have made the change.
         if !sites.is_empty() {
@@ -73,8 +73,13 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
             .iter()
             .try_for_each(|(dc, report)| check(&refusals(report, action, &key), dc, false))?;
         check(&own.await, dc, false)?;
-        of_sites(&sites, Some((action, key.clone())), "others have made the change, so repeat it")
-            .await?;
+        of_sites(
+            &call,
+            &sites,
+            Some((action, key.clone())),
+            "others have made the change, so repeat it",
+        )
+        .await?;
         return Ok(Answer::empty());
     }
     reports.insert(0, (dc.clone(), own.await));
@@ -90,6 +95,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
 
 /// Lists or changes the keys in the other datacenters, which must all succeed. `outcome` is what holds otherwise.
 async fn of_sites(
+    call: &Call,
     sites: &[std::sync::Arc<seams::Site>],
     change: Option<(KeyAction, Vec<u8>)>,
     outcome: &str,
@@ -102,7 +108,7 @@ async fn of_sites(
                 site.name
             )]))
         };
-        let report = site.gossip.keys(change.clone()).await.map_err(failed)?;
+        let report = site.gossip.keys(call.credential(), change.clone()).await.map_err(failed)?;
         check(&report, &site.name, change.is_none())?;
         reports.push((site.name.clone(), report));
     }

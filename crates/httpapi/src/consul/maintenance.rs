@@ -73,7 +73,7 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
             let node = call.context.identity.node_name.clone();
             let mut check = Check { node, status: Status::Critical, ..check };
             check.kind = Text::new("maintenance");
-            registrar.register_check(check, call.author()).await?;
+            registrar.register_check(check, call.token_to_keep(), call.author()).await?;
         }
         (false, true) => match registrar.deregister_check(check.id, call.author()).await {
             // Another request has removed it meanwhile.

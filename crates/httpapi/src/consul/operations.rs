@@ -133,7 +133,9 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
             wan.inspect(|wan| {
                 _ = wan.force_leave(&format!("{name}.{}", is.datacenter), call.query.has("prune"))
             });
-            membership.force_leave(name.clone(), call.query.has("prune")).await
+            let left = membership.force_leave(name.clone(), call.query.has("prune")).await;
+            crate::rutter::agents::free_name(&call, &name).await;
+            left
         }
         _ => {
             let own = match call.query.has("wan") {
@@ -194,6 +196,9 @@ pub async fn token(mut call: Call) -> Result<Answer, Problem> {
     })?;
     let unknown = || Problem::Absent(format!("Token {} is unknown", lang::quote(&name)));
     let of = seams::TokenUse::named(&name).ok_or_else(unknown)?;
+    if of != seams::TokenUse::Recovery && of != seams::TokenUse::Replication {
+        seams::introduce(&*call.here().reader, &catalog::Token::new(&secret)).await;
+    }
     let set = call.context.lifecycle.set_token(of, model::acl::Secret(secret)).await;
     set.map(|()| Answer::empty())
         .map_err(|why| Problem::Invalid(format!("{why}; the token is unchanged")))

@@ -45,7 +45,9 @@ pub(super) async fn servers(call: &Call) -> Result<Vec<ServerHealth>, Problem> {
         }
     };
     match call.membership() {
-        Some(membership) if !call.query.has("stale") => Ok(membership.servers_at_leader().await?),
+        Some(membership) if !call.query.has("stale") => {
+            Ok(membership.servers_at_leader(call.credential()).await?)
+        }
         _ => Ok(members::servers_for(call).into_iter().map(here).collect()),
     }
 }
@@ -92,7 +94,7 @@ pub async fn remove_peer(call: Call) -> Result<Answer, Problem> {
                 format!("{what} {} is the only server, which cannot be removed", quote(given));
             return Err(Problem::Invalid(why));
         }
-        Some(membership) => membership.remove_server(server).await,
+        Some(membership) => membership.remove_server(call.credential(), server).await,
         None => Err(MembershipError::NotFound(given.to_owned())),
     };
     match removed {
@@ -126,7 +128,7 @@ pub async fn transfer_leader(call: Call) -> Result<Answer, Problem> {
     let Some(membership) = call.membership() else {
         return Err(Problem::invalid("cannot find peer"));
     };
-    membership.transfer_leadership(to).await?;
+    membership.transfer_leadership(call.credential(), to).await?;
     Ok(Answer::json(&json!({ "Success": true })))
 }
 

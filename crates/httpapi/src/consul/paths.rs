@@ -74,7 +74,9 @@ pub fn route(routes: &Routes, context: &Context, request: &Request) -> Routing {
             _ => Routing::Refused(not_found(path, method)),
         },
         PathMatch::Endpoint(endpoint, rest) => {
-            let matched = parse_query(settings, &decoded, query)
+            // An agent applies its own list to what it passes on.
+            let is_blocked = request.forwarded_for.is_none() && settings.blocks(&decoded);
+            let matched = parse_query(query, is_blocked)
                 .and_then(|query| match_endpoint(settings, endpoint, rest, request, query));
             match matched {
                 Ok(matched) => Routing::Endpoint(matched),
@@ -100,11 +102,11 @@ fn decoded(path: &str) -> Option<Cow<'_, [u8]>> {
 }
 
 /// Parses the query string and checks that the path is not blocked. Otherwise returns the response.
-fn parse_query(settings: &Settings, path: &[u8], query: &str) -> Result<Query, Answer> {
+fn parse_query(query: &str, is_blocked: bool) -> Result<Query, Answer> {
     let Some(query) = Query::parse(query) else {
         return Err(Answer::text(StatusCode::INTERNAL_SERVER_ERROR, ""));
     };
-    match settings.blocks(path) {
+    match is_blocked {
         true => Err(error::answer(&Problem::Blocked)),
         false => Ok(query),
     }
@@ -122,7 +124,7 @@ fn match_endpoint(
     let handler = endpoint.handler(method.as_str()).or_else(|| tolerated(&endpoint, method));
     let Some((verb, handler)) = handler else { return Err(not_allowed(&endpoint, method)) };
     let reads = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
-    if !reads && !settings.may_write(request.peer.ip()) {
+    if !reads && !settings.may_write_for(request) {
         return Err(error::answer(&Problem::Restricted));
     }
     (endpoint.guard)(&query, headers).map_err(|problem| error::answer(&problem))?;

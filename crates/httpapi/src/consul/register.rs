@@ -6,7 +6,6 @@
 use super::checks::{DefinedIn, kind, run_member};
 use super::json::{FieldPath, each_member, members};
 use super::names::{check_check, check_instance, check_node};
-use super::rights::allow_in_catalog;
 use super::services::{catalog_service, locality};
 use crate::answer::Answer;
 use crate::call::Call;
@@ -51,7 +50,6 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     // The view is dropped here. If it were kept during the write, it would keep replaced rows in memory.
     let authorizer = access.reader.view().authorizer(&call.token);
     let commands = commands(given);
-    allow_in_catalog(&call, &access, &authorizer, &commands).await?;
     call.write(&access, &authorizer, commands, "").await?;
     Ok(Answer::json(&true))
 }
@@ -251,9 +249,9 @@ pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
         Command::RemoveNode(node)
     };
     let authorizer = access.reader.view().authorizer(&call.token);
-    allow_in_catalog(&call, &access, &authorizer, std::slice::from_ref(&command)).await?;
+    // First, because it checks the token.
+    call.write(&access, &authorizer, vec![command.clone()], "").await?;
     remove_from_agent(&call, &command).await?;
-    call.write(&access, &authorizer, vec![command], "").await?;
     Ok(Answer::json(&true))
 }
 

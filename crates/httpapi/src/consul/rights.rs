@@ -1,11 +1,11 @@
-//! The rights that several endpoints need. Replacing a node, an instance or a check needs the right to write the old one.
+//! The rights that the endpoints of this agent's own registrations need.
 
-use super::mesh::destination;
 use crate::call::Call;
-use crate::problem::{Problem, Stop};
-use catalog::{Authorizer, Command, NodeKey, View};
-use model::{Check, Instance, Node, Registration};
-use seams::{CatalogAccess, RegisterError};
+use crate::problem::Problem;
+use catalog::{Authorizer, NodeKey, View};
+use model::{Check, Instance, Registration};
+use seams::RegisterError;
+use std::sync::Arc;
 
 /// Rejects the request unless the token may change this agent.
 pub fn must_write_agent(call: &Call) -> Result<(), Problem> {
@@ -33,25 +33,6 @@ fn must_write_service(rights: &Authorizer, name: &str) -> Result<(), Problem> {
     Problem::unless(rights.service_write(name), "service:write", name)
 }
 
-fn must_write_node(rights: &Authorizer, name: &str) -> Result<(), Problem> {
-    Problem::unless(rights.node_write(name), "node:write", name)
-}
-
-/// Clients of a service find its proxy in its place, so a proxy needs the right to write that service too.
-fn must_write_instance(rights: &Authorizer, instance: &Instance) -> Result<(), Problem> {
-    must_write_service(rights, instance.service.as_str())?;
-    destination(instance).map_or(Ok(()), |to| must_write_service(rights, &to))
-}
-
-/// The right for a check of a service, or with an empty name for one of the node.
-pub fn must_write_check(rights: &Authorizer, node: &str, service: &str) -> Result<(), Problem> {
-    if service.is_empty() {
-        must_write_node(rights, node)
-    } else {
-        must_write_service(rights, service)
-    }
-}
-
 /// Rejects a registration with this agent that the token may not make.
 pub fn allow_with_agent(
     call: &Call,
@@ -61,11 +42,20 @@ pub fn allow_with_agent(
     if !rights.is_enforced() {
         return Ok(());
     }
-    must_write_instance(rights, &given.instance)?;
+    rights.require_for_instance(&given.instance)?;
     if let Some(old) = call.context.registrar.instance(&given.instance.id) {
         must_write_service(rights, old.service.as_str())?;
     }
+    let (view, node) = own_rows(call, rights);
+    if let Ok(Some(old)) = view.instance(&node.instance(&given.instance.id)) {
+        must_write_service(rights, old.service.as_str())?;
+    }
     given.checks.iter().try_for_each(|check| allow_replacing(call, rights, check))
+}
+
+/// Where the rows are that a registration would replace. An agent that lacks them decides when it writes its own.
+fn own_rows(call: &Call, rights: &Authorizer) -> (Arc<View>, NodeKey) {
+    (call.here().reader.view(), NodeKey::new(rights.tenant(), &call.context.identity.node_name))
 }
 
 /// Rejects a check for this agent that replaces one that the token may not write, or that copies the output of checks
@@ -73,7 +63,11 @@ pub fn allow_with_agent(
 pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Result<(), Problem> {
     let (own, registrar) = (&call.context.identity.node_name, &call.context.registrar);
     if let Some(old) = registrar.check(&check.id) {
-        must_write_check(rights, own.as_str(), old.service.as_str())?;
+        rights.require_for_check(own.as_str(), old.service.as_str())?;
+    }
+    let (view, key) = own_rows(call, rights);
+    if let Ok(Some(old)) = view.check(&key.check(&check.id)) {
+        rights.require_for_check(own.as_str(), old.service.as_str())?;
     }
     let Some(run) = check.definition.as_deref() else { return Ok(()) };
     let (node, id) = (run.alias_node.as_str(), run.alias_service.as_str());
@@ -81,7 +75,7 @@ pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Resul
     if id.is_empty() {
         return Ok(());
     }
-    let view = call.here().reader.view();
+
     let key = NodeKey::new(rights.tenant(), &node.into()).instance(&id.into());
     let service = match node {
         "" => registrar.instance(&id.into()).map(|instance| instance.service),
@@ -92,80 +86,4 @@ pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Resul
         "service:read",
         id,
     )
-}
-
-/// Rejects commands for the catalog that the token may not send.
-pub async fn allow_in_catalog(
-    call: &Call,
-    access: &CatalogAccess,
-    rights: &Authorizer,
-    commands: &[Command],
-) -> Result<(), Problem> {
-    if !rights.is_enforced() {
-        return Ok(());
-    }
-    let decide =
-        |view: &View| commands.iter().try_for_each(|one| allow(view, rights, commands, one));
-    call.evaluate(access.reader.view(), decide).await
-}
-
-fn allow(view: &View, rights: &Authorizer, all: &[Command], command: &Command) -> Result<(), Stop> {
-    let on = |node| NodeKey::new(rights.tenant(), node);
-    match command {
-        Command::PutNode(node) => allow_node(view, rights, node)?,
-        Command::EnsureNode(name) if view.node(&on(name))?.value.is_some() => {}
-        Command::EnsureNode(name) | Command::RemoveNode(name) => {
-            must_write_node(rights, name.as_str())?
-        }
-        Command::PutInstance(instance) => {
-            must_write_instance(rights, instance)?;
-            if let Some(old) = view.instance(&on(&instance.node).instance(&instance.id))? {
-                must_write_service(rights, old.service.as_str())?;
-            }
-        }
-        Command::PutCheck(check) => {
-            let (key, node) = (on(&check.node), check.node.as_str());
-            if let Some(old) = view.check(&key.check(&check.id))? {
-                must_write_check(rights, node, old.service.as_str())?;
-            }
-            let is_its = |one: &Command| matches!(one, Command::PutInstance(it) if it.id.fold() == check.instance.fold());
-            // The right for an instance of the same registration is checked with that.
-            if !all.iter().any(is_its) {
-                let instance = view.instance(&key.instance(&check.instance))?;
-                must_write_check(rights, node, instance.map_or("", |row| row.service.as_str()))?;
-            }
-        }
-        // The right to write a service includes removing its instances and their checks.
-        Command::RemoveInstance(node, id) => {
-            let service = view.instance(&on(node).instance(id))?.map(|row| &row.service);
-            if !service.is_some_and(|name| rights.service_write(name.as_str())) {
-                must_write_node(rights, node.as_str())?;
-            }
-        }
-        Command::RemoveCheck(node, id) => {
-            let service = view.check(&on(node).check(id))?.map(|row| &row.service);
-            if !service.is_some_and(|name| !name.is_empty() && rights.service_write(name.as_str()))
-            {
-                must_write_node(rights, node.as_str())?;
-            }
-        }
-        _ => unreachable!("only registrations and their removals are passed"),
-    }
-    Ok(())
-}
-
-/// A node that stays as it is needs no right, so that a service can be registered on it.
-fn allow_node(view: &View, rights: &Authorizer, node: &Node) -> Result<(), Stop> {
-    let old = view.node(&NodeKey::new(rights.tenant(), &node.name))?.value;
-    if old.is_some_and(|old| old.claim == *node) {
-        return Ok(());
-    }
-    must_write_node(rights, node.name.as_str())?;
-    if let Some(id) = node.id.filter(|id| old.is_none_or(|old| old.id != Some(*id)))
-        && let Some(renamed) = view.node_by_id(rights.tenant(), id)?
-    {
-        // Its name is not shown, because the token may not be allowed to read it.
-        Problem::unless(rights.node_write(renamed.node.as_str()), "node:write", &id.to_string())?;
-    }
-    Ok(())
 }

@@ -8,6 +8,7 @@ use super::json::{FieldPath, each_member, members};
 use super::proxy;
 use crate::problem::Problem;
 use lang::json::Json;
+use model::acl::Secret;
 use model::{
     Check, Instance, InstanceId, Locality, Opaque, Registration, ServiceAddress, ServiceName, Text,
     Weights,
@@ -139,6 +140,8 @@ pub struct ServiceDefinition {
     /// The sidecar in `Connect.SidecarService`.
     pub sidecar: Option<Box<ServiceDefinition>>,
     has_weights: bool,
+    /// It counts in files. A request has the token of its client, as in Consul.
+    token: Secret,
 }
 
 impl ServiceDefinition {
@@ -162,7 +165,7 @@ impl ServiceDefinition {
                     self.checks.push(embedded(check)?);
                 }
             }
-            "token" => path.text("Token", value, &mut Text::default())?,
+            "token" => path.text("Token", value, &mut self.token.0)?,
             "enable_tag_override" => {
                 path.boolean("EnableTagOverride", value, &mut instance.enable_tag_override)?;
             }
@@ -183,10 +186,10 @@ impl ServiceDefinition {
 
     /// The registration that results from the definition, or why it is invalid.
     pub fn registration(self) -> Result<Registration, Problem> {
-        let ServiceDefinition { mut instance, checks, .. } = self;
+        let ServiceDefinition { mut instance, checks, token, .. } = self;
         fill_addresses(&mut instance);
         let checks = embedded_checks(&instance, checks)?;
-        Ok(Registration { instance, checks })
+        Ok(Registration { instance, checks, token: Some(token).filter(|it| !it.0.is_empty()) })
     }
 }
 

@@ -9,6 +9,7 @@ use crate::call::Call;
 use crate::long::{self, Rows};
 use crate::problem::{Problem, Stop};
 use crate::read::{ReadInput, ReadOutput};
+use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Command, View, Watch};
 use lang::duration;
 use lang::json::Json;
@@ -204,14 +205,21 @@ async fn node_of(call: &Call, id: SessionId) -> Result<Option<NodeName>, Problem
     call.evaluate_current(node).await
 }
 
+/// Whether only the server of this agent knows that a session does not exist.
+fn may_be_hidden(call: &Call) -> bool {
+    call.here().reader.view().is_filtered()
+        && !call.authorizer().allows_all(Resource::Session, "", Access::Read)
+}
+
 /// `PUT destroy/:id`; returns true also if the session does not exist, and writes nothing then.
 pub async fn destroy(call: Call) -> Result<Answer, Problem> {
     let id = call.required_name("session")?;
     let access = call.access()?;
     let Ok(id) = id.parse::<SessionId>() else { return Ok(Answer::json(&true)) };
-    let Some(node) = node_of(&call, id).await? else { return Ok(Answer::json(&true)) };
-    let authorizer = must_write(&call, &node)?;
-    call.write(&access, &authorizer, vec![Command::DestroySession(id)], "").await?;
+    if node_of(&call, id).await?.is_none() && !may_be_hidden(&call) {
+        return Ok(Answer::json(&true));
+    }
+    call.write(&access, &call.authorizer(), vec![Command::DestroySession(id)], "").await?;
     Ok(Answer::json(&true))
 }
 
@@ -221,9 +229,12 @@ pub async fn renew(call: Call) -> Result<Answer, Problem> {
     let access = call.access()?;
     let absent = || Problem::Absent(format!("Session id '{text}' not found"));
     let id = text.parse::<SessionId>().map_err(|_| absent())?;
-    let node = node_of(&call, id).await?.ok_or_else(absent)?;
-    must_write(&call, &node)?;
-    match access.sessions.renew(id).await? {
+    match node_of(&call, id).await? {
+        Some(node) => drop(must_write(&call, &node)?),
+        None if may_be_hidden(&call) => {}
+        None => return Err(absent()),
+    }
+    match access.sessions.renew(call.credential(), id).await? {
         Some(row) => Ok(Answer::json(&[SessionShape(&row)])),
         None => Err(absent()),
     }

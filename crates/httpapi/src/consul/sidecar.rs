@@ -151,7 +151,7 @@ mod tests {
     fn a_sidecar_inherits_from_its_service() {
         let body = r#"{"ID":"w1","Name":"web","Port":80,"Tags":["v1"],"Meta":{"a":"b"},
             "Connect":{"sidecar_service":{}}}"#;
-        let Registration { instance, checks } = sidecar(body, &[on_port(21_000)]).unwrap();
+        let Registration { instance, checks, .. } = sidecar(body, &[on_port(21_000)]).unwrap();
         assert_eq!(
             (instance.id.as_str(), instance.service.as_str()),
             ("w1-sidecar-proxy", "web-sidecar-proxy")
@@ -183,7 +183,7 @@ mod tests {
         let body = r#"{"Name":"web","Port":80,"Connect":{"SidecarService":{"Name":"own","Port":7,
             "Tags":["t"],"Address":"::1","Check":{"TTL":"1s"},
             "Proxy":{"local_service_port":9,"upstreams":[{"DestinationName":"db"}]}}}}"#;
-        let Registration { instance, checks } = sidecar(body, &[]).unwrap();
+        let Registration { instance, checks, .. } = sidecar(body, &[]).unwrap();
         assert_eq!((instance.service.as_str(), instance.port), ("own", 7));
         assert_eq!(instance.tags.len(), 1);
         assert_eq!((checks.len(), checks[0].kind.as_str()), (1, "ttl"));

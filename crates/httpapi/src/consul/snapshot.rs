@@ -27,7 +27,7 @@ const LARGEST_ARCHIVE: usize =
 pub async fn save(call: Call) -> Result<Answer, Problem> {
     let options = params::read_options(&call)?;
     let is_stale = options.consistency.is_none();
-    let mut backup = backups(&call)?.save(is_stale).await?;
+    let mut backup = backups(&call)?.save(call.credential(), is_stale).await?;
     // Until the first piece, an error can still be the response.
     let first = backup.pieces.recv().await.transpose()?;
     let (index, contact) = (backup.index, options.contact(&*call.here().reader));
@@ -50,16 +50,24 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
         call.here().reader.current(Consistency::Default).await.map(|view| view.protection());
     let bootstraps_itself = call.site.is_none() && call.context.settings.has_initial_management;
     let (report, exposure) = oneshot::channel();
-    let check = Box::new(move |saved| {
-        let Some(exposure) = Exposure::of(saved, present?, bootstraps_itself) else {
-            return Ok(());
+    let check = Box::new(move |saved: catalog::Protection| {
+        let present = present?;
+        let keeps_settings = present.settings.is_some() && present.settings != saved.settings;
+        let Some(exposure) = Exposure::of(saved, present, bootstraps_itself) else {
+            return Ok(keeps_settings);
         };
         // Nobody receives it if the client has gone.
         let _ = report.send(exposure);
-        if force { Ok(()) } else { Err(BackupError::Refused(exposure.refusal())) }
+        if force { Ok(keeps_settings) } else { Err(BackupError::Refused(exposure.refusal())) }
     });
     let (sender, pieces) = mpsc::channel(2);
-    let restoring = backups.restore(RestoreRequest { pieces, author: call.author(), force, check });
+    let restoring = backups.restore(RestoreRequest {
+        pieces,
+        author: call.author(),
+        credential: call.credential(),
+        force,
+        check,
+    });
     let (received, restored) =
         tokio::join!(call.request.stream(LARGEST_ARCHIVE, sender), restoring);
     // If the body broke off, that is why the archive is incomplete.

@@ -20,6 +20,7 @@ use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadOptions, ReadOutput};
 use crate::scheduler::{OnOverload, RequestInfo, Work};
 use bytes::Bytes;
+use catalog::acl::{Access, Resource};
 use catalog::{
     AnyRow, Authorizer, Command, Failure, Held, NotHeld, Operation, Outcome, Refusal, Reply, Shown,
     View,
@@ -40,6 +41,17 @@ pub const MOST_OPERATIONS: usize = 128;
 /// `PUT txn`.
 pub async fn txn(mut call: Call) -> Result<Answer, Problem> {
     let (ops, fingerprint) = read(&mut call).await?;
+    let is_of_one_key = |op: &Op| matches!(op.subject, Subject::Kv(_)) && op.verb != "get-tree";
+    let reads_all = |rights: Authorizer| {
+        rights.reads_registry() && rights.allows_all(Resource::Key, "", Access::Read)
+    };
+    if call.here().reader.view().is_filtered()
+        && !ops.iter().all(is_of_one_key)
+        && !reads_all(call.authorizer())
+        && let Some(answer) = call.forward(!ops.iter().any(Op::writes)).await?
+    {
+        return Ok(answer);
+    }
     match ops.iter().any(Op::writes) {
         true => write(&call, ops).await,
         false => read_only(&call, ops, fingerprint).await,
@@ -57,13 +69,14 @@ async fn read(call: &mut Call) -> Result<(Vec<Op>, u64), Problem> {
         error => error.into(),
     })?;
     let (ops, given) = ops::read(&body)?;
+    call.request.put_back(body.clone());
     if given > MOST_OPERATIONS {
         return Err(Problem::TooLarge(format!(
             "Transaction contains too many operations ({given} > {MOST_OPERATIONS})"
         )));
     }
     for op in &ops {
-        reject_if(is_blocked(op, &call.context.settings))?;
+        reject_if(!call.is_forwarded() && is_blocked(op, &call.context.settings))?;
         let Subject::Kv(kv) = &op.subject else { continue };
         if kv.value.len() > largest {
             return Err(Problem::TooLarge(format!(
@@ -295,7 +308,7 @@ fn results(ops: &[Op], shown: Vec<Shown>, auth: &Authorizer) -> (Vec<AnyRow>, bo
         let mut is_absent = true;
         while let Some(one) = shown.next_if(|shown| shown.operation as usize <= index) {
             is_absent = false;
-            if may_read(&one.row, auth) {
+            if auth.row_read(&one.row) {
                 seen += 1;
                 rows.push(one.row);
             }
@@ -319,18 +332,6 @@ fn empty(kv: &ops::Kv, index: u64) -> AnyRow {
         KvKey::new(kv.key.as_bytes()),
         Arc::new(Row { claim: entry, owner, created, modified }),
     )
-}
-
-fn may_read(row: &AnyRow, auth: &Authorizer) -> bool {
-    match row {
-        AnyRow::Kv(key, _) => auth.key_read(&super::shapes::to_text(key.as_bytes())),
-        AnyRow::Node(row) => auth.node_read(row.name.as_str()),
-        AnyRow::Instance(row) => auth.instance_read(row),
-        AnyRow::Check(row) => {
-            let service = row.service.as_str();
-            auth.node_read(row.node.as_str()) && (service.is_empty() || auth.service_read(service))
-        }
-    }
 }
 
 /// Why an operation failed.

@@ -1,10 +1,10 @@
 //! `GET /v1/rutter/quotas`: what the token's quotas allow and use. `GET /v1/rutter/audit`: who changed what.
 
 use super::response::of_view;
-use crate::access::quotas::{LIMITS, limits, usage};
 use crate::problem::{Problem, Stop};
 use crate::read::{ReadInput, ReadOutput};
 use catalog::Interest;
+use catalog::acl::quotas::{LIMITS, limits, usage};
 use jiff::Timestamp;
 use serde_json::json;
 

@@ -9,6 +9,7 @@ use crate::consul::members::{self, is_server};
 use crate::problem::Problem;
 use seams::{Condition, ConditionKind, DiskSpace, LogServer, Member, MemberStatus, ServerHealth};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// With less than this above its reserve, the space on a disk is low.
 const LOW_DISK: u64 = 1 << 30;
@@ -75,12 +76,22 @@ pub(super) async fn report(call: &Call) -> Report {
     let members = members::of_datacenter(&call.context);
     let has_leader = call.here().reader.leadership().leader.is_some();
     let examined = async { if has_leader { examine(call).await.ok() } else { None } };
-    let conditions = async { Some(call.context.membership.as_ref()?.conditions().await) };
+    let conditions =
+        async { Some(call.context.membership.as_ref()?.conditions(call.credential()).await) };
     let (examined, conditions) = tokio::join!(examined, conditions);
     let (has_leader, mut conditions) = (examined.is_some(), conditions.unwrap_or_default());
+    conditions.retain(|it| it.kind != ConditionKind::AgentWithoutToken);
     // Several nodes see the same. The sort is stable, so the words of the nearest one stay.
     conditions.sort_by(|one, other| (one.kind, &one.node).cmp(&(other.kind, &other.node)));
-    conditions.dedup_by(|one, other| (one.kind, &one.node) == (other.kind, &other.node));
+    let mut seen = BTreeSet::new();
+    // An agent can be refused several things.
+    conditions.retain(|it| {
+        seen.insert((
+            it.kind,
+            it.node.clone(),
+            (it.kind == ConditionKind::AgentRefused).then(|| it.text.clone()),
+        ))
+    });
     let servers = examined.unwrap_or_else(|| {
         let known = members::servers(&call.context).into_iter();
         known.map(|server| unexamined(server, &members)).collect()

@@ -1,6 +1,7 @@
 //! Our own endpoints.
 
 mod access;
+pub(crate) mod agents;
 mod allow_join;
 mod complaints;
 mod converge;
@@ -55,6 +56,7 @@ pub static ROUTES: &[Route] = &[
     Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]),
     Route::new("/v1/rutter/quotas", Bulk, &[(Get, search(access::quotas))]),
 
+    Route::new("/v1/rutter/agents", Read, &[(Get, wait!(agents::rules)), (Put, act!(agents::set_rules))]),
     Route::new("/v1/rutter/allow-join", Write, &[(Put, act!(allow_join::allow_join))]),
     Route::new("/v1/rutter/converge", Read, &[(Get, wait!(converge::converge))]),
     Route::new("/v1/rutter/digest", Bulk, &[(Get, search(digest::digest))]),
@@ -71,6 +73,7 @@ pub static ROUTES: &[Route] = &[
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
     Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
+    Route::new("/v1/rutter/shut-out/", Write, &[(Put, act!(agents::shut_out)), (Delete, act!(agents::admit))]),
     Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
     Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE)]),
     Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),

@@ -36,7 +36,7 @@ pub async fn take(call: Call) -> Result<Answer, Problem> {
         let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";
         return Err(Problem::invalid(why));
     }
-    securing(&call)?.take(&call.name()).await.map_err(Problem::invalid)?;
+    securing(&call)?.take(call.credential(), &call.name()).await.map_err(Problem::invalid)?;
     Ok(Answer::empty())
 }
 

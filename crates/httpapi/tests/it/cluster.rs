@@ -4,8 +4,8 @@ use crate::support::{Face, socket, start_with};
 use catalog::Acl;
 use model::{Autopilot, Index};
 use seams::{
-    BoxFuture, DiskSpace, Leadership, LogServer, Member, MemberStatus, Membership, MembershipError,
-    ServerHealth, ServerRef,
+    BoxFuture, Credential, DiskSpace, Leadership, LogServer, Member, MemberStatus, Membership,
+    MembershipError, ServerHealth, ServerRef,
 };
 use serde_json::json;
 use std::net::SocketAddr;
@@ -60,7 +60,7 @@ impl Membership for ThreeServers {
         (1..=3).map(member).collect()
     }
 
-    fn conditions(&self) -> BoxFuture<'_, Vec<seams::Condition>> {
+    fn conditions(&self, _: Credential) -> BoxFuture<'_, Vec<seams::Condition>> {
         Box::pin(std::future::ready(self.conditions.lock().unwrap().clone()))
     }
 
@@ -88,7 +88,10 @@ impl Membership for ThreeServers {
         (1..=3).map(server).collect()
     }
 
-    fn servers_at_leader(&self) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
+    fn servers_at_leader(
+        &self,
+        _: Credential,
+    ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
         let refusal = self.refusal.lock().unwrap().clone();
         let health = |server: LogServer| {
             let is_failed = self.is_failed(server.name.as_deref().unwrap_or_default());
@@ -108,16 +111,25 @@ impl Membership for ThreeServers {
         Box::pin(async move { refusal.map_or(Ok(all), Err) })
     }
 
-    fn autopilot(&self, _: bool) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
+    fn autopilot(
+        &self,
+        _: Credential,
+        _: bool,
+    ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
         Box::pin(async { Ok((Autopilot::default(), Index(1))) })
     }
 
-    fn remove_server(&self, server: ServerRef) -> BoxFuture<'_, Result<(), MembershipError>> {
+    fn remove_server(
+        &self,
+        _: Credential,
+        server: ServerRef,
+    ) -> BoxFuture<'_, Result<(), MembershipError>> {
         self.note(format!("remove {server:?}"))
     }
 
     fn transfer_leadership(
         &self,
+        _: Credential,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         self.note(format!("transfer {to:?}"))

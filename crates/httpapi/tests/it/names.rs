@@ -107,10 +107,10 @@ async fn with_old_names(names: &[&str]) -> Face {
             Instance { id: (*name).into(), service: "web".into(), ..Instance::default() };
         let mut check = Check { id: (*name).into(), ..Check::default() };
         check.kind = "ttl".into();
-        let registration = Registration { instance, checks: Vec::new() };
+        let registration = Registration { instance, checks: Vec::new(), token: None };
         let agent = &face.agent;
         agent.register(registration, ExistingChecks::Keep, Author::default()).await.unwrap();
-        agent.register_check(check, Author::default()).await.unwrap();
+        agent.register_check(check, None, Author::default()).await.unwrap();
     }
     face
 }

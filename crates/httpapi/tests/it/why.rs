@@ -394,6 +394,7 @@ async fn remedies_contain_no_request_that_the_agent_would_reject() {
     let face = start();
     let by_agent = async |commands: Vec<Command>| {
         let proposal = Proposal {
+            credential: seams::Credential::OWN,
             author: Author::default(),
             owner: Owner::agent(&Folded::new("n7")),
             claim: Claim::default(),
@@ -570,6 +571,7 @@ async fn held_instances_have_their_source_and_time_limit() {
     let (owner, hold) =
         (Owner::source("file", "main"), Command::HoldInstance("n7".into(), "lost".into()));
     let proposal = Proposal {
+        credential: seams::Credential::OWN,
         author: Author::default(),
         owner,
         claim: Claim::Reconcile,

@@ -136,6 +136,13 @@ impl Request {
     /// A longer body is read to its end but not kept, so that the client can read the error response instead of
     /// getting a connection reset. A body beyond the server's own limit is not read.
     pub async fn body(&mut self, keep: usize) -> Result<Bytes, BodyError> {
+        if let Some(given) = self.given.take() {
+            return if given.len() > keep {
+                Err(BodyError::TooLarge(given.len() as u64))
+            } else {
+                Ok(*given)
+            };
+        }
         let announced = self.head.headers.get(http::header::CONTENT_LENGTH);
         let announced = announced.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
         let one = self.space.budget.one;
@@ -147,6 +154,11 @@ impl Request {
             self.space.budget.traffic.refuse(limit);
         }
         read
+    }
+
+    /// Puts the body back, so that it can be read again.
+    pub fn put_back(&mut self, body: Bytes) {
+        self.given = Some(body.into());
     }
 
     /// Sends a body of at most `most` bytes in pieces, as they arrive. It needs no space, so the server's own limit does

@@ -134,7 +134,17 @@ impl Dispatcher {
         let wait_flag = self.wait_flag.clone();
         let (watch, received_at) = (Some(self.watch.clone()), Instant::now());
         let body = Some(body);
-        let request = Request { head, peer: self.peer, body, space, wait_flag, watch, received_at };
+        let request = Request {
+            head,
+            peer: self.peer,
+            forwarded_for: None,
+            given: None,
+            body,
+            space,
+            wait_flag,
+            watch,
+            received_at,
+        };
         current.answer = Some(self.service.call(request));
         None
     }

@@ -28,17 +28,30 @@ impl Local {
 
     /// Sends a request without a body, and returns the whole response. It fails if the server has no room for that.
     pub async fn send(&self, request: http::Request<()>) -> std::io::Result<http::Response<Bytes>> {
+        self.send_from(request.map(|()| Bytes::new()), PEER, None).await
+    }
+
+    /// The same with a body, for a request that `peer` may have passed on for a client.
+    pub async fn send_from(
+        &self,
+        request: http::Request<Bytes>,
+        peer: SocketAddr,
+        client: Option<SocketAddr>,
+    ) -> std::io::Result<http::Response<Bytes>> {
+        let (head, body) = request.into_parts();
         let request = Request {
-            head: request.into_parts().0,
-            peer: PEER,
+            head,
+            peer,
+            forwarded_for: client.map(Box::new),
+            given: Some(body.into()),
             body: None,
-            space: BodySpace::empty(&self.shared.bodies, PEER.ip()),
+            space: BodySpace::empty(&self.shared.bodies, peer.ip()),
             wait_flag: WaitFlag::default(),
             watch: None,
             received_at: Instant::now(),
         };
         let response = self.service.call(request).await;
-        let (head, mut body) = counted(response, PEER.ip(), &self.shared).into_parts();
+        let (head, mut body) = counted(response, peer.ip(), &self.shared).into_parts();
         // Each piece is copied, which returns its room to the server.
         let mut whole = Vec::new();
         while let Some(frame) = body.frame().await {

@@ -4,9 +4,9 @@ use super::dial::HANDSHAKE_TIMEOUT;
 use super::frames::{Frame, LARGEST_MESSAGE_BYTES};
 use super::greeting::{self, Rejection};
 use super::link::{Event, Link, prepare};
-use super::{Answer, BUDGET, BoxFuture, Secrets, cost, identity};
+use super::{Answer, BUDGET, BoxFuture, Peer, Secrets, cost, identity};
 use crate::connections::{Connections, Permit};
-use crate::tls::Role;
+use crate::tls::Presented;
 use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
@@ -130,7 +130,7 @@ impl Shared {
         let greeting = async {
             prepare(&stream)?;
             let (mut stream, presented) = tls.accept_node(stream).await?;
-            match tls.role(presented) {
+            match tls.role(&presented) {
                 Ok(role) => {
                     let greeted = greeting::as_server(&mut stream, &self.secrets).await?;
                     let own = (self.secrets.identity)();
@@ -163,10 +163,14 @@ impl Shared {
         };
         let is_removed = || {
             !self.secrets.accepts(secret.as_ref())
-                || !tls.role(presented).is_ok_and(|now| now >= role)
+                || !tls.role(&presented).is_ok_and(|now| now >= role)
                 || node.as_ref().is_some_and(|node| self.answer.admit(node).is_err())
         };
-        let Err(error) = answer_all(Link::new(stream), (&self.answer, role), is_removed).await;
+        let certificate =
+            if let Presented::Node(it) = &presented { Some(it.clone()) } else { None };
+        let peer =
+            Arc::new(Peer { role, address: client.ip(), identity: node.clone(), certificate });
+        let Err(error) = answer_all(Link::new(stream), (&self.answer, &peer), is_removed).await;
         debug!(%client, %error, "connection of a server ended");
     }
 
@@ -199,7 +203,7 @@ struct Handlers {
 impl Handlers {
     fn begin(
         &mut self,
-        (answer, role): (&Arc<dyn Answer>, Role),
+        (answer, peer): (&Arc<dyn Answer>, &Arc<Peer>),
         request: u64,
         kind: u8,
         body: Bytes,
@@ -212,15 +216,9 @@ impl Handlers {
         if self.running.contains_key(&request) {
             return invalid("a repeated number of a request");
         }
-        let answer = Arc::clone(answer);
-        let task = self.tasks.spawn(async move {
-            let response = if role == Role::Server {
-                answer.answer(kind, body)
-            } else {
-                answer.answer_other(role, kind, body)
-            };
-            (request, response.await)
-        });
+        let (answer, peer) = (Arc::clone(answer), Arc::clone(peer));
+        let task =
+            self.tasks.spawn(async move { (request, answer.answer(peer, kind, body).await) });
         self.running.insert(request, (task, cost));
         self.cost += cost;
         Ok(())
@@ -259,7 +257,7 @@ const REMOVED_PERIODS: u32 = 4;
 /// Answers requests until the connection fails, or is no longer accepted.
 async fn answer_all(
     mut link: Link,
-    answer: (&Arc<dyn Answer>, Role),
+    answer: (&Arc<dyn Answer>, &Arc<Peer>),
     is_removed: impl Fn() -> bool,
 ) -> Result<std::convert::Infallible, io::Error> {
     let (mut handlers, mut removed_periods) = (Handlers::default(), 0);

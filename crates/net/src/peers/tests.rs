@@ -28,7 +28,7 @@ impl Drop for Waits {
 }
 
 impl Answer for Handler {
-    fn answer(&self, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
+    fn answer(&self, _: Arc<Peer>, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
         let waiting = Arc::clone(&self.waiting);
         Box::pin(async move {
             match kind {

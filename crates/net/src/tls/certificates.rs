@@ -93,3 +93,45 @@ pub(super) fn is_of_service(certificate: &CertificateDer<'_>) -> bool {
     webpki::EndEntityCert::try_from(certificate)
         .is_ok_and(|parsed| parsed.valid_uri_names().any(is_service))
 }
+
+/// The verified certificate of another node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeCertificate {
+    /// The client agent that it names: in its SPIFFE id, or else as `NODE.client.DATACENTER.DOMAIN`.
+    pub agent: Option<String>,
+    /// The first second of its validity, since 1970.
+    pub not_before: u64,
+    der: CertificateDer<'static>,
+}
+
+impl NodeCertificate {
+    /// `server_name` is `server.DATACENTER.DOMAIN`.
+    pub(super) fn new(der: &CertificateDer<'_>, server_name: &str) -> NodeCertificate {
+        let parsed = webpki::EndEntityCert::try_from(der).ok();
+        let by_id = parsed.iter().flat_map(|it| it.valid_uri_names()).find_map(|uri| {
+            let (_, name) = uri.split_once("/agent/client/dc/")?.1.split_once("/id/")?;
+            url::form_urlencoded::parse(name.as_bytes()).next().map(|(name, _)| name.into_owned())
+        });
+        let suffix = server_name.replacen("server.", ".client.", 1);
+        let by_name = || {
+            names(der).iter().find_map(|name| {
+                Some(name.strip_suffix(&suffix).filter(|it| *it != "*")?.to_owned())
+            })
+        };
+        // As in `end_of`.
+        let (early, usage) =
+            (UnixTime::since_unix_epoch(Duration::ZERO), webpki::KeyUsage::server_auth());
+        let not_before = match parsed
+            .and_then(|it| it.verify_for_usage(&[], &[], &[], early, usage, None, None).err())
+        {
+            Some(webpki::Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
+            _ => 0,
+        };
+        NodeCertificate { agent: by_id.or_else(by_name), not_before, der: der.clone().into_owned() }
+    }
+
+    /// Whether it is valid for a name.
+    pub fn has_name(&self, name: &str) -> bool {
+        has_name(&self.der, name)
+    }
+}

@@ -1,10 +1,11 @@
 //! TLS on a port, with settings that can be replaced while it serves. Established connections keep their keys.
 
-use super::certificates::{has_name, is_of_service, names};
+use super::certificates::{NodeCertificate, has_name, is_of_service, names};
 use super::refusal::Refusal;
 use super::settings::{BetweenNodes, Prepared};
 use rustls::pki_types::ServerName;
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -43,14 +44,14 @@ struct Shared {
 }
 
 /// What the other end of a connection between nodes has presented.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Presented {
     /// No TLS.
     Plain,
     /// No certificate, or none was requested.
     Nothing,
     /// The certificate of a node.
-    Node,
+    Node(NodeCertificate),
     /// A certificate with the name of the servers.
     Server,
 }
@@ -136,13 +137,13 @@ impl Tls {
             None => Presented::Nothing,
             Some(certificate) if is_of_service(certificate) => return Err(Refusal::OfService),
             Some(certificate) if has_name(certificate, name) => Presented::Server,
-            Some(_) => Presented::Node,
+            Some(certificate) => Presented::Node(NodeCertificate::new(certificate, name)),
         };
         Ok((Box::new(stream), presented))
     }
 
     /// What a node may request under the present settings, which may have changed since it connected.
-    pub fn role(&self, presented: Presented) -> Result<Role, Refusal> {
+    pub fn role(&self, presented: &Presented) -> Result<Role, Refusal> {
         let prepared = self.prepared().filter(|prepared| prepared.settings.verifies_incoming);
         let Some(between) = prepared.as_ref().and_then(|it| it.settings.between_nodes.as_ref())
         else {
@@ -152,16 +153,22 @@ impl Tls {
             Presented::Plain => Err(Refusal::Plain),
             Presented::Nothing if between.issues_certificates => Ok(Role::Applicant),
             Presented::Nothing => Err(Refusal::NoCertificate),
-            Presented::Node if between.verifies_server_name => Ok(Role::Agent),
-            Presented::Node | Presented::Server => Ok(Role::Server),
+            Presented::Node(it) if between.verifies_server_name || it.agent.is_some() => {
+                Ok(Role::Agent)
+            }
+            Presented::Node(_) | Presented::Server => Ok(Role::Server),
         }
     }
 
-    /// Whether own connections use TLS, and whether they present a certificate. One that was made otherwise should be
+    /// Whether own connections use TLS, and which certificate they present. One that was made otherwise should be
     /// made again.
-    pub fn outgoing(&self) -> (bool, bool) {
+    pub fn outgoing(&self) -> (bool, Option<u64>) {
         let prepared = self.prepared().filter(|prepared| prepared.client.is_some());
-        (prepared.is_some(), prepared.is_some_and(|prepared| prepared.server.is_some()))
+        let identity = prepared.as_ref().and_then(|prepared| prepared.settings.identity.as_ref());
+        // The serial number is in the first lines.
+        let hash = identity
+            .map(|it| BuildHasherDefault::<DefaultHasher>::new().hash_one(it.chain.pem.get(..128)));
+        (prepared.is_some(), hash)
     }
 
     /// Makes the handshake with another node, if own connections use TLS.

@@ -63,6 +63,7 @@ impl Reads {
         let is_key = |one: &Interest| matches!(one, Interest::Key(_) | Interest::Kv(_));
         let keys = self.rows.iter().filter(|one| is_key(one)).count();
         let widen = |one: &Interest| match is_key(one) {
+            true if view.hides_unlisted_keys() => one.clone(),
             true if is_full || keys > MOST_NARROW => {
                 Interest::Kv(KvRowKey::new(Tenant::DEFAULT, b""))
             }

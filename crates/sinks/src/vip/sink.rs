@@ -11,7 +11,8 @@ use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch}
 use lang::settings::Settings;
 use model::{Author, Origin, Owner, Tenant};
 use seams::{
-    Applied, BoxFuture, Complaint, LocalFront, LocalVips, Page, Proposal, Sink, SinkAccess,
+    Applied, BoxFuture, Complaint, Credential, LocalFront, LocalVips, Page, Proposal, Sink,
+    SinkAccess,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -29,6 +30,8 @@ const CHECK: Duration = Duration::from_secs(30);
 const WRITE_LIMIT: Duration = Duration::from_secs(2);
 
 struct VipSink {
+    /// With which it adds its ranges.
+    credential: Credential,
     options: Options,
     tools: Tools,
     planner: Planner,
@@ -56,6 +59,10 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
     let source = tools.address.filter(|ip| !ip.is_loopback() && own.contains(ip));
     let datapaths = Arc::new(Mutex::new(Datapaths::new(options.clone(), source)));
     Box::new(VipSink {
+        credential: Credential {
+            is_own: true,
+            ..Credential::of(tools.tokens.of_sink(settings).own())
+        },
         planner: Planner::new(
             options.clone(),
             tools.node.clone(),
@@ -186,6 +193,7 @@ impl VipSink {
             author: Author { actor, origin: Origin::Agent, ..Author::default() },
             owner: Owner::agent(&self.tools.node.fold()),
             claim: Claim::Reconcile,
+            credential: self.credential.clone(),
             tenant: TENANT,
             request: None,
             fence: None,

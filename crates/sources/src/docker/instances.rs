@@ -82,7 +82,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
     let registrations = services.iter().filter_map(|service| {
         let instance = service.instance(reachable > 1, rules, &mut errors)?;
         let checks = checks::of(service, &instance.id, rules, &mut errors);
-        Some(Registration { instance, checks })
+        Some(Registration { instance, checks, token: None })
     });
     let registrations = registrations.collect();
     errors.into_iter().for_each(|error| complain(INVALID, error));

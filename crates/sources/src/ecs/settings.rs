@@ -139,6 +139,7 @@ pub const KEYS: &[Key] = &[
     ANONYMOUS,
     ASSUME_ROLE_ARN,
     EXTERNAL_ID,
+    crate::tokens::TOKEN,
 ];
 
 /// The largest TTL that Cloud Map accepts.

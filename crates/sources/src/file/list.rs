@@ -48,7 +48,10 @@ fn instance(name: &str, host: &str, port: i64, tags: &[&str]) -> Listed {
         port,
         ..Instance::default()
     };
-    Listed { host: host.into(), registration: Registration { instance, checks: Vec::new() } }
+    Listed {
+        host: host.into(),
+        registration: Registration { instance, checks: Vec::new(), token: None },
+    }
 }
 
 /// Splits `host:port`; the host is empty for this node.

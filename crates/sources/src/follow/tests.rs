@@ -67,7 +67,7 @@ impl Followed {
                 Instance { id: id.as_str().into(), service: "db".into(), ..Instance::default() };
             let definition = Some(Box::default());
             let check = Check { id: id.as_str().into(), definition, ..Check::default() };
-            let registration = Registration { instance, checks: vec![check] };
+            let registration = Registration { instance, checks: vec![check], token: None };
             Listed { host: format!("10.0.0.{host}").as_str().into(), registration }
         };
         let instances = hosts.map(listed).collect();
@@ -113,7 +113,7 @@ async fn a_check_without_a_definition_has_the_status_that_its_source_publishes()
     for status in [Status::Passing, Status::Critical, Status::Passing] {
         let instance = Instance { id: "web".into(), service: "web".into(), ..Instance::default() };
         let check = Check { id: "health".into(), status: status.clone(), ..Check::default() };
-        let registration = Registration { instance, checks: vec![check] };
+        let registration = Registration { instance, checks: vec![check], token: None };
         let listed = Listed { host: "10.0.0.1".into(), registration };
         source.progress.mark_unchanged();
         source.publisher.publish(Set { instances: vec![listed], ..Set::default() });
@@ -219,7 +219,8 @@ async fn a_row_that_another_source_gives_up_is_taken_over_soon() {
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
     let prober = Arc::<FakeProber>::clone(&source.prober);
     tokio::spawn(Follower::new(access, prober, this, owner.clone(), published, sender).run());
-    let registration = Registration { instance: Instance::clone(row), checks: Vec::new() };
+    let registration =
+        Registration { instance: Instance::clone(row), checks: Vec::new(), token: None };
     let listed = Listed { host: "10.0.0.1".into(), registration };
     publisher.publish(Set { instances: vec![listed], ..Set::default() });
     progress.wait_for(|progress| progress.is_contested).await.expect("the loop runs");
@@ -242,7 +243,7 @@ async fn instances_of_this_node_need_only_its_rows_and_those_of_their_owner() {
         Follower::new(catalog.access(), prober, this, owner.clone(), publishing().1, progress);
     let instance = Instance { id: "a".into(), service: "web".into(), ..Instance::default() };
     let check = Check { id: "a".into(), definition: Some(Box::default()), ..Check::default() };
-    let registration = Registration { instance, checks: vec![check] };
+    let registration = Registration { instance, checks: vec![check], token: None };
     let instances = vec![Listed { host: Text::EMPTY, registration }];
     let node = catalog::Interest::Node(NodeKey::new(Tenant::DEFAULT, &"n1".into()));
     let held = [node, catalog::Interest::Owner(Tenant::DEFAULT, owner)].into_iter().collect();

@@ -247,7 +247,10 @@ fn member(id: InstanceId, service: &str, host: &Text, port: u16, facts: Mesos) -
     let mut instance =
         Instance { id, service: service.into(), port: port.into(), ..Instance::default() };
     instance.mesos = Some(Arc::new(facts));
-    Listed { host: host.clone(), registration: Registration { instance, checks: Vec::new() } }
+    Listed {
+        host: host.clone(),
+        registration: Registration { instance, checks: Vec::new(), token: None },
+    }
 }
 
 #[cfg(test)]

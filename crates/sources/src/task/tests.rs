@@ -110,14 +110,14 @@ fn a_container_without_an_address_has_no_port_and_is_critical() {
         (Phase::Draining, "the task has no address yet"),
         (Phase::Killing, "the task is being killed"),
     ] {
-        let Registration { instance, checks } = registration(&task, phase);
+        let Registration { instance, checks, .. } = registration(&task, phase);
         assert_eq!((instance.port, instance.ports.len()), (0, 0));
         let found = checks.iter().map(|check| (check.status.as_str(), check.output.as_str()));
         assert_eq!(found.collect::<Vec<_>>(), [("critical", expected)], "{phase:?}");
     }
     let own = TaskAddress { ip: ip("9.0.0.5"), from: AddressSource::NetworkInfo };
     let task = MesosTask { addresses: vec![own], ..task };
-    let Registration { instance, checks } = registration(&task, Phase::Running);
+    let Registration { instance, checks, .. } = registration(&task, Phase::Running);
     // The other port is at the agent's address.
     assert_eq!((instance.address.as_str(), instance.port), ("9.0.0.5", 80));
     assert_eq!((instance.ports.len(), checks.len()), (0, 0));

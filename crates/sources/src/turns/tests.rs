@@ -33,7 +33,7 @@ fn listed(host: u8) -> Listed {
     let id = format!("web-{host}");
     let instance =
         Instance { id: id.as_str().into(), service: "web".into(), ..Instance::default() };
-    let registration = Registration { instance, checks: Vec::new() };
+    let registration = Registration { instance, checks: Vec::new(), token: None };
     Listed { host: format!("10.0.0.{host}").as_str().into(), registration }
 }
 

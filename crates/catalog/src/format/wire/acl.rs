@@ -28,7 +28,7 @@ pub(in crate::format) struct Object {
     pub description: String,
     #[prost(message, optional, tag = "4")]
     pub links: Option<Links>,
-    #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
     pub kind: Option<Kind>,
 }
 
@@ -49,6 +49,23 @@ pub(in crate::format) enum Kind {
     /// The name is that of the datacenter.
     #[prost(message, tag = "11")]
     Enabled(Enabled),
+    /// This and the following kinds exist since format 15.
+    #[prost(message, tag = "12")]
+    AgentRules(AgentRules),
+    /// The digest; the name is that of the node.
+    #[prost(bytes, tag = "13")]
+    Enrolment(Vec<u8>),
+    /// When it was lifted, or 0; the name is that of the node.
+    #[prost(uint64, tag = "14")]
+    Exclusion(u64),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct AgentRules {
+    #[prost(bool, tag = "1")]
+    pub are_trusted: bool,
+    #[prost(bool, tag = "2")]
+    pub need_tokens: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -52,6 +52,7 @@ impl World {
     async fn write(&self, owner: Owner, commands: Vec<Command>) {
         let claim = if owner.reconciles() { Claim::Reconcile } else { Claim::Explicit };
         let proposal = Proposal {
+            credential: seams::Credential::OWN,
             author: Author::default(),
             owner,
             claim,

@@ -107,7 +107,16 @@ impl Load {
         commands: Vec<Command>,
     ) {
         let (author, request, fence) = (Author::default(), None, None);
-        let proposal = Proposal { author, owner, claim, tenant: TENANT, request, fence, commands };
+        let proposal = Proposal {
+            credential: seams::Credential::OWN,
+            author,
+            owner,
+            claim,
+            tenant: TENANT,
+            request,
+            fence,
+            commands,
+        };
         match within(Duration::from_secs(30), at.access.writer.propose(proposal)).await {
             Some(Ok(done)) if matches!(done.outcome, Outcome::Done(_)) => self.counts.written += 1,
             _ => self.counts.failed += 1,

@@ -120,9 +120,10 @@ static UPSTREAM: [(&str, Rule); 5] = [
     (OTHERS, Ignored),
 ];
 
-/// The keys of a check. `$id` is the request's name for its id, and `$instance` the rule for its `service_id`.
+/// The keys of a check. `$id` is the request's name for its id, and the others are the rules for `service_id` and
+/// `token`.
 macro_rules! check {
-    ($id:literal, $instance:expr) => {
+    ($id:literal, $instance:expr, $token:expr) => {
         [
             ("id", text($id)),
             ("check_id", text($id)),
@@ -130,7 +131,7 @@ macro_rules! check {
             ("name", text("name")),
             ("notes", text("notes")),
             ("status", text("status")),
-            ("token", Ignored),
+            ("token", $token),
             ("args", Is(Kind::Texts, "args")),
             ("script_args", Is(Kind::Texts, "args")),
             ("http", text("http")),
@@ -165,9 +166,9 @@ macro_rules! check {
 }
 
 /// A check outside of a service.
-pub(super) static LONE_CHECK: [(&str, Rule); 36] = check!("id", text("serviceid"));
+pub(super) static LONE_CHECK: [(&str, Rule); 36] = check!("id", text("serviceid"), text("token"));
 /// A check within a service, to which it belongs.
-static EMBEDDED: [(&str, Rule); 36] = check!("checkid", Ignored);
+static EMBEDDED: [(&str, Rule); 36] = check!("checkid", Ignored, Ignored);
 
 /// Whether a service has such a key.
 pub(in crate::config) fn is_key_of_service(key: &str) -> bool {

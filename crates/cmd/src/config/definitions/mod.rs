@@ -20,6 +20,7 @@ use lang::json::Json;
 use lang::settings::Complaint;
 use lang::tree::{Place, Tree, Value};
 use model::Check;
+use model::acl::Secret;
 use scope::Scope;
 
 /// A service or check that a file defines.
@@ -42,6 +43,17 @@ pub struct Definition {
     pub checks: Vec<Place>,
     /// The body of an equivalent request.
     pub request: Json,
+}
+
+impl Definition {
+    /// The token that it names.
+    pub fn token(&self) -> Option<Secret> {
+        let Json::Object(members) = &self.request else { return None };
+        match members.iter().rfind(|(key, _)| key == "token")? {
+            (_, Json::String(secret)) if !secret.is_empty() => Some(Secret(secret.as_str().into())),
+            _ => None,
+        }
+    }
 }
 
 /// Reads the definitions under `key`, which is `service`, `services`, `check` or `checks`.

@@ -6,14 +6,14 @@ use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::{Problem, Stop};
 use catalog::acl::{Change, Directory, Stored};
-use catalog::{Authorizer, Command, View};
+use catalog::{Authorizer, View};
 use model::acl::{Key, Kind, Object, Secret};
 use model::{Index, Timestamp};
 use seams::Consistency;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
-/// The most tokens. Every agent holds all objects, and creating one more is rejected.
+/// The most tokens. Creating one more is rejected.
 const MAX_TOKENS: usize = 100_000;
 
 /// The most objects of each other kind.
@@ -175,7 +175,7 @@ pub async fn commit(
     let access = call.access()?;
     for _ in 0..MAX_ATTEMPTS {
         let (change, auth) = evaluate(call, |scope| Ok((plan(scope)?, scope.auth.clone()))).await?;
-        if call.write(&access, &auth, vec![Command::Acl(Box::new(change.clone()))], "").await? {
+        if call.change_acl(&access, &auth, change.clone()).await? {
             return Ok(change);
         }
     }

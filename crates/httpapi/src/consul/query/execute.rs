@@ -100,6 +100,10 @@ pub async fn fail_over(
     let nothing = (!order.is_empty())
         .then(|| found.execute(&caller).ok())?
         .filter(|it| it.served.is_empty())?;
+    for (_, reader) in order.iter().map(|nth| others[*nth]) {
+        reader.present(&call.token);
+        seams::introduce(&**reader, &call.token).await;
+    }
     let execute = |nth: usize, view: &View| {
         let there = found.elsewhere(view);
         let (result, tried) =

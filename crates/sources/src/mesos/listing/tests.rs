@@ -20,7 +20,7 @@ fn fixture() -> Cluster {
 
 /// An instance in a line: service, host, address, port, phase, tags, named ports, checks.
 fn line(listed: &Listed) -> String {
-    let Registration { instance, checks } = &listed.registration;
+    let Registration { instance, checks, .. } = &listed.registration;
     let mut line = format!(
         "{} {} {:?}:{} {:?} {}",
         instance.service,

@@ -1,0 +1,150 @@
+//! The tokens of registrations: which a pass sends, and which registrations it leaves out because of theirs. Pure.
+//!
+//! | registration | is left out |
+//! |---|---|
+//! | from a file, with a token | unless that token may register it |
+//! | of a client | if it would replace another owner's row that its token may not write |
+//!
+//! So a client's service outlives its token, as far as the agent's own permissions reach.
+
+use super::Scope;
+use crate::local::{Local, Operation};
+use catalog::acl::{Access, Lack, Resource};
+use catalog::{Authorizer, Command, Held, NodeKey, Token, View};
+use model::acl::Secret;
+use model::{Folded, Owner, Tenant};
+use seams::Denied;
+use std::collections::BTreeSet;
+
+/// The registrations of this node with their tokens.
+#[derive(Clone, Copy)]
+pub struct Tokens<'t> {
+    pub local: &'t Local,
+    /// For the definitions that name none; empty if it is not set.
+    pub of_files: &'t Secret,
+}
+
+/// A registration that is left out: the operation that removes it, and why.
+pub type LeftOut = (Operation, Denied);
+
+impl<'t> Tokens<'t> {
+    /// The different tokens of the registrations in a scope; with `only_files`, of those from files.
+    pub fn of_scope(self, scope: &Scope, only_files: bool) -> Vec<Token> {
+        let (instances, checks) = self.ids(scope);
+        let all = instances
+            .iter()
+            .map(|id| self.of_instance(id))
+            .chain(checks.iter().map(|id| self.of_check(id)));
+        distinct(all.flatten().filter(|(is_defined, _)| *is_defined || !only_files))
+    }
+
+    /// The different tokens of the registrations that these commands write.
+    pub fn of_commands(self, commands: &[Command]) -> Vec<Token> {
+        distinct(commands.iter().filter_map(|command| match command {
+            Command::PutInstance(instance) => self.of_instance(&instance.id.fold()),
+            Command::PutCheck(check) => {
+                self.of_check(&check.id.fold()).or_else(|| self.of_instance(&check.instance.fold()))
+            }
+            _ => None,
+        }))
+    }
+
+    /// The registrations in a scope that must not be in the catalog.
+    pub fn left_out(self, view: &View, owner: &Owner, scope: &Scope) -> Held<Vec<LeftOut>> {
+        let (node, (instances, checks)) =
+            (NodeKey::new(Tenant::DEFAULT, self.local.node()), self.ids(scope));
+        let mut found = Vec::new();
+        for id in &instances {
+            let Some((new, (is_defined, token))) =
+                self.local.instance(id).zip(self.of_instance(id))
+            else {
+                continue;
+            };
+            let other = view
+                .instance(&node.instance(&new.id))?
+                .filter(|old| old.owner != *owner && old.service != new.service);
+            let denied = (is_defined || other.is_some()).then(|| {
+                denial(view, token, |rights| {
+                    other.iter().try_for_each(|old| {
+                        rights.require(Resource::Service, old.service.as_str(), Access::Write)
+                    })?;
+                    rights.require_for_instance(new)
+                })
+            });
+            found.extend(denied.flatten().map(|why| (Operation::Deregister(new.id.clone()), why)));
+        }
+        for id in &checks {
+            let Some((new, (is_defined, token))) =
+                self.local.check(id).map(|it| &it.check).zip(self.of_check(id))
+            else {
+                continue;
+            };
+            let other = view
+                .check(&node.check(&new.id))?
+                .filter(|old| old.owner != *owner && old.service != new.service);
+            let mut services = other.map(|old| &old.service).into_iter().chain([&new.service]);
+            let denied = (is_defined || other.is_some()).then(|| {
+                denial(view, token, |rights| {
+                    services.try_for_each(|service| {
+                        rights.require_for_check(node.node.as_str(), service.as_str())
+                    })
+                })
+            });
+            found.extend(
+                denied.flatten().map(|why| (Operation::DeregisterCheck(new.id.clone()), why)),
+            );
+        }
+        Ok(found)
+    }
+
+    /// The instances and checks that a pass compares.
+    fn ids(self, scope: &Scope) -> (Vec<Folded>, Vec<Folded>) {
+        if scope.everything {
+            return (
+                self.local.instances().map(|(id, _)| id.clone()).collect(),
+                self.local.checks().map(|(id, _)| id.clone()).collect(),
+            );
+        }
+        let of_checks =
+            scope.checks.iter().filter_map(|id| Some(self.local.check(id)?.check.instance.fold()));
+        let of_checks = of_checks.filter(|id| !scope.instances.contains(id));
+        (
+            scope.instances.iter().cloned().chain(of_checks).collect(),
+            scope.checks.iter().cloned().collect(),
+        )
+    }
+
+    fn of_instance(self, id: &Folded) -> Option<(bool, &'t Secret)> {
+        self.effective(self.local.origin(id))
+    }
+
+    fn of_check(self, id: &Folded) -> Option<(bool, &'t Secret)> {
+        self.local.check(id).and_then(|held| self.effective((held.defined, held.token.as_ref())))
+    }
+
+    fn effective(
+        self,
+        (is_defined, token): (bool, Option<&'t Secret>),
+    ) -> Option<(bool, &'t Secret)> {
+        Some((
+            is_defined,
+            token.or(Some(self.of_files).filter(|it| is_defined && !it.0.is_empty()))?,
+        ))
+    }
+}
+
+fn distinct<'s>(tokens: impl Iterator<Item = (bool, &'s Secret)>) -> Vec<Token> {
+    let mut seen = BTreeSet::new();
+    tokens
+        .filter(|(_, secret)| seen.insert(secret.0.as_str()))
+        .map(|(_, secret)| Token::new(&secret.0))
+        .collect()
+}
+
+fn denial(
+    view: &View,
+    token: &Secret,
+    test: impl FnOnce(&Authorizer) -> Result<(), Lack>,
+) -> Option<Denied> {
+    Denied::unless(view, &Token::new(&token.0), test).err()
+}

@@ -1,0 +1,209 @@
+//! Which rows an agent may receive: those that an HTTP API would show to one of its tokens.
+//!
+//! The `match` in [`Readable::row`] has no default, so a new table does not compile without its rule.
+
+use super::needs::Needs;
+use super::{Exposure, Visibility};
+use crate::acl::{Access, Resource, config_entries};
+use crate::cloud_map::Directory;
+use crate::state::State;
+use crate::tables::Before;
+use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, Token, mesh};
+use model::acl::Object;
+use model::{Check, ConfigEntry, Folded, Instance, Tenant};
+use std::sync::Arc;
+
+/// A visibility in a state.
+#[derive(Clone, Copy)]
+pub(super) struct Readable<'r> {
+    pub to: &'r Visibility,
+    pub state: &'r State,
+    pub interests: &'r Interests,
+}
+
+impl Readable<'_> {
+    /// A row as the agent receives it; `None` if it does not exist or is left out.
+    pub fn shown(self, row: &Before) -> Option<Before> {
+        (row.exists() && self.row(row)).then(|| self.without_secrets(row.clone()))
+    }
+
+    /// The same for a row of the state, which the agent must also need. A node that only a hidden instance needs would reveal
+    /// where that runs, and the agent would not keep it.
+    pub fn sent(self, row: &Before) -> Option<Before> {
+        let needs = Needs { interests: self.interests, state: self.state };
+        self.shown(row).filter(|row| needs.among(row, &|it| self.instance(Tenant::DEFAULT, it)))
+    }
+
+    /// Whether the agent may know of a row. For a key without a row: whether the key alone shows that.
+    pub fn row(self, row: &Before) -> bool {
+        match row {
+            // With tokens, the visibility has the objects.
+            Before::Acl((_, key), _) => !self.to.is_filtered() && !key.is_of_nodes(),
+            Before::Secret(..) => self.to.exposure == Exposure::All,
+            _ if !self.to.is_filtered() => true,
+            Before::Node(key, _) | Before::NodeMark(key, _) | Before::Coordinate((key, _), _) => {
+                self.node(key)
+            }
+            Before::Instance(key, row) => {
+                self.whole_node(&key.node)
+                    || row.as_ref().is_some_and(|row| self.instance(key.tenant, row))
+            }
+            Before::Hold(key, _) | Before::PendingHealth(key, _) => self.instance_at(key),
+            Before::Check(key, row) => {
+                self.whole_node(&key.node)
+                    || row.as_ref().is_some_and(|row| self.check(&key.node_key(), row))
+            }
+            Before::Service(key, _) => self.in_registry(|it| it.service_read(key.service.as_str())),
+            Before::Kv(key, _) | Before::Tombstone(key, _) => self.key(key),
+            Before::LockDelay(..) => false,
+            Before::Session(_, row) => {
+                row.as_ref().is_some_and(|row| self.any(|it| it.session_read(row.node.as_str())))
+            }
+            // Sources and sinks need them before they write, and the roots are public.
+            Before::Lease(..) | Before::VipRange(..) | Before::Authority(..) => true,
+            Before::VipAddress(((tenant, _), name), _) => {
+                let mut declaring =
+                    self.state.declaring(*tenant, model::vip::Host::Name(name.clone()));
+                self.in_registry(|it| it.service_read(name))
+                    || declaring.any(|key| self.instance_at(&key))
+            }
+            Before::Namespace(..) => self.cloud_map(),
+            Before::CloudMapService(_, row) => row.as_ref().is_some_and(|row| {
+                self.in_registry(|it| it.service_read(row.consul_name.as_str()))
+            }),
+            Before::Revision((tenant, id), _) => self.cloud_map_service(*tenant, id) == Some(true),
+            Before::Operation((tenant, _), row) => row.as_ref().is_some_and(|row| {
+                self.cloud_map_service(*tenant, &row.service).unwrap_or_else(|| self.cloud_map())
+            }),
+            Before::Query((_, id), row) => {
+                let named = row.as_ref().filter(|row| row.is_named());
+                self.to.queries.contains(id)
+                    || named.is_some_and(|row| self.any(|it| it.query_read(&row.name)))
+            }
+            Before::ConfigEntry(_, row) => row.as_ref().is_some_and(|row| self.config_entry(row)),
+            Before::Autopilot(..) => self.any(Authorizer::operator_read),
+        }
+    }
+
+    pub fn without_secrets(self, mut row: Before) -> Before {
+        match &mut row {
+            _ if self.to.exposure == Exposure::All => {}
+            Before::Query(_, Some(row)) if !Token::new(&row.token).is_anonymous() => {
+                let query = &mut Arc::make_mut(row).claim;
+                query.token = self.to.alias(&query.token).secret().0.clone();
+            }
+            // An older agent verifies JWTs itself, with public keys. Other types have credentials.
+            Before::Acl(_, Some(row)) => {
+                if let Object::AuthMethod(method) = &row.claim
+                    && method.kind != *"jwt"
+                {
+                    let method = model::acl::AuthMethod { config: "{}".into(), ..method.clone() };
+                    Arc::make_mut(row).claim = Object::AuthMethod(method);
+                }
+            }
+            Before::Authority(_, Some(row))
+                if self.to.is_filtered() && !self.any(Authorizer::operator_write) =>
+            {
+                Arc::make_mut(row).claim.settings.shown = "{}".into()
+            }
+            _ => {}
+        }
+        row
+    }
+
+    fn node(self, key: &NodeKey) -> bool {
+        self.whole_node(&key.node)
+            || self.any(|it| it.node_read(key.node.as_str()))
+            || self.cloud_map_service(key.tenant, key.node.as_str()) == Some(true)
+            || !self.to.executions.is_empty()
+                && self.state.instances_of(key).any(|row| self.is_executed(row))
+    }
+
+    /// Clients get the checks of a task's other row with the row that is served.
+    pub fn instance(self, tenant: Tenant, row: &Instance) -> bool {
+        let is_read =
+            |row: &Instance| self.in_registry(|it| it.instance_read(row)) || self.is_executed(row);
+        is_read(row)
+            || self.whole_node(&row.node.fold())
+            || row.cloud_map.is_some()
+                && self.cloud_map_service(tenant, row.node.as_str()) == Some(true)
+            || self.state.served_instead(tenant, row).is_some_and(|served| is_read(served))
+    }
+
+    fn instance_at(self, key: &InstanceKey) -> bool {
+        self.state.instance(key).is_some_and(|row| self.instance(key.tenant, row))
+    }
+
+    fn check(self, node: &NodeKey, row: &Check) -> bool {
+        if row.instance.is_empty() {
+            return self.node(node);
+        }
+        let instance = self.state.instance(&node.instance(&row.instance));
+        if let Some(instance) = instance.filter(|instance| instance.service == row.service) {
+            return self.instance(node.tenant, instance);
+        }
+        // It is in the history, or its instance has got another service since it was written.
+        let is_current = self.state.check(&node.check(&row.id)).is_some_and(|it| it.claim == *row);
+        self.any(|it| it.service_read(row.service.as_str()) && it.node_read(row.node.as_str()))
+            || is_current && instance.is_some_and(|it| self.instance(node.tenant, it))
+    }
+
+    fn is_executed(self, row: &Instance) -> bool {
+        self.to.executions.iter().any(|(service, rights)| {
+            (Folded::same(row.service.as_str(), service.as_str()) || mesh::serves(row, service))
+                && rights.instance_read(row)
+        })
+    }
+
+    /// With `enable_key_list_policy`, the agent must know the name of a key that its token may not list.
+    pub fn key(self, key: &KvRowKey) -> bool {
+        let name = String::from_utf8_lossy(key.key.as_bytes());
+        let is_listed = |rights: &Authorizer| {
+            let mut above = self.interests.prefixes().filter(|prefix| key.is_below(prefix));
+            rights.key_list(&name)
+                || self.interests.contains(&Interest::Key(key.clone()))
+                || above.any(|prefix| rights.key_list(&prefix.key.to_string()))
+        };
+        !self.to.is_filtered()
+            || self
+                .any(|it| it.key_read(&name) && (!self.to.hides_unlisted_keys() || is_listed(it)))
+    }
+
+    fn config_entry(self, entry: &ConfigEntry) -> bool {
+        let is_read =
+            |rights: &Authorizer| config_entries::read(rights, &entry.kind, &entry.name).is_ok();
+        self.any(is_read)
+            || match (entry.kind.as_str(), entry.name.as_str()) {
+                // Blocking queries depend on its existence.
+                (ConfigEntry::IMPORT, ConfigEntry::IMPORT_REVISION) => true,
+                // `connect/authorize` applies them for those who may write the destination.
+                (config_entries::INTENTIONS, "*") => {
+                    self.any(|it| it.allows_any(Resource::Service, Access::Write))
+                }
+                (config_entries::INTENTIONS, name) => self.any(|it| it.service_write(name)),
+                _ => false,
+            }
+    }
+
+    fn cloud_map(self) -> bool {
+        self.in_registry(|it| it.operator_read() || it.allows_any(Resource::Service, Access::Read))
+    }
+
+    /// `None` if no service has this id.
+    fn cloud_map_service(self, tenant: Tenant, id: &str) -> Option<bool> {
+        let service = Directory::new(self.state, tenant).service(id)?;
+        Some(self.in_registry(|it| it.service_read(service.consul_name.as_str())))
+    }
+
+    fn whole_node(self, node: &Folded) -> bool {
+        self.to.exposure >= Exposure::Registry || self.to.node.as_ref() == Some(node)
+    }
+
+    fn in_registry(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
+        self.to.exposure >= Exposure::Registry || self.any(allows)
+    }
+
+    fn any(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
+        self.to.readers.iter().any(allows)
+    }
+}

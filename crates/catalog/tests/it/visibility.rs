@@ -1,0 +1,287 @@
+//! An agent has what its tokens may read and nothing else, while rows, rules, tokens and interests change at random.
+
+use crate::acl::{links, policy, token};
+use crate::logs::{Dice, KEYS, NODES, SERVICES, Writer};
+use crate::replicas::{interest, view_of};
+use catalog::acl::Change;
+use catalog::format::{decode_changes, encode_changes};
+use catalog::{
+    Authorizer, Command, Exposure, Interest, KvRowKey, Replica, ServiceKey, Token, View,
+    Visibility, query,
+};
+use model::acl::{AuthMethod, Enabled, Object, Settings};
+use model::{Folded, PreparedQuery, ServiceQuery, Tenant};
+use std::collections::BTreeSet;
+
+const TENANT: Tenant = Tenant::DEFAULT;
+const HELD: &str = "the view holds it";
+
+/// The secret of the token of the query `q`.
+const OF_QUERY: &str = "s200";
+
+fn rules(dice: &mut Dice) -> String {
+    let rule = |_| {
+        let (kind, names) =
+            [("node", &NODES[..]), ("service", &SERVICES), ("key", &KEYS), ("session", &NODES)]
+                [dice.below(4)];
+        let name = match dice.below(3) {
+            0 => "_prefix \"\"".to_owned(),
+            1 => format!("_prefix {:?}", dice.pick(names)),
+            _ => format!(" {:?}", dice.pick(names)),
+        };
+        format!("{kind}{name} {{ policy = {:?} }}\n", dice.pick(&["read", "read", "write", "deny"]))
+    };
+    (0..7).map(rule).collect()
+}
+
+fn acl(change: Change) -> Command {
+    Command::Acl(change.into())
+}
+
+/// A log that begins with four tokens, a query with the last one, and an auth method.
+fn protected(seed: u64, dice: &mut Dice) -> Writer {
+    let settings = Settings { default_allows: false, checks_key_lists: seed % 3 == 2 };
+    let method = AuthMethod {
+        name: "k".into(),
+        kind: "kubernetes".into(),
+        config: "credential".into(),
+        ..AuthMethod::default()
+    };
+    let objects = [
+        Object::Enabled(Enabled { settings, datacenter: "dc1".into() }),
+        Object::AuthMethod(method),
+    ];
+    let mut commands = Vec::from(objects.map(|it| acl(Change::Create(it, None))));
+    for number in [0, 1, 2, 200] {
+        commands.extend(
+            [
+                Change::Create(policy(number, &rules(dice)), None),
+                token(number, links(&[number], &[])),
+            ]
+            .map(acl),
+        );
+    }
+    let service = ServiceQuery { service: "web".into(), ..ServiceQuery::default() };
+    let query = PreparedQuery {
+        id: uuid::Uuid::max(),
+        name: "q".into(),
+        token: OF_QUERY.into(),
+        service,
+        ..PreparedQuery::default()
+    };
+    commands.push(Command::CreateQuery(query.into()));
+    let mut writer = Writer::new(seed);
+    writer.write(commands);
+    writer
+}
+
+fn visibility(view: &View, tokens: &[Token], executes: bool) -> Visibility {
+    let mut visibility = Visibility::new(view, Exposure::OwnNode, Some(Folded::new("n2")));
+    tokens.iter().for_each(|token| visibility.add_token(view, token));
+    if executes {
+        visibility.add_query(view, "q");
+    }
+    visibility
+}
+
+fn follow(
+    replica: &mut Replica,
+    (server, last): (&View, Option<&View>),
+    wanted: &[Interest],
+    both: (Option<&Visibility>, &Visibility),
+) {
+    let bytes = encode_changes(&server.visible_changes(
+        replica.position(),
+        last,
+        (replica.interests(), wanted),
+        both,
+    ));
+    let text = String::from_utf8_lossy(&bytes);
+    assert!(!text.contains(OF_QUERY) && !text.contains("credential"), "a secret was sent");
+    replica.apply(decode_changes(&bytes).expect("it is read"), wanted);
+}
+
+/// The rows of a view, each with whether one of these rights may read it or it is on the agent's node.
+fn rows(view: &View, rights: &[Authorizer]) -> BTreeSet<(String, bool)> {
+    let view = view.restricted(catalog::Holdings::Everything);
+    let may =
+        |node: &str, test: &dyn Fn(&Authorizer) -> bool| node == "n2" || rights.iter().any(test);
+    let mut found = BTreeSet::new();
+    for it in view.nodes(TENANT).expect(HELD).value {
+        found.insert((
+            format!("{:?}", it.claim),
+            may(it.name.as_str(), &|one| one.node_read(it.name.as_str())),
+        ));
+    }
+    for it in view.services(TENANT).expect(HELD).value {
+        // The other row of a task is sent for its checks.
+        found.insert((
+            format!("{:?}", it.claim),
+            it.mesos.is_some() || may(it.node.as_str(), &|one| one.instance_read(it)),
+        ));
+    }
+    for it in view.checks(TENANT).expect(HELD).value {
+        found.insert((
+            format!("{:?}", it.claim),
+            may(it.node.as_str(), &|one| one.node_read(it.node.as_str())),
+        ));
+    }
+    for (key, it) in view.kv_list(&KvRowKey::new(TENANT, b"")).expect(HELD).value {
+        found.insert((
+            format!("{key} {:?}", it.claim),
+            may("", &|one| one.key_read(&key.to_string())),
+        ));
+    }
+    for it in view.sessions(TENANT).expect(HELD).value {
+        found.insert((
+            format!("{:?}", it.claim),
+            may("", &|one| one.session_read(it.node.as_str())),
+        ));
+    }
+    found
+}
+
+/// What a token gets for an interest.
+fn answer(view: &View, token: &Token, interest: &Interest) -> String {
+    let rights = view.authorizer(token);
+    let of_service = |key: &ServiceKey| {
+        let offers = view
+            .service(key)
+            .expect(HELD)
+            .into_iter()
+            .filter(|it| rights.instance_read(it.instance));
+        let checks = |it| Vec::from_iter(view.checks_for(TENANT, it).map(|row| &row.claim));
+        format!(
+            "{:?}",
+            Vec::from_iter(offers.map(|it| (
+                &it.node.claim,
+                &it.instance.claim,
+                checks(it.instance)
+            )))
+        )
+    };
+    match interest {
+        Interest::Service(key) => of_service(key),
+        Interest::Registry(_) | Interest::Everything => {
+            SERVICES.map(|it| of_service(&ServiceKey::new(TENANT, &it.into()))).concat()
+        }
+        Interest::Key(key) if rights.key_read(&key.key.to_string()) => {
+            format!("{:?}", view.kv(key).expect(HELD).value)
+        }
+        Interest::Kv(prefix) if rights.key_list(&prefix.key.to_string()) => {
+            let all = view.kv_list(prefix).expect(HELD).value.into_iter();
+            format!(
+                "{:?}",
+                Vec::from_iter(all.filter(|(key, _)| rights.key_read(&key.to_string())))
+            )
+        }
+        Interest::Query(_, name) => {
+            let caller = query::Caller {
+                token,
+                agent: "",
+                address: None,
+                near: "",
+                connect: false,
+                limit: 99,
+                random: 0,
+            };
+            let found = query::resolve(view, TENANT, name).expect(HELD).expect("it exists");
+            let judged = found.judge(&caller).expect(HELD).0.into_iter();
+            format!(
+                "{:?}",
+                Vec::from_iter(judged.map(|(it, health)| (
+                    &it.node.claim,
+                    &it.instance.claim,
+                    health.ok()
+                )))
+            )
+        }
+        _ => String::new(),
+    }
+}
+
+/// Returns how many rows the agent had, summed over all steps.
+fn check(seed: u64) -> usize {
+    let (mut dice, mut replica, mut compared) = (Dice::new(seed), Replica::default(), 0);
+    let (mut writer, mut before, mut tokens) = (protected(seed, &mut dice), None, Vec::new());
+    let web = Interest::Service(ServiceKey::new(TENANT, &"web".into()));
+    let of_query = [Interest::Query(TENANT, "q".into()), Interest::Queries(TENANT), web];
+    for step in 0..80 {
+        let last = dice.one_in(2).then(|| writer.view.clone());
+        (0..=dice.below(12)).for_each(|_| drop(writer.step()));
+        match dice.below(8) {
+            0 => writer.write(vec![acl(Change::Update(policy(
+                [0, 1, 2, 200][dice.below(4)],
+                &rules(&mut dice),
+            )))]),
+            1 | 2 => {
+                tokens = (0..3)
+                    .filter(|_| dice.one_in(2))
+                    .map(|it| Token::new(&format!("s{it}")))
+                    .collect()
+            }
+            _ => {}
+        }
+        let released =
+            replica.interests().iter().filter(|it| !of_query.contains(it) && dice.one_in(10));
+        replica.release(&released.cloned().collect::<Vec<_>>());
+        let (server, executes) = (&writer.view, step >= 40);
+        let wanted = if step == 40 { of_query.to_vec() } else { vec![interest(&mut dice, server)] };
+        let now = visibility(server, &tokens, executes);
+        follow(&mut replica, (server, last.as_ref()), &wanted, (before.as_ref(), &now));
+
+        let (view, mut fresh) = (view_of(&replica), Replica::default());
+        follow(
+            &mut fresh,
+            (server, None),
+            &Vec::from_iter(replica.interests().iter().cloned()),
+            (None, &now),
+        );
+        let all = tokens.iter().cloned().chain(executes.then(|| Token::new(OF_QUERY)));
+        let rights: Vec<_> = all.map(|token| server.authorizer(&token)).collect();
+        let (held, expected) = (rows(&view, &rights), rows(&view_of(&fresh), &rights));
+        assert_eq!(held.symmetric_difference(&expected).next(), None, "seed {seed}, step {step}");
+        assert_eq!(held.iter().find(|(_, may_read)| !may_read), None, "seed {seed}, step {step}");
+        assert_eq!(
+            Vec::from_iter(view.counts()),
+            Vec::from_iter(view_of(&fresh).counts()),
+            "seed {seed}, step {step}"
+        );
+        for (token, interest) in
+            tokens.iter().flat_map(|it| replica.interests().iter().map(move |of| (it, of)))
+        {
+            assert_eq!(
+                answer(&view, token, interest),
+                answer(server, token, interest),
+                "seed {seed}, step {step}: {interest}"
+            );
+        }
+        (before, compared) = (Some(now), compared + held.len());
+    }
+    compared
+}
+
+#[test]
+fn an_agent_has_exactly_what_its_tokens_may_read() {
+    assert!((0..6).map(check).sum::<usize>() > 500);
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn that_holds_for_many_seeds() {
+    assert!((6..90).map(check).sum::<usize>() > 5000);
+}
+
+#[test]
+fn no_client_can_present_the_alias_of_a_token_and_an_older_agent_gets_no_secret_either() {
+    let server = protected(0, &mut Dice::new(0)).view;
+    let older = Visibility::new(&server, Exposure::AllButSecrets, None);
+    for (visibility, is_usable) in [(visibility(&server, &[], true), false), (older, true)] {
+        let mut replica = Replica::default();
+        follow(&mut replica, (&server, None), &[Interest::Everything], (None, &visibility));
+        let view = view_of(&replica);
+        let alias = Token::new(&view.queries(TENANT).expect(HELD).value[0].token);
+        assert_eq!(view.authorizer(&alias) == server.authorizer(&Token::new(OF_QUERY)), is_usable);
+        assert!(server.authorizer(&alias).is_unknown());
+    }
+}

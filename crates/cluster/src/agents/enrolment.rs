@@ -1,0 +1,119 @@
+//! Which agent gets a certificate for which name.
+//!
+//! | the name | goes to an agent with |
+//! |---|---|
+//! | is that of a server | nothing |
+//! | is enrolled | the enrolled secret, a valid certificate for it, or a token that may write the node |
+//! | is in use without that, as with a certificate in a file | such a certificate or token |
+//! | is new | the gossip key, unless the cluster requires tokens or a node with another ID has the name |
+//!
+//! The first certificate enrols the name. Leaving, `force-leave` and `duties/enrolments` free it.
+
+use super::sender::Sender;
+use crate::authority::wire::Signing;
+use crate::duties::members::{is_member, is_server};
+use catalog::acl::{Change, digest};
+use catalog::{NodeKey, View};
+use model::acl::{Enrolment, Kind, Object, SecretDigest};
+use model::{Folded, Node, Tenant};
+use net::tls::Role;
+use seams::Denied;
+use std::net::IpAddr;
+
+/// The most enrolled names.
+const MOST_ENROLMENTS: usize = 200_000;
+
+/// Checks the request for a node's certificate. Returns the change that must be written before it is signed.
+pub(super) fn admit(
+    view: &View,
+    sender: &Sender,
+    signing: &Signing,
+) -> Result<Option<Change>, Denied> {
+    let (name, objects) = (signing.node.as_str(), view.acl(Tenant::DEFAULT));
+    let refused = |why: &str| Err(Denied::Agent(format!("no certificate for {name}: {why}")));
+    if sender.is_relayed || !sender.is_older && !Folded::same(name, &sender.name) {
+        return refused("another node requests it");
+    }
+    Sender { name: name.to_owned(), is_server: false, ..sender.clone() }.admit(view)?;
+    if is_server(&name.into(), view) != Ok(false) {
+        return refused("a server has this name");
+    }
+    let stated = signing.digest[..].try_into().ok().map(SecretDigest::from_bytes);
+    // Without verified certificates the secret would cross the network in plain text, and protect nothing.
+    let proved = signing
+        .secret
+        .as_ref()
+        .and_then(|it| it.secrets.first())
+        .map(|it| digest(it))
+        .or(stated.filter(|_| sender.peer.role == Role::Server));
+    let mut rights =
+        sender.tokens.iter().filter(|it| !it.is_anonymous()).map(|it| view.authorizer(it));
+    let is_entitled = has_certificate(view, sender, name)
+        || rights.any(|it| it.is_enforced() && it.node_write(name));
+    let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok().flatten();
+    let id = row.and_then(|row| row.id);
+    match objects.enrolment(name) {
+        Some(known) if Some(known.digest) == proved => return Ok(None),
+        _ if is_entitled => {}
+        known if known.is_some() || row.is_some_and(|row| is_of_another(view, sender, row)) => {
+            return refused(&format!(
+                "another agent has this name. If this one replaces it, stop it and run `rutter force-leave {name}`, or set \
+                 acl.tokens.agent to a token that may write the node"
+            ));
+        }
+        None if sender.rules(view).need_tokens && sender.is_checked(view) => {
+            return refused("set acl.tokens.agent to a token that may write the node");
+        }
+        None if id
+            .zip(sender.peer.identity.as_ref())
+            .is_some_and(|(id, it)| id.as_u128() != it.node) =>
+        {
+            return refused("a node with another ID has this name");
+        }
+        None if objects.count() >= MOST_ENROLMENTS
+            && objects.all(Kind::Enrolment).count() >= MOST_ENROLMENTS =>
+        {
+            return refused(&format!("{MOST_ENROLMENTS} nodes have one, which is the limit"));
+        }
+        _ => {}
+    }
+    match stated {
+        None if !sender.is_older => refused("the request has no digest of the node's secret"),
+        _ => Ok(stated
+            .map(|digest| objects.put(Object::Enrolment(Enrolment { node: name.into(), digest })))),
+    }
+}
+
+/// Whether a node that is not enrolled was served, and the sender could not have been that agent.
+///
+/// The leader writes the row of every member, also of one that waits for its first certificate. Only an agent that is served
+/// adds its tagged addresses. An agent of an older version is not enrolled, and its certificate may have expired.
+fn is_of_another(view: &View, sender: &Sender, node: &Node) -> bool {
+    let is_trusted =
+        sender.rules(view).are_trusted && node.address.parse() == Ok(sender.peer.address);
+    node.tagged_addresses.is_some() && sender.certificate_fault(view).is_some() && !is_trusted
+}
+
+/// Whether the sender has a valid certificate for this name.
+pub(super) fn has_certificate(view: &View, sender: &Sender, name: &str) -> bool {
+    sender.certified().is_some_and(|it| Folded::same(it, name))
+        && sender.certificate_fault(view).is_none()
+}
+
+/// Removes the requested addresses and DNS names by which clients of HTTPS would take the agent for another member.
+pub(super) fn remove_foreign_names(view: &View, sender: &Sender, signing: &mut Signing) {
+    let is_other = |name: &str| !Folded::same(name, &signing.node) && is_member(view, &name.into());
+    let is_foreign = |address: IpAddr| {
+        let is_own = address.is_loopback() || address == sender.peer.address;
+        let nodes = || view.nodes(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
+        !is_own
+            && nodes()
+                .iter()
+                .any(|row| row.address.parse() == Ok(address) && is_other(row.name.as_str()))
+    };
+    signing.addresses.retain(|text| !text.parse().is_ok_and(is_foreign));
+    signing.dns_names.retain(|name| {
+        let name = name.to_ascii_lowercase();
+        !is_other(name.split_once(".node.").map_or(&name, |(node, _)| node))
+    });
+}

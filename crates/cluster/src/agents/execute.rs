@@ -1,0 +1,238 @@
+//! Executes the request of an agent that `permissions` has let pass.
+
+use super::feeds::PAGE_BYTES;
+use super::findings::Topic;
+use super::sender::Sender;
+use super::wire::{Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Write};
+use super::{Agents, enrolment, relay, writes};
+use crate::authority::wire::{Operation as OfAuthority, Signing};
+use crate::sites::wire::Operation as OfSites;
+use catalog::acl::{Access, Change, Resource};
+use catalog::{Command, Outcome, Reply, View, format};
+use model::acl::Kind;
+use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
+use prost::Message;
+use seams::{
+    Backup, Backups, Committed, Consistency, Credential, Membership, Proposal, ServerRef,
+    WriteError,
+};
+use std::sync::atomic::Ordering::Relaxed;
+use uuid::Uuid;
+
+const OWN: Credential = Credential::OWN;
+
+impl Agents {
+    pub(super) async fn execute(
+        &self,
+        sender: &Sender,
+        operation: Operation,
+        failovers: Relayed,
+    ) -> Result<Response, Failure> {
+        match operation {
+            Operation::Follow(follow) => self.follow(sender, follow, failovers).await,
+            Operation::NextPage(agent) => self.feeds.next_page(agent).await,
+            Operation::Write(write) | Operation::UncheckedWrite(write) => {
+                self.write(sender, write).await
+            }
+            Operation::Renew(id) => self.renew(sender, &id).await,
+            Operation::Forward(request) => self.forward(sender, request).await,
+            Operation::Sites(request) => {
+                self.for_sites(sender, request.operation.ok_or_else(Failure::too_new)?).await
+            }
+            Operation::Authority(request) => {
+                self.for_authority(sender, request.operation.ok_or_else(Failure::too_new)?).await
+            }
+            Operation::ReleaseName(()) => self.release_name(sender).await,
+            Operation::Save(save) => {
+                let backup = self.backups.save(OWN, save.is_stale).await?;
+                let index = backup.index.0;
+                self.backups.pages.keep(save.id, backup);
+                Ok(Response { index, ..Response::default() })
+            }
+            Operation::NextSaved(id) => {
+                let piece = self.backups.pages.next(id).await?;
+                let (has_more, bytes) = (piece.is_some(), piece.unwrap_or_default());
+                Ok(Response { has_more, bytes, ..Response::default() })
+            }
+            Operation::AdmitBackup(origin) => {
+                let origin = Uuid::from_slice(&origin).map_err(|_| Failure::too_new())?;
+                self.backups.admit(origin).await?;
+                Ok(Response::default())
+            }
+            Operation::ListServers(()) => {
+                let servers = self.members.servers_at_leader(OWN).await?;
+                let servers = servers.into_iter().map(Into::into).collect();
+                Ok(Response { servers, ..Response::default() })
+            }
+            Operation::ListConditions(()) => {
+                let bytes = crate::conditions::encode(self.members.conditions(OWN).await);
+                Ok(Response { bytes, ..Response::default() })
+            }
+            Operation::ReadAutopilot(is_stale) => {
+                let (configuration, index) = self.members.autopilot(OWN, is_stale).await?;
+                let bytes = format::encode_autopilot(&configuration).into();
+                Ok(Response { index: index.0, bytes, ..Response::default() })
+            }
+            Operation::RemoveServer(server) => {
+                let server = Option::<ServerRef>::from(server).ok_or_else(Failure::too_new)?;
+                self.members.remove_server(OWN, server).await?;
+                Ok(Response::default())
+            }
+            Operation::TransferLeadership(to) => {
+                self.members.transfer_leadership(OWN, to.into()).await?;
+                Ok(Response::default())
+            }
+        }
+    }
+
+    /// The changes, with what the follower needs to know about datacenters.
+    async fn follow(
+        &self,
+        sender: &Sender,
+        follow: Follow,
+        failovers: Relayed,
+    ) -> Result<Response, Failure> {
+        let changes = self.feeds.follow(sender, follow, failovers).await?;
+        let clock = &self.members.clock;
+        let (clock_ms, log_clock_ms) =
+            (Some(clock.time_of_day().0), clock.is_known().then(|| clock.now().0));
+        Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, log_clock_ms, ..changes })
+    }
+
+    async fn write(&self, sender: &Sender, write: Write) -> Result<Response, Failure> {
+        let unreadable = |error| WriteError::Unsupported(format!("write not understood: {error}"));
+        let mut entry = format::decode_entry(&write.entry).map_err(unreadable)?;
+        let authorized = self.decide(|view| writes::authorize(view, sender, &mut entry)).await;
+        let view = self.access.reader.view();
+        let earlier =
+            entry.request.filter(|_| authorized.is_err()).and_then(|key| view.outcome_of(&key));
+        let mut committed = match earlier {
+            // The first attempt may have removed the row or the token that allowed it.
+            Some(outcome) => Committed { index: view.index(), outcome: outcome.clone() },
+            None => {
+                // The token of a source is neither the agent's own nor that of a client.
+                if let Err(why) = &authorized
+                    && why.denied().is_some()
+                    && entry.owner.is_source()
+                {
+                    self.members.agents.refused(sender, Topic::Write, &why.text);
+                }
+                authorized?;
+                // An agent must not move the time of the log, at which tokens expire.
+                let latest = self.members.clock.now().max(Timestamp(view.time().0 + 1));
+                entry.first_tried = Some(entry.first_tried.unwrap_or(entry.time).min(latest));
+                self.writer.relay(entry, write.is_repeated).await?
+            }
+        };
+        writes::hide_rows(&view, sender, &mut committed.outcome);
+        Ok(Response {
+            index: committed.index.0,
+            bytes: format::encode_outcome(&committed.outcome),
+            ..Response::default()
+        })
+    }
+
+    async fn renew(&self, sender: &Sender, id: &[u8]) -> Result<Response, Failure> {
+        let id = SessionId::from_slice(id).map_err(|_| Failure::too_new())?;
+        let node = |view: &View| Some(view.session(Tenant::DEFAULT, id).ok()?.value?.node.clone());
+        let reader = &self.access.reader;
+        let node = match node(&reader.view()) {
+            None => node(
+                &*reader.current(Consistency::Default).await.map_err(|_| WriteError::NoLeader)?,
+            ),
+            known => known,
+        };
+        // An agent that has the session's last change has its row. No row has the index 0.
+        let Some(node) = node else { return Ok(Response::default()) };
+        self.decide(|view| sender.require(view, Resource::Session, node.as_str(), Access::Write))
+            .await?;
+        let index = self.access.sessions.renew(OWN, id).await?.map_or(0, |row| row.modified.0);
+        Ok(Response { index, ..Response::default() })
+    }
+
+    async fn forward(&self, sender: &Sender, request: Forwarded) -> Result<Response, Failure> {
+        let api = self
+            .members
+            .api
+            .get()
+            .ok_or_else(|| Failure::new(Cause::Unavailable, "the server is starting"))?;
+        let id = request.id;
+        let mut response = api.send(request.read(sender.peer.address)).await?;
+        let (index, body) = (self.access.reader.view().index(), &mut response.body);
+        let bytes = body.split_to(body.len().min(PAGE_BYTES));
+        if !body.is_empty() {
+            let (rest, pieces) = tokio::sync::mpsc::channel(body.len().div_ceil(PAGE_BYTES));
+            body.chunks(PAGE_BYTES).for_each(|page| _ = rest.try_send(Ok(body.slice_ref(page))));
+            self.backups.pages.keep(id, Backup { index, pieces });
+        }
+        let (has_more, status, headers) =
+            (!body.is_empty(), response.status.into(), Header::all(response.headers));
+        Ok(Response { index: index.0, bytes, has_more, status, headers, ..Response::default() })
+    }
+
+    async fn for_sites(
+        &self,
+        sender: &Sender,
+        mut operation: OfSites,
+    ) -> Result<Response, Failure> {
+        if let OfSites::Relay(request) = &mut operation {
+            relay::mark(&self.access.reader.view(), sender, request)?;
+        }
+        self.wan.execute(operation).await
+    }
+
+    async fn for_authority(
+        &self,
+        sender: &Sender,
+        mut operation: OfAuthority,
+    ) -> Result<Response, Failure> {
+        let mut enrolment = None;
+        if let OfAuthority::Sign(signing) = &mut operation
+            && signing.service.is_empty()
+        {
+            enrolment = self.admit_signing(sender, signing).await?;
+            enrolment::remove_foreign_names(&self.access.reader.view(), sender, signing);
+        }
+        let signed = self.signer.for_agent(operation).await?;
+        match async { Some(self.write_enrolment(sender, enrolment?).await) }.await {
+            // During an upgrade, the other servers cannot read it yet.
+            None | Some(Ok(true) | Err(WriteError::Unsupported(_))) => {}
+            Some(Ok(false)) => {
+                return Err(Failure::new(Cause::Busy, "another request for this name was faster"));
+            }
+            Some(Err(error)) => return Err(error.into()),
+        }
+        Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })
+    }
+
+    /// Returns the enrolment to write. A certificate is renewed also without a leader, but no name is given away then.
+    async fn admit_signing(
+        &self,
+        sender: &Sender,
+        signing: &Signing,
+    ) -> Result<Option<Change>, Failure> {
+        let change = self.decide(|view| enrolment::admit(view, sender, signing)).await?;
+        let is_renewal =
+            enrolment::has_certificate(&self.access.reader.view(), sender, &signing.node);
+        Ok(change.filter(|_| !is_renewal || self.access.reader.contact().0))
+    }
+
+    async fn release_name(&self, sender: &Sender) -> Result<Response, Failure> {
+        let view = self.access.reader.view();
+        if sender.node(&view).is_some()
+            && view.acl(Tenant::DEFAULT).enrolment(&sender.name).is_some()
+        {
+            self.write_enrolment(sender, Change::Remove(Kind::Enrolment.key(&sender.name))).await?;
+        }
+        Ok(Response::default())
+    }
+
+    /// Returns whether the change's condition held.
+    async fn write_enrolment(&self, sender: &Sender, change: Change) -> Result<bool, WriteError> {
+        let actor = Owner::agent(&Folded::new(&sender.name)).as_str().into();
+        let author = Author { actor, origin: Origin::Agent, ..Author::default() };
+        let proposal =
+            Proposal::reconcile(author, Owner::leader(), vec![Command::Acl(change.into())]);
+        Ok(self.access.writer.propose(proposal).await?.outcome == Outcome::Done(vec![Reply::Done]))
+    }
+}

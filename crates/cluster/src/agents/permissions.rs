@@ -1,0 +1,69 @@
+//! What each request of an agent needs: the same as its endpoint of the HTTP API.
+//!
+//! The `match` has no default, so a new request does not compile without its rule.
+
+use super::sender::Sender;
+use super::wire::Operation;
+use crate::authority::wire::Operation as OfAuthority;
+use crate::sites::wire::Operation as OfSites;
+use catalog::acl::Access::{Read, Write};
+use catalog::acl::Resource;
+use catalog::{Exposure, View};
+
+use seams::Denied;
+
+/// Checks a request.
+pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Result<(), Denied> {
+    let require = |resource, access| sender.require(view, resource, "", access);
+    match operation {
+        // `presented`, `writes`, `enrolment` and the HTTP API decide about these.
+        Operation::Follow(_)
+        | Operation::Write(_)
+        | Operation::UncheckedWrite(_)
+        | Operation::Forward(_)
+        | Operation::ReleaseName(()) => Ok(()),
+        // Only who made the first request knows the random number.
+        Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
+        // It needs the right for the sessions of its node, which `execute` looks up.
+        Operation::Renew(_) => Ok(()),
+        Operation::Save(_) if sender.exposure(view) == Exposure::AllButSecrets => {
+            Err(Denied::Agent(
+                "a snapshot has all secrets, and this version sends no token; save it at a server"
+                    .to_owned(),
+            ))
+        }
+        Operation::Save(_) | Operation::AdmitBackup(_) => require(Resource::Acl, Write),
+        Operation::ListServers(())
+        | Operation::ListConditions(())
+        | Operation::ReadAutopilot(_) => require(Resource::Operator, Read),
+        Operation::RemoveServer(_) | Operation::TransferLeadership(_) => {
+            require(Resource::Operator, Write)
+        }
+        Operation::Authority(request) => match &request.operation {
+            Some(OfAuthority::Sign(it)) if !it.service.is_empty() => {
+                sender.require(view, Resource::Service, &it.service, Write)
+            }
+            Some(OfAuthority::Configure(_)) => require(Resource::Operator, Write),
+            None | Some(OfAuthority::Create(()) | OfAuthority::Sign(_)) => Ok(()),
+        },
+        Operation::Sites(request) => match &request.operation {
+            Some(OfSites::Keys(change)) => {
+                require(Resource::Keyring, if change.action == 0 { Read } else { Write })
+            }
+            // Agents pass the requests of their clients to the HTTP API, which reads the event's name.
+            Some(OfSites::Fire(_)) if sender.is_checked(view) => {
+                sender.any_token(view, |it| it.require_all(Resource::Event, "", Write))
+            }
+            Some(OfSites::Relay(_)) if sender.is_relayed => {
+                Err(Denied::Agent("a request is passed on only once".to_owned()))
+            }
+            None
+            | Some(
+                OfSites::Members(())
+                | OfSites::Relay(_)
+                | OfSites::Replication(_)
+                | OfSites::Fire(_),
+            ) => Ok(()),
+        },
+    }
+}

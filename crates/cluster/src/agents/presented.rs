@@ -1,0 +1,129 @@
+//! The tokens that an agent has presented to this server, and what it may therefore receive.
+
+use super::sender::Sender;
+use super::wire::{Cause, Failure, Follow, Relayed, Tokens};
+use catalog::{Exposure, Interests, Position, Token, View, Visibility};
+use model::Folded;
+use std::sync::Arc;
+
+/// The most tokens of each kind, and the most bytes of their secrets together.
+const MOST_TOKENS: usize = 2 * crate::client::MOST_TOKENS;
+const MOST_BYTES: usize = 16 << 20;
+
+/// What a feed knows about the rights of its agent.
+#[derive(Default)]
+pub(super) struct Presented {
+    of_clients: Vec<Token>,
+    bytes: usize,
+    pub configured: Arc<Vec<Token>>,
+    failovers: Relayed,
+    /// The last visibility, while tokens and queries were only added since.
+    latest: Option<Latest>,
+    /// The views and visibilities of the last changes that the agent has applied, and of those that were sent last.
+    applied: Option<Sent>,
+    sent: Option<Sent>,
+}
+
+/// A view, and what an agent got of it.
+pub(super) type Sent = (Arc<View>, Visibility);
+
+struct Latest {
+    view: Arc<View>,
+    of_sender: (Exposure, Option<Folded>),
+    /// How many tokens of clients it includes, and the names of the queries that it lacks.
+    tokens: usize,
+    new_queries: Vec<String>,
+    visibility: Visibility,
+}
+
+impl Presented {
+    /// Takes over the tokens of a request.
+    pub fn update(&mut self, request: &Follow, failovers: Relayed) -> Result<(), Failure> {
+        if request.replaces_tokens {
+            (self.of_clients, self.bytes) = Default::default();
+        }
+        let secrets = || request.tokens.iter().flat_map(|it| &it.secrets);
+        self.bytes += secrets().map(String::len).sum::<usize>();
+        let counts = [
+            self.of_clients.len() + secrets().count(),
+            request.configured.as_ref().map_or(0, |it| it.secrets.len()),
+            failovers.services.len(),
+        ];
+        if self.bytes > MOST_BYTES || counts.iter().any(|count| *count > MOST_TOKENS) {
+            return Err(Failure::new(
+                Cause::Unavailable,
+                format!(
+                    "the agent has more than {MOST_TOKENS} tokens, or {MOST_BYTES} bytes of them"
+                ),
+            ));
+        }
+        if request.replaces_tokens || request.configured.is_some() || failovers != self.failovers {
+            self.latest = None;
+        }
+        self.of_clients.extend(request.tokens.iter().flat_map(Tokens::read));
+        if let Some(tokens) = &request.configured {
+            self.configured = Arc::new(tokens.read().collect());
+        }
+        self.failovers = failovers;
+        Ok(())
+    }
+
+    /// Notes that the agent executes a further query.
+    pub fn add_query(&mut self, name: &str) {
+        self.latest.iter_mut().for_each(|latest| latest.new_queries.push(name.to_owned()));
+    }
+
+    /// Notes that it has released interests.
+    pub fn release(&mut self) {
+        self.latest = None;
+    }
+
+    /// What the agent may receive of a view.
+    pub fn visibility(
+        &mut self,
+        view: &Arc<View>,
+        sender: &Sender,
+        interests: &Interests,
+    ) -> Visibility {
+        let of_sender =
+            (sender.exposure(view), sender.is_checked(view).then(|| sender.node(view)).flatten());
+        let is_current =
+            |it: &Latest| it.of_sender == of_sender && !it.visibility.is_outdated(&it.view, view);
+        let mut latest = self.latest.take().filter(is_current).unwrap_or_else(|| {
+            let mut visibility = Visibility::new(view, of_sender.0, of_sender.1.clone());
+            if !sender.is_older && !sender.is_relayed {
+                visibility.add_exclusions(view);
+            }
+            self.configured.iter().for_each(|token| visibility.add_token(view, token));
+            for (secret, service) in
+                self.failovers.tokens.secrets.iter().zip(&self.failovers.services)
+            {
+                visibility.add_execution(view, secret, service);
+            }
+            let new_queries = interests.queries().map(str::to_owned).collect();
+            Latest { view: Arc::clone(view), of_sender, tokens: 0, new_queries, visibility }
+        });
+        self.of_clients[latest.tokens..]
+            .iter()
+            .for_each(|token| latest.visibility.add_token(view, token));
+        latest.new_queries.drain(..).for_each(|name| latest.visibility.add_query(view, &name));
+        (latest.view, latest.tokens) = (Arc::clone(view), self.of_clients.len());
+        self.latest.insert(latest).visibility.clone()
+    }
+
+    /// With what the agent has got its rows, if this feed has sent them. It may not have waited for the last response.
+    /// An older agent states no fingerprint.
+    pub fn applied(&mut self, from: Position, fingerprint: Option<u64>) -> Option<Sent> {
+        let is_it = |(view, visibility): &Sent| {
+            view.index() == from.index
+                && fingerprint.is_none_or(|it| it == visibility.fingerprint())
+        };
+        self.applied = [self.sent.take(), self.applied.take()].into_iter().flatten().find(is_it);
+        self.applied.clone()
+    }
+
+    /// Notes the changes that are sent now.
+    pub fn send(&mut self, sent: Sent) {
+        self.sent = Some(sent);
+    }
+}

@@ -1,0 +1,187 @@
+//! Who sends a request, and what it may do. Pure.
+//!
+//! | sender | known by | may |
+//! |---|---|---|
+//! | an agent | its certificate, or else the name and ID that it states | what its tokens may, and `writes` has more |
+//! | an agent that sends no tokens | the same, as far as it has them | all but reading secrets, while agents are trusted |
+//! | a server, also of another datacenter | its certificate, or else its statement | everything |
+
+use super::wire::{Request, Statement, Tokens};
+use crate::authority::BACKDATED_SECONDS;
+use crate::duties::members::is_server;
+use catalog::acl::{Access, Lack, Resource};
+use catalog::{Authorizer, Exposure, NodeKey, Token, View};
+use model::acl::AgentRules;
+use model::{Folded, Tenant, Timestamp};
+use net::peers::Peer;
+use net::tls::Role;
+use seams::Denied;
+use std::sync::Arc;
+
+/// The most tokens of one request; an agent's registrations may each have another.
+const MOST_TOKENS: usize = 16_384;
+
+/// The sender of a request.
+#[derive(Clone)]
+pub(crate) struct Sender {
+    pub peer: Arc<Peer>,
+    /// The name that it states, or that its certificate has; empty if it has neither.
+    pub name: String,
+    pub is_server: bool,
+    /// Whether its version sends no tokens.
+    pub is_older: bool,
+    /// Whether it is an agent of another datacenter.
+    pub is_relayed: bool,
+    /// The tokens of the request, and after them the agent's own.
+    pub tokens: Vec<Token>,
+    /// If the agent's own permissions count: `acl.tokens.agent`, which may be the anonymous token.
+    pub own: Option<Token>,
+    /// The ID of this cluster.
+    pub cluster: Option<u128>,
+}
+
+/// What the servers of a cluster allow its agents.
+pub(crate) fn rules(view: &View, cluster: Option<u128>) -> AgentRules {
+    let are_trusted = cluster.is_some_and(|id| !consensus::is_marked(id));
+    view.acl(Tenant::DEFAULT)
+        .agent_rules()
+        .unwrap_or(AgentRules { are_trusted, need_tokens: false })
+}
+
+impl Sender {
+    /// An agent; the caller finds out whether it is a server.
+    pub fn new(
+        peer: Arc<Peer>,
+        request: &mut Request,
+        cluster: Option<u128>,
+        now: Timestamp,
+    ) -> Sender {
+        let (is_older, is_relayed) = (request.sender.is_none(), request.relayed.is_some());
+        let Statement { node, tokens, own, .. } = request.sender.take().unwrap_or_default();
+        let present = |mut token: Token| {
+            token.present_at(now);
+            token
+        };
+        let mut tokens: Vec<_> =
+            tokens.iter().flat_map(Tokens::read).take(MOST_TOKENS).map(present).collect();
+        let own = own.map(|own| {
+            let mut both = own.read().map(present);
+            let [agent, default] = [both.next(), both.next()].map(Option::unwrap_or_default);
+            tokens.extend(Some(agent.clone()).filter(|it| !it.is_anonymous()));
+            tokens.extend(Some(default).filter(|it| !it.is_anonymous() || agent.is_anonymous()));
+            agent
+        });
+        if tokens.is_empty() {
+            tokens.push(Token::default());
+        }
+        let certified = || peer.certificate.as_ref()?.agent.clone();
+        let name = if is_older { certified().unwrap_or_default() } else { node };
+        Sender { peer, name, is_server: false, is_older, is_relayed, tokens, own, cluster }
+    }
+
+    /// What the servers allow agents.
+    pub fn rules(&self, view: &View) -> AgentRules {
+        rules(view, self.cluster)
+    }
+
+    /// Checks that it may send anything, even a request for a certificate.
+    pub fn admit(&self, view: &View) -> Result<(), Denied> {
+        let mut names = [self.name.as_str()]
+            .into_iter()
+            .filter(|_| !self.is_relayed && !self.is_server)
+            .chain(self.certified());
+        let objects = view.acl(Tenant::DEFAULT);
+        if let Some(name) =
+            names.find(|name| objects.exclusion(name).is_some_and(|it| it.lifted.is_none()))
+        {
+            return Err(Denied::Agent(format!(
+                "an operator has shut {name} out; `rutter operator shut-out -undo {name}` admits it again"
+            )));
+        }
+        if self.is_older && view.acl_settings().is_some() && !self.rules(view).are_trusted {
+            return Err(Denied::Agent("its version sends no tokens, and this cluster does not trust agents; upgrade it, or run \
+                 `rutter operator agents -trust=true`".to_owned()));
+        }
+        Ok(())
+    }
+
+    /// Why it may only request a certificate; `None` if it may do more.
+    pub fn certificate_fault(&self, view: &View) -> Option<String> {
+        if self.peer.role == Role::Applicant {
+            return Some(
+                "this agent has no certificate yet, and the server has verify_incoming".to_owned(),
+            );
+        }
+        let (name, certificate) = self.certified().zip(self.peer.certificate.as_ref())?;
+        if !Folded::same(name, &self.name) || self.is_relayed {
+            return Some(format!("this agent is {}, and has the certificate of {name}", self.name));
+        }
+        let issued = certificate.not_before.saturating_add_signed(BACKDATED_SECONDS);
+        let lifted = view.acl(Tenant::DEFAULT).exclusion(name)?.lifted?;
+        (issued < lifted.0 / 1000).then(|| "this agent's certificate is from before it was admitted again; restart it for a new one".to_owned())
+    }
+
+    /// The agent that its certificate names.
+    pub fn certified(&self) -> Option<&str> {
+        self.peer.certificate.as_ref()?.agent.as_deref()
+    }
+
+    /// Its node, if it has proved to be that one as far as it can.
+    pub fn node(&self, view: &View) -> Option<Folded> {
+        let name = self.name.as_str().into();
+        let key = NodeKey::new(Tenant::DEFAULT, &name);
+        let is_proved = match self.certified() {
+            _ if self.is_relayed => false,
+            Some(_) => self.certificate_fault(view).is_none(),
+            None => {
+                let id = view.node_row(&key).ok()??.id?.as_u128();
+                let has_own_certificate = self.peer.role != Role::Server
+                    && view.acl(Tenant::DEFAULT).enrolment(&self.name).is_some();
+                self.peer.identity.as_ref()?.node == id && !has_own_certificate
+            }
+        };
+        (is_proved && is_server(&name, view) == Ok(false)).then_some(key.node)
+    }
+
+    /// What it receives whatever its tokens are.
+    pub fn exposure(&self, view: &View) -> Exposure {
+        match view.acl_settings() {
+            None => Exposure::All,
+            Some(_) if self.is_server => Exposure::All,
+            Some(_) if !self.rules(view).are_trusted => Exposure::OwnNode,
+            Some(_) if self.is_older => Exposure::AllButSecrets,
+            Some(_) if self.is_relayed => Exposure::OwnNode,
+            Some(_) => Exposure::Registry,
+        }
+    }
+
+    /// Whether its tokens decide what it may do.
+    pub fn is_checked(&self, view: &View) -> bool {
+        self.exposure(view) < Exposure::AllButSecrets
+    }
+
+    /// Checks that one of its tokens has this access.
+    pub fn require(
+        &self,
+        view: &View,
+        resource: Resource,
+        name: &str,
+        access: Access,
+    ) -> Result<(), Denied> {
+        if !self.is_checked(view) {
+            return Ok(());
+        }
+        self.any_token(view, |rights| rights.require(resource, name, access))
+    }
+
+    /// Checks that one of its tokens passes a test; otherwise returns the error of the first.
+    pub fn any_token(
+        &self,
+        view: &View,
+        test: impl Fn(&Authorizer) -> Result<(), Lack>,
+    ) -> Result<(), Denied> {
+        let mut results = self.tokens.iter().map(|token| Denied::unless(view, token, &test));
+        let first = results.next().unwrap_or(Err(Denied::UnknownToken));
+        first.or_else(|denied| results.find(Result::is_ok).unwrap_or(Err(denied)))
+    }
+}

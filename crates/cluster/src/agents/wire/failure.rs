@@ -1,0 +1,217 @@
+//! The errors of a server, as its agents receive them.
+
+use catalog::acl::Lack;
+use catalog::acl::quotas::{Exceeded, LIMITS};
+use prost::{Enumeration, Message};
+use seams::{BackupError, Denied, MembershipError, ReadError, WriteError};
+
+/// Why a server did not execute a request.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Failure {
+    #[prost(enumeration = "Cause", tag = "1")]
+    pub cause: i32,
+    #[prost(string, tag = "2")]
+    pub text: String,
+    /// A size, and its limit.
+    #[prost(uint64, tag = "3")]
+    amount: u64,
+    #[prost(uint64, tag = "4")]
+    limit: u64,
+    /// The lacking right and its name, or the limit and its quota.
+    #[prost(string, repeated, tag = "5")]
+    details: Vec<String>,
+}
+
+/// The kinds of failures. One that the receiver does not know leaves the outcome unknown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
+pub(crate) enum Cause {
+    Unknown = 0,
+    NoLeader = 1,
+    Busy = 2,
+    TooLarge = 3,
+    DiskFull = 4,
+    Unsupported = 5,
+    /// This server cannot do it now; another one may.
+    Unavailable = 6,
+    /// The server does not have the agent's interests, which it must send again.
+    NoFeed = 7,
+    NotFound = 8,
+    Refused = 9,
+    /// This and the following ones are not sent to older agents.
+    Lacks = 10,
+    UnknownToken = 11,
+    OverQuota = 12,
+    AgentDenied = 13,
+}
+
+impl Failure {
+    pub fn new(cause: Cause, text: impl Into<String>) -> Failure {
+        Failure { cause: cause.into(), text: text.into(), ..Failure::default() }
+    }
+
+    /// The reason, if the server does not allow the request.
+    pub fn denied(&self) -> Option<Denied> {
+        Some(match (self.cause(), &self.details[..]) {
+            (Cause::Lacks, [right, name]) => Lack::named(right, name)?.into(),
+            (Cause::UnknownToken, _) => Denied::UnknownToken,
+            (Cause::OverQuota, [limit, quota]) => {
+                let limit = LIMITS.into_iter().find(|known| known == limit)?;
+                Exceeded { quota: quota.as_str().into(), limit, text: self.text.clone() }.into()
+            }
+            (Cause::AgentDenied, _) => Denied::Agent(self.text.clone()),
+            _ => return None,
+        })
+    }
+
+    /// The request is from a newer version.
+    pub fn too_new() -> Failure {
+        let text = "the server does not know this request; upgrade the servers before the agents";
+        Failure::new(Cause::Unsupported, text)
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Failure {
+        match error {
+            BackupError::Read(_) => Failure::new(Cause::NoLeader, ""),
+            BackupError::Write(error) => error.into(),
+            BackupError::Busy => Failure::new(Cause::Busy, ""),
+            BackupError::Refused(text) => Failure::new(Cause::Refused, text),
+        }
+    }
+}
+
+impl From<Failure> for BackupError {
+    fn from(failure: Failure) -> BackupError {
+        match failure.cause() {
+            Cause::NoLeader | Cause::Unavailable => ReadError::NoLeader.into(),
+            Cause::Busy => BackupError::Busy,
+            _ => BackupError::Refused(failure.text),
+        }
+    }
+}
+
+impl From<WriteError> for Failure {
+    fn from(error: WriteError) -> Failure {
+        let sized = |cause, amount, limit| Failure { amount, limit, ..Failure::new(cause, "") };
+        match error {
+            WriteError::NoLeader => Failure::new(Cause::NoLeader, ""),
+            WriteError::Busy => Failure::new(Cause::Busy, ""),
+            WriteError::TooLarge { size, limit } => {
+                sized(Cause::TooLarge, size as u64, limit as u64)
+            }
+            WriteError::DiskFull { free, reserve } => sized(Cause::DiskFull, free, reserve),
+            WriteError::Unsupported(text) => Failure::new(Cause::Unsupported, text),
+            WriteError::Denied(denied) => (*denied).into(),
+            WriteError::Unknown(text) => Failure::new(Cause::Unknown, text),
+            WriteError::Stopped => Failure::new(Cause::Unavailable, "the server shuts down"),
+        }
+    }
+}
+
+impl From<Failure> for WriteError {
+    fn from(failure: Failure) -> WriteError {
+        let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
+        match failure.cause() {
+            Cause::NoLeader | Cause::Unavailable => WriteError::NoLeader,
+            Cause::Busy => WriteError::Busy,
+            Cause::TooLarge => {
+                WriteError::TooLarge { size: size(failure.amount), limit: size(failure.limit) }
+            }
+            Cause::DiskFull => {
+                WriteError::DiskFull { free: failure.amount, reserve: failure.limit }
+            }
+            Cause::Unsupported => WriteError::Unsupported(failure.text),
+            _ => failure
+                .denied()
+                .map_or(WriteError::Unknown(failure.text), |it| WriteError::Denied(it.into())),
+        }
+    }
+}
+
+impl From<MembershipError> for Failure {
+    fn from(error: MembershipError) -> Failure {
+        match error {
+            MembershipError::NoLeader => Failure::new(Cause::NoLeader, ""),
+            MembershipError::NotFound(text) => Failure::new(Cause::NotFound, text),
+            MembershipError::Refused(text) => Failure::new(Cause::Refused, text),
+            MembershipError::Unknown(text) => Failure::new(Cause::Unknown, text),
+        }
+    }
+}
+
+impl From<Failure> for MembershipError {
+    fn from(failure: Failure) -> MembershipError {
+        match failure.cause() {
+            Cause::NoLeader | Cause::Unavailable => MembershipError::NoLeader,
+            Cause::NotFound => MembershipError::NotFound(failure.text),
+            Cause::Refused | Cause::Unsupported => MembershipError::Refused(failure.text),
+            _ if failure.denied().is_some() => MembershipError::Refused(failure.text),
+            _ => MembershipError::Unknown(failure.text),
+        }
+    }
+}
+
+impl From<Denied> for Failure {
+    fn from(denied: Denied) -> Failure {
+        let (cause, details) = match &denied {
+            Denied::Lacks(lack) => (Cause::Lacks, vec![lack.right().to_owned(), lack.name.clone()]),
+            Denied::UnknownToken => (Cause::UnknownToken, Vec::new()),
+            Denied::OverQuota(it) => {
+                (Cause::OverQuota, vec![it.limit.to_owned(), it.quota.to_string()])
+            }
+            Denied::Agent(_) => (Cause::AgentDenied, Vec::new()),
+        };
+        Failure { details, ..Failure::new(cause, denied.to_string()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sent(failure: Failure) -> Failure {
+        Failure::decode(&failure.encode_to_vec()[..]).expect("what was written is read")
+    }
+
+    #[test]
+    fn an_error_is_the_same_at_the_agent() {
+        for error in [
+            WriteError::NoLeader,
+            WriteError::Busy,
+            WriteError::TooLarge { size: 5, limit: 4 },
+            WriteError::DiskFull { free: 1, reserve: 2 },
+            WriteError::Unsupported("too new".into()),
+            WriteError::Unknown("lost".into()),
+        ] {
+            assert_eq!(WriteError::from(sent(error.clone().into())), error);
+        }
+        for error in [
+            MembershipError::NoLeader,
+            MembershipError::NotFound("a server".into()),
+            MembershipError::Refused("no majority".into()),
+            MembershipError::Unknown("lost".into()),
+        ] {
+            assert_eq!(MembershipError::from(sent(error.clone().into())), error);
+        }
+    }
+
+    #[test]
+    fn a_refusal_is_the_same_at_the_agent() {
+        for denied in [
+            Lack::named("key:write", "a/b").unwrap().into(),
+            Denied::UnknownToken,
+            Exceeded { quota: "shop".into(), limit: LIMITS[0], text: "full".into() }.into(),
+            Denied::Agent("shut out".into()),
+        ] {
+            assert_eq!(sent(denied.clone().into()).denied(), Some(denied));
+        }
+    }
+
+    #[test]
+    fn a_server_that_stops_is_replaced_and_an_unknown_cause_leaves_the_outcome_open() {
+        assert_eq!(WriteError::from(sent(WriteError::Stopped.into())), WriteError::NoLeader);
+        let newer = Failure { cause: 99, ..Failure::new(Cause::Busy, "new") };
+        assert_eq!(WriteError::from(sent(newer)), WriteError::Unknown("new".into()));
+    }
+}

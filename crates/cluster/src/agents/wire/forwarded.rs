@@ -1,0 +1,79 @@
+//! A request of the HTTP API on its way from an agent to its server.
+
+use bytes::Bytes;
+use prost::Message;
+use seams::{ApiRequest, Headers};
+use std::net::{IpAddr, SocketAddr};
+
+/// An [`ApiRequest`].
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+pub(crate) struct Forwarded {
+    /// A random number, with which the rest of a long response is requested.
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    method: String,
+    #[prost(string, tag = "3")]
+    target: String,
+    #[prost(message, repeated, tag = "4")]
+    headers: Vec<Header>,
+    #[prost(bytes = "bytes", tag = "5")]
+    body: Bytes,
+    #[prost(string, tag = "6")]
+    client: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Header {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(bytes = "vec", tag = "2")]
+    value: Vec<u8>,
+}
+
+impl Forwarded {
+    pub fn new(
+        id: u64,
+        ApiRequest { method, target, headers, body, client, .. }: ApiRequest,
+    ) -> Forwarded {
+        Forwarded {
+            id,
+            method,
+            target,
+            headers: Header::all(headers),
+            body,
+            client: client.to_string(),
+        }
+    }
+
+    /// The request of the agent at this address.
+    pub fn read(self, agent: IpAddr) -> ApiRequest {
+        let (Forwarded { method, target, headers, body, client, .. }, agent) =
+            (self, SocketAddr::new(agent, 0));
+        ApiRequest {
+            method,
+            target,
+            headers: Header::read(headers),
+            body,
+            client: client.parse().unwrap_or(agent),
+            agent,
+        }
+    }
+}
+
+impl Header {
+    pub fn all(headers: Headers) -> Vec<Header> {
+        headers.into_iter().map(|(name, value)| Header { name, value }).collect()
+    }
+
+    pub fn read(headers: Vec<Header>) -> Headers {
+        headers.into_iter().map(|it| (it.name, it.value)).collect()
+    }
+}
+
+impl std::fmt::Debug for Forwarded {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("Forwarded")
+    }
+}

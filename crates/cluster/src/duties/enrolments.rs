@@ -1,0 +1,43 @@
+//! Frees the names of nodes that are gone, so that other machines get certificates for them.
+
+use super::Runner;
+use catalog::acl::Change;
+use catalog::{Command, NodeKey, View};
+use model::Tenant;
+use model::acl::{Key, Kind, Object};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A node is gone if it is not in the catalog twice in a row, with this time between. A living node that gossip has
+/// wrongly reported as left returns within seconds.
+const PERIOD: Duration = Duration::from_secs(1800);
+
+/// The most names that one entry frees.
+const AT_ONCE: usize = 256;
+
+impl Runner {
+    /// Removes the enrolments of such nodes, for ever.
+    pub(super) async fn forget_enrolments(&self) {
+        let mut before = BTreeSet::new();
+        loop {
+            tokio::time::sleep(PERIOD).await;
+            let now = without_node(&self.access.reader.view());
+            let gone = now
+                .intersection(&before)
+                .map(|key| Command::Acl(Change::Remove(key.clone()).into()));
+            for commands in gone.collect::<Vec<_>>().chunks(AT_ONCE) {
+                let _else_next_time = self.write(commands.to_vec()).await;
+            }
+            before = now;
+        }
+    }
+}
+
+fn without_node(view: &View) -> BTreeSet<Key> {
+    let is_absent =
+        |node: &str| view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.into())) == Ok(None);
+    let all = view.acl(Tenant::DEFAULT).all(Kind::Enrolment);
+    all.filter(|row| matches!(&row.claim, Object::Enrolment(it) if is_absent(&it.node)))
+        .map(|row| row.key())
+        .collect()
+}

@@ -1,0 +1,184 @@
+//! The requests that a client agent passes to its server, because they need rows that it does not get.
+//!
+//! The server handles them as those of its own clients, without the tokens in its configuration.
+
+use crate::answer::{Answer, Content};
+use crate::call::Call;
+use crate::problem::Problem;
+use bytes::Bytes;
+use catalog::acl::{Access, Resource};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use seams::{ApiRequest, ApiResponse, BoxFuture, Headers, ReadError, ServerApi, WriteError};
+use tokio_util::sync::CancellationToken;
+
+/// When an agent passes a request on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum When {
+    Always,
+    /// Unless it knows that it has all rows.
+    Filtered,
+    /// The same, if the token may not read all nodes: the response does not depend on that right.
+    NodesHidden,
+    /// The same, if the request is for another datacenter.
+    Distant,
+    /// The handler decides.
+    Requested,
+}
+
+/// `None` for a request that no server accepts from an agent.
+fn when(call: &Call) -> Option<When> {
+    Some(match call.endpoint.pattern {
+        "/v1/acl/token/self" | "/v1/acl/replication" => return None,
+        "/v1/rutter/agents" | "/v1/rutter/shut-out/" => When::Always,
+        "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,
+        "/v1/event/fire/" => When::Distant,
+        "/v1/catalog/services" => When::NodesHidden,
+        "/v1/rutter/drain/" | "/v1/rutter/flapping/" if call.request.head.method != Method::GET => {
+            When::NodesHidden
+        }
+        "/v1/txn" => When::Requested,
+        "/v1/query" | "/v1/query/" | "/v1/rutter/audit" | "/v1/rutter/quotas" => When::Filtered,
+        other if other.starts_with("/v1/acl/") || other.starts_with("/v1/connect/intentions") => {
+            When::Filtered
+        }
+        _ => return None,
+    })
+}
+
+impl Call {
+    /// Whether an agent has passed the request to this server.
+    pub fn is_forwarded(&self) -> bool {
+        self.request.forwarded_for.is_some()
+    }
+
+    /// Rejects what an agent passes on for any other endpoint, such as those of this server's own agent.
+    pub fn check_forwarded(&self) -> Result<(), Problem> {
+        if self.is_forwarded() && when(self).is_none() { Err(Problem::Blocked) } else { Ok(()) }
+    }
+
+    /// Whether this is a client agent that must pass the request on.
+    pub fn is_for_server(&self) -> bool {
+        let Some(when) = self.context.settings.access.server.as_ref().and_then(|_| when(self))
+        else {
+            return false;
+        };
+        let view = self.here().reader.view();
+        let is_filtered = view.is_filtered() || view.index().0 == 0;
+        match when {
+            When::Always => true,
+            When::Filtered => is_filtered,
+            When::Distant => is_filtered && self.site.is_some(),
+            When::NodesHidden => {
+                let rights = view.authorizer(&self.token);
+                is_filtered
+                    && !rights.allows_all(Resource::Node, "", Access::Read)
+                    && rights.allows_any(Resource::Service, Access::Read)
+            }
+            When::Requested => false,
+        }
+    }
+
+    /// The server's response. `None` if this agent must respond itself: its server is of an older version and has sent it
+    /// all rows, or none responds and the request accepts what is last known.
+    pub async fn forward(&mut self, is_read: bool) -> Result<Option<Answer>, Problem> {
+        let accepts_last_known = is_read
+            && (self.query.has("stale") || self.query.has("cached"))
+            && !matches!(when(self), Some(When::Always | When::Filtered));
+        let server = self.context.settings.access.server.clone();
+        let Some(server) = server.filter(|_| !accepts_last_known || self.here().reader.contact().0)
+        else {
+            return Ok(None);
+        };
+        let body = self.body().await?;
+        self.request.put_back(body.clone());
+        let sent = self.ending.run_until_cancelled(server.send(self.for_server(body))).await;
+        match sent.ok_or(ReadError::Stopped)? {
+            Ok(response) => Ok(Some(answer(response))),
+            Err(WriteError::Unsupported(_)) if !self.here().reader.view().is_filtered() => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn for_server(&self, body: Bytes) -> ApiRequest {
+        let head = &self.request.head;
+        let mut headers = passed(&head.headers);
+        let token = self.credential().tokens.pop();
+        headers.extend(
+            token.map(|it| ("x-consul-token".to_owned(), it.secret().0.as_bytes().to_vec())),
+        );
+        headers.push(("x-rutter-request-id".to_owned(), self.id.as_bytes().to_vec()));
+        let pairs = head
+            .uri
+            .query()
+            .unwrap_or_default()
+            .split('&')
+            .filter(|pair| !pair.starts_with("token="));
+        let target = format!("{}?{}", head.uri.path(), pairs.collect::<Vec<_>>().join("&"));
+        let (client, agent) = (self.request.peer, self.request.peer);
+        ApiRequest { method: head.method.to_string(), target, headers, body, client, agent }
+    }
+}
+
+/// The headers that mean the same at both nodes.
+fn passed(headers: &HeaderMap) -> Headers {
+    let is_passed = |name: &str| match name {
+        "x-consul-token"
+        | "x-consul-default-acl-policy"
+        | "x-rutter-hidden"
+        | "x-rutter-request-id" => false,
+        "age" | "allow" | "cache-control" | "content-type" | "retry-after" | "x-cache" => true,
+        _ => name.starts_with("x-consul-") || name.starts_with("x-rutter-"),
+    };
+    let passed = headers.iter().filter(|(name, _)| is_passed(name.as_str()));
+    passed.map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())).collect()
+}
+
+fn answer(ApiResponse { status, headers, body }: ApiResponse) -> Answer {
+    let valid = |(name, value): (String, Vec<u8>)| {
+        HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok())
+    };
+    let (kind, headers): (Vec<_>, _) =
+        headers.into_iter().filter_map(valid).partition(|(name, _)| name == CONTENT_TYPE);
+    let content = match kind.first() {
+        None => Content::Nothing,
+        Some((_, kind)) if kind == "application/json" => Content::Typed("application/json", body),
+        Some(_) => Content::Text(body),
+    };
+    Answer {
+        status: StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY),
+        content,
+        headers,
+    }
+}
+
+/// The API of a server for its agents.
+pub(crate) struct ForAgents {
+    pub local: net::http::Local,
+    pub ending: CancellationToken,
+}
+
+impl ServerApi for ForAgents {
+    fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
+        Box::pin(async move {
+            let ApiRequest { method, target, headers, body, client, agent } = request;
+            let head = http::Request::builder().method(method.as_str()).uri(target);
+            let request = headers
+                .into_iter()
+                .fold(head, |head, (name, value)| head.header(name, value))
+                .body(body);
+            let request = request.map_err(|error| WriteError::Unsupported(error.to_string()))?;
+            if self.ending.is_cancelled() {
+                return Err(WriteError::Stopped);
+            }
+            let response = self.local.send_from(request, agent, Some(client)).await;
+            let (head, body) =
+                response.map_err(|error| WriteError::Unknown(error.to_string()))?.into_parts();
+            // The agent continues a blocking query at another server.
+            if self.ending.is_cancelled() && method == "GET" {
+                return Err(WriteError::Stopped);
+            }
+            Ok(ApiResponse { status: head.status.as_u16(), headers: passed(&head.headers), body })
+        })
+    }
+}

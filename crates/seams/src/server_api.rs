@@ -1,0 +1,47 @@
+//! Requests of the HTTP API that a client agent passes to its server, because it does not have their rows.
+
+use crate::{BoxFuture, WriteError};
+use bytes::Bytes;
+use std::net::SocketAddr;
+
+/// Names and values of headers.
+pub type Headers = Vec<(String, Vec<u8>)>;
+
+/// A request. Its headers have the caller's token, so it is never printed.
+#[derive(Clone)]
+pub struct ApiRequest {
+    /// The method.
+    pub method: String,
+    /// The path with the query string.
+    pub target: String,
+    /// The headers that the server needs.
+    pub headers: Headers,
+    /// The body.
+    pub body: Bytes,
+    /// The address of the agent's client.
+    pub client: SocketAddr,
+    /// The address of the agent, which the server fills in.
+    pub agent: SocketAddr,
+}
+
+/// The response to it.
+pub struct ApiResponse {
+    /// The status.
+    pub status: u16,
+    /// The headers that the client needs.
+    pub headers: Headers,
+    /// The body, not compressed.
+    pub body: Bytes,
+}
+
+/// The HTTP API of a server.
+pub trait ServerApi: Send + Sync {
+    /// Executes a request. What it has written is then visible on this node.
+    fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>>;
+}
+
+impl std::fmt::Debug for dyn ServerApi {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("ServerApi")
+    }
+}

@@ -80,7 +80,9 @@ impl Soak {
             }
             Part::Upgrade => {
                 let older = program_of(&self.from)?;
-                run(self.black_box("upgrade::three_servers")?.env("RUTTER_OLDER_BIN", older))
+                ["upgrade::three_servers", "access::upgrade"]
+                    .into_iter()
+                    .try_for_each(|name| run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older)))
             }
             Part::Partitions => ["3", "5"].into_iter().try_for_each(|count| self.partition(count)),
         })
@@ -104,7 +106,7 @@ impl Soak {
             None => crate::commands::build_for_development()?,
         };
         let mut test = cargo(&["test", "--package=blackbox", "--test=it", "--", name]);
-        test.args(["--ignored", "--nocapture"]).env("RUTTER_BIN", program);
+        test.args(["--include-ignored", "--nocapture"]).env("RUTTER_BIN", program);
         Ok(test)
     }
 

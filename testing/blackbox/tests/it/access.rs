@@ -11,10 +11,13 @@ mod quotas;
 mod restores;
 mod securing;
 mod templates;
+mod untrusted;
+mod upgrade;
 mod writes;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
 use blackbox::http::{Http, Response};
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
@@ -43,6 +46,18 @@ fn start(launch: &Launch) -> Result<Server> {
     });
     ready.with_context(|| server.process.output())?;
     Ok(server)
+}
+
+/// A client agent of a server, with this configuration.
+fn agent_of(server: &Server, name: &str, blocks: &str) -> Launch {
+    Launch::client().args(&[
+        "-node",
+        name,
+        "-retry-join",
+        &server.gossip.to_string(),
+        "-hcl",
+        blocks,
+    ])
 }
 
 /// A client with a token.
@@ -81,6 +96,30 @@ impl Caller {
 
     fn get(&self, path: &str) -> Result<Response> {
         self.send("GET", path, &Value::Null)
+    }
+
+    fn cli(&self) -> Cli {
+        Cli::of(self.at).env("CONSUL_HTTP_TOKEN", &self.secret)
+    }
+
+    /// Waits until a response has these words.
+    fn sees(&self, path: &str, words: &str) -> Result<()> {
+        eventually(words, || {
+            let text = self.get(path)?.text();
+            ensure!(text.contains(words), "{path}: {text}");
+            Ok(())
+        })
+    }
+
+    /// Waits until a node has exactly these instances.
+    fn finds_on(&self, node: &str, expected: &[&str]) -> Result<()> {
+        eventually(&format!("{expected:?} on {node}"), || {
+            let listed = self.get(&format!("/v1/catalog/node/{node}"))?.json()?;
+            let found: Vec<_> =
+                listed["Services"].as_object().into_iter().flat_map(|it| it.keys()).collect();
+            ensure!(found == expected, "{found:?}");
+            Ok(())
+        })
     }
 
     /// Sends a request that must succeed; returns its JSON, if it has any.

@@ -173,3 +173,9 @@ fn data_of_format_14_is_served_unchanged_with_its_time_set_back() -> Result<()> 
     ensure!(!findings.contains("log-time"), "{findings}");
     Ok(())
 }
+
+/// Its agents need tokens. One is shut out, one was admitted again, and one has a certificate.
+#[test]
+fn data_of_format_15_is_served_unchanged_with_its_rules_for_agents() -> Result<()> {
+    check(15).map(drop)
+}

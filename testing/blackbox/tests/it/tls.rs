@@ -1,5 +1,6 @@
 //! TLS in the real program: on the ports for clients, between nodes, and for a cluster that runs.
 
+mod names;
 mod nodes;
 mod ports;
 mod secure;

@@ -1,6 +1,6 @@
 //! Client agents enforce the servers' ACLs, also without a configuration of their own and without a server.
 
-use super::{Caller, ROOT, finds, protected, start};
+use super::{Caller, ROOT, agent_of, finds, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::expect::resolves;
@@ -15,17 +15,7 @@ const STALE: (&str, &str, &Value) = ("GET", "/v1/health/service/web?stale", &Val
 fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     let server = start(&protected(Launch::durable(), ""))?;
     let root = Caller::new(&server, ROOT);
-    let client = |name: &str, keys: &str| {
-        let acl = format!("acl {{ {keys} }}");
-        Launch::client().args(&[
-            "-node",
-            name,
-            "-retry-join",
-            &server.gossip.to_string(),
-            "-hcl",
-            &acl,
-        ])
-    };
+    let client = |name, keys: &str| agent_of(&server, name, &format!("acl {{ {keys} }}"));
     let kept =
         client("plain", r#"enable_token_persistence = true tokens { agent_recovery = "rescue" }"#);
     let plain = start(&kept)?;

@@ -1,11 +1,12 @@
 //! ACLs, gossip keys and TLS across datacenters.
 
-use super::{knows, site};
+use super::{instance, knows, site};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::printed;
+use serde_json::json;
 
 const ROOT: &str = "root-secret";
 const OLD: &str = "i0P+gFTkLPg0h53eNYjydg==";
@@ -24,8 +25,8 @@ fn field(output: &str, name: &str) -> Result<String> {
         .to_owned())
 }
 
-#[test]
-fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<()> {
+/// The servers of a primary and a secondary datacenter.
+fn two_with_acls() -> Result<(Server, Server)> {
     let acl = r#"-hcl=primary_datacenter = "dc1" acl { enabled = true default_policy = "deny" }"#;
     let first = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
     let primary = site("dc1", "n1").args(&[acl, &first]).listen()?;
@@ -37,9 +38,47 @@ fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<
             &primary.address_of("wan")?.to_string(),
         ])
         .listen()?;
-    let (there, here) = (with_token(&primary, ROOT), with_token(&secondary, ROOT));
-    eventually("the first copy", || here.output(&["acl", "token", "read", "-self"]))?;
+    eventually("the first copy", || {
+        with_token(&secondary, ROOT).output(&["acl", "token", "read", "-self"])
+    })?;
     knows(&primary, &["dc1", "dc2"])?;
+    Ok((primary, secondary))
+}
+
+#[test]
+fn an_agent_gets_from_another_datacenter_what_the_token_of_its_client_or_query_may() -> Result<()> {
+    let (primary, secondary) = two_with_acls()?;
+    let agent = Launch::client()
+        .args(&["-datacenter=dc2", "-node=c1", "-retry-join", &secondary.gossip.to_string()])
+        .listen()?;
+    knows(&agent, &["dc1", "dc2"])?;
+    primary.client().put_ok(
+        &format!("/v1/catalog/register?token={ROOT}"),
+        instance("db", "10.0.0.7").to_string(),
+    )?;
+    let query = json!({ "Name": "q", "Token": ROOT, "Service": { "Service": "db", "Failover": { "Datacenters": ["dc1"] } } });
+    secondary
+        .client()
+        .send("POST", &format!("/v1/query?token={ROOT}"), query.to_string().as_bytes())?
+        .expect_status(200)?;
+    let finds =
+        |path: &str| anyhow::Ok(agent.client().get_json(path)?.to_string().contains("10.0.0.7"));
+    ensure!(!finds("/v1/health/service/db?dc=dc1")?);
+    ensure!(finds("/v1/query/q/execute")?);
+    ensure!(!finds("/v1/health/service/db?dc=dc1")?);
+
+    let created =
+        with_token(&agent, ROOT).output(&["acl", "token", "create", "-service-identity=web"])?;
+    let secret = field(&created, "SecretID:")?;
+    ensure!(finds(&format!("/v1/health/service/db?dc=dc1&token={secret}"))?);
+    agent.client().put(&format!("/v1/kv/a?dc=dc1&token={secret}"), "")?.expect_status(403)?;
+    agent.client().put_ok(&format!("/v1/kv/a?dc=dc1&token={ROOT}"), "").map(drop)
+}
+
+#[test]
+fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<()> {
+    let (primary, secondary) = two_with_acls()?;
+    let (there, here) = (with_token(&primary, ROOT), with_token(&secondary, ROOT));
     let rules = r#"-rules=key_prefix "" { policy = "write" }"#;
     here.output(&["acl", "policy", "create", "-name=keys", rules, "-valid-datacenter=dc2"])?;
     let create = |more: &[&str]| {

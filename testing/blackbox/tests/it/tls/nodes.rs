@@ -9,10 +9,11 @@ use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
 use std::os::unix::fs::PermissionsExt;
 
-const STRICT: &str = "internal_rpc { verify_incoming = true verify_server_hostname = true }";
-const KEY: [&str; 2] = ["-encrypt", "i0P+gFTkLPg0h53eNYjydg=="];
+pub(super) const STRICT: &str =
+    "internal_rpc { verify_incoming = true verify_server_hostname = true }";
+pub(super) const KEY: [&str; 2] = ["-encrypt", "i0P+gFTkLPg0h53eNYjydg=="];
 
-fn agent(name: &str, server: &Server) -> Launch {
+pub(super) fn agent(name: &str, server: &Server) -> Launch {
     Launch::client().args(&[
         "-node",
         name,

@@ -73,7 +73,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "register", run: register::run, seconds: 45, needs: &[ETCD] },
     Bench { name: "kv", run: kv::run, seconds: 45, needs: &[ETCD] },
     Bench { name: "health", run: health::run, seconds: 60, needs: &[NGINX] },
-    Bench { name: "acl", run: acl::run, seconds: 110, needs: &[] },
+    Bench { name: "acl", run: acl::run, seconds: 190, needs: &[] },
     Bench { name: "tls", run: tls::run, seconds: 60, needs: &[NGINX] },
     Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
     Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },

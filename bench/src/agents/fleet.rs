@@ -24,7 +24,7 @@ pub struct Fleet {
 }
 
 /// Starts a member with these arguments.
-fn member(name: &str, arguments: &[&str]) -> Result<(Server, Command)> {
+pub fn member(name: &str, arguments: &[&str]) -> Result<(Server, Command)> {
     let (directory, http, dns) = (private_directory()?, free_port()?, free_port()?);
     let mut command = program()?;
     command

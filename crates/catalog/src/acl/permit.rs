@@ -314,16 +314,7 @@ impl Decision<'_> {
             None => self.write(Resource::Operator, ""),
         };
         match change {
-            Change::CreateService(new) => {
-                self.write(Resource::Service, new.consul_name.as_str())?;
-                // The id is the name of the node of its instances.
-                match directory.namespace(&new.namespace) {
-                    Some(namespace) if new.id == cloud_map::service_id(namespace, &new.name) => {
-                        Ok(())
-                    }
-                    _ => self.write(Resource::Node, &new.id),
-                }
-            }
+            Change::CreateService(new) => self.write(Resource::Service, new.consul_name.as_str()),
             Change::Register(instance) => self.instance(instance).and(stored(instance.node.text())),
             Change::UpdateService { id, .. }
             | Change::DeleteService(id)

@@ -24,19 +24,22 @@ const DEREGISTER_LIMIT: Duration = Duration::from_secs(20);
 /// The time between two attempts to deregister.
 const RETRY: Duration = Duration::from_millis(500);
 
+/// The longest time between two reports after a failure, and while the task is not healthy.
+const SOON: Duration = Duration::from_secs(1);
+
 /// Registers the ECS task that it runs in.
 #[derive(Args)]
 #[command(
     long_about = "Runs as a container of an ECS task, and registers the task in a service of Cloud Map. It reports the \
-                  health of the other containers, and deregisters the task when that is stopped. It needs no access to \
+                  health of the application, and deregisters the task when that is stopped. It needs no access to \
                   the API of ECS. Requests are signed if AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are set.",
     after_help = "Examples:\n  $ rutter register-ecs-task -server=http://10.0.0.1:8550 -service=web.tutorial\n  \
                   $ rutter register-ecs-task -server=http://10.0.0.1:8550 -service=srv-utcrh6wavdkggqtk -port=80"
 )]
 pub struct RegisterEcsTask {
-    /// URL of the server's port for Cloud Map
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:8550", value_parser = server)]
-    server: Url,
+    /// URL of the server's port for Cloud Map; several are separated by commas
+    #[arg(long, value_name = "URL", action = clap::ArgAction::Set, value_delimiter = ',', default_value = "http://127.0.0.1:8550", value_parser = server)]
+    server: Vec<Url>,
     /// The service: NAME.NAMESPACE, its id or its ARN
     #[arg(long, value_name = "SERVICE")]
     service: String,
@@ -74,6 +77,8 @@ struct Progress {
     id: Option<String>,
     /// The instance that was registered last.
     registered: Option<Instance>,
+    /// Whether the service must be found again.
+    is_outdated: bool,
     /// The last line that was printed.
     printed: String,
 }
@@ -130,14 +135,22 @@ impl RegisterEcsTask {
                 },
                 Err(why) => Err(RegistryError::temporary(why)),
             };
+            let is_settled =
+                reported.is_ok() && progress.registered.as_ref().is_none_or(|it| it.is_healthy);
+            let wait = if is_settled { self.interval } else { self.interval.min(SOON) };
             match reported {
                 Err(error) if error.is_temporary => {
                     progress.print(format!("{}; trying again", error.text))
                 }
+                // The service may be created again, or a permission restored.
+                Err(error) if progress.registered.is_some() => {
+                    progress.is_outdated = true;
+                    progress.print(format!("{}; trying again", error.text));
+                }
                 Err(error) => return error.text.into(),
                 Ok(()) => {}
             }
-            sleep(self.interval.max(RETRY / 5)).await;
+            sleep(wait.max(RETRY / 5)).await;
         }
     }
 
@@ -151,8 +164,8 @@ impl RegisterEcsTask {
             return deregister(registry, progress).await;
         }
         let service = match &progress.service {
-            Some(known) => known.clone(),
-            None => progress
+            Some(known) if !progress.is_outdated => known.clone(),
+            _ => progress
                 .service
                 .insert(registry.find(&self.service, &instance.region).await?)
                 .clone(),
@@ -177,7 +190,7 @@ impl RegisterEcsTask {
         }
         progress
             .print(format!("Task {} is registered in {} as {status}", instance.id, self.service));
-        progress.registered = Some(instance);
+        (progress.registered, progress.is_outdated) = (Some(instance), false);
         Ok(())
     }
 }

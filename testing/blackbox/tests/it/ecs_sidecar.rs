@@ -64,11 +64,14 @@ impl Metadata {
 
     /// The command for this task and a server. It has no credentials, and finds EC2's service only here.
     fn sidecar(&self, server: &Server, service: &str) -> Result<Launch> {
-        let to = endpoint(server)?.to_string();
-        Ok(Launch::bare(&[
+        Ok(self.sidecar_of(&endpoint(server)?.to_string(), service))
+    }
+
+    fn sidecar_of(&self, servers: &str, service: &str) -> Launch {
+        Launch::bare(&[
             "register-ecs-task",
             "-server",
-            &to,
+            servers,
             "-service",
             service,
             "-interval=100ms",
@@ -76,7 +79,7 @@ impl Metadata {
         .env("ECS_CONTAINER_METADATA_URI_V4", format!("{}/v4/abc", self.url))
         .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
         .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("AWS_ACCESS_KEY_ID", ""))
+        .env("AWS_ACCESS_KEY_ID", "")
     }
 }
 
@@ -179,4 +182,26 @@ fn t9_a_wrong_service_or_key_ends_the_command_and_the_right_key_is_accepted() ->
     signed
         .wait_for_output(&[&format!("Task {ID} is registered in web.tutorial as HEALTHY")])
         .map(drop)
+}
+
+#[test]
+fn a_silent_server_is_left_for_the_next_and_a_new_service_gets_the_task_again() -> Result<()> {
+    let (server, mut api, id) = with_service(&with_cloud_map(Launch::dev(), ""))?;
+    let metadata = Metadata::start("awsvpc", json!([{ "ContainerPort": 80 }]))?;
+    let silent = TcpListener::bind("127.0.0.1:0")?;
+    let servers = format!("{},{}", silent.local_addr()?, endpoint(&server)?);
+    let sidecar = metadata.sidecar_of(&servers, "web.tutorial").spawn()?;
+    has(&mut api, &["172.31.87.2:80 HEALTHY"])?;
+
+    let service = api.call("GetService", json!({ "Id": id }))?["Service"].take();
+    until("the deletion", SOON, || {
+        // The task may be registered again before the second call.
+        api.call("DeregisterInstance", json!({ "ServiceId": id, "InstanceId": ID }))?;
+        api.call("DeleteService", json!({ "Id": id }))
+    })?;
+    sidecar.wait_for_output(&["has no service web.tutorial"])?;
+    let mut web = records(&["SRV"]);
+    web["HealthCheckCustomConfig"] = json!({});
+    api.service(service["NamespaceId"].as_str().unwrap_or_default(), "web", web)?;
+    has(&mut api, &["172.31.87.2:80 HEALTHY"])
 }

@@ -23,7 +23,7 @@ const EC2_ENDPOINT: &str = "http://169.254.169.254";
 const DOCUMENT_MAX: usize = 4 << 20;
 
 /// The time limit of a request. Both services are on this machine.
-const LIMIT: Duration = Duration::from_secs(5);
+const LIMIT: Duration = Duration::from_secs(2);
 
 /// The sources of metadata.
 pub struct Metadata {

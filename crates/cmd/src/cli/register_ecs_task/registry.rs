@@ -9,18 +9,21 @@ use http::{HeaderName, HeaderValue};
 use net::client::{Client, Limits, Request};
 use net::tls::Trust;
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 use url::Url;
 
 /// The largest response, in bytes.
 const RESPONSE_MAX: usize = 4 << 20;
 
-/// The time limit of a request. A server without a leader responds after about five seconds.
-const LIMIT: Duration = Duration::from_secs(10);
+/// The time limit of a request. Each one may be repeated.
+const LIMIT: Duration = Duration::from_secs(3);
 
-/// A server.
+/// The servers.
 pub struct Registry {
-    url: Url,
+    urls: Vec<Url>,
+    /// How often one has failed, after which the next one is called.
+    failures: AtomicUsize,
     client: Client,
     credentials: Option<Credentials>,
 }
@@ -51,17 +54,18 @@ impl RegistryError {
 }
 
 impl Registry {
-    pub fn new(url: Url) -> Registry {
+    pub fn new(urls: Vec<Url>) -> Registry {
         let credentials = variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")).map(
             |(key, secret)| {
                 Credentials::new(key, secret, variable("AWS_SESSION_TOKEN"), None, "environment")
             },
         );
-        let client = Client::new(
-            std::slice::from_ref(&url),
-            Trust::Authorities(net::tls::system_authorities()),
-        );
-        Registry { url, client, credentials }
+        let client = Client::new(&urls, Trust::Authorities(net::tls::system_authorities()));
+        Registry { urls, failures: AtomicUsize::new(0), client, credentials }
+    }
+
+    fn url(&self) -> &Url {
+        &self.urls[self.failures.load(Ordering::Relaxed) % self.urls.len()]
     }
 
     /// Finds a service by its id, its ARN or its DNS name. `region` is the task's, which an ARN overrides.
@@ -102,7 +106,7 @@ impl Registry {
         }
         let text = format!(
             "{} has no service {given}; create it, or correct -service (NAME.NAMESPACE)",
-            self.url
+            self.url()
         );
         Err(RegistryError { is_temporary: false, ..RegistryError::temporary(text) })
     }
@@ -144,8 +148,23 @@ impl Registry {
         region: &str,
         input: &Value,
     ) -> Result<Value, RegistryError> {
+        let result = self.request(operation, region, input).await;
+        self.failures.fetch_add(
+            usize::from(result.as_ref().is_err_and(|it| it.is_temporary)),
+            Ordering::Relaxed,
+        );
+        result
+    }
+
+    async fn request(
+        &self,
+        operation: &str,
+        region: &str,
+        input: &Value,
+    ) -> Result<Value, RegistryError> {
         let limits = Limits { connect: LIMIT, silence: LIMIT, total: Some(LIMIT) };
-        let mut request = Request { limits, ..Request::post(self.url.clone(), input.to_string()) };
+        let mut request =
+            Request { limits, ..Request::post(self.url().clone(), input.to_string()) };
         let target = format!("Route53AutoNaming_v20170314.{operation}");
         let headers =
             [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", target.as_str())];
@@ -172,11 +191,15 @@ impl Registry {
             code: code.to_owned(),
             text: format!(
                 "{operation} at {}: {}: {message}",
-                self.url,
+                self.url(),
                 if code.is_empty() { status.as_str() } else { code }
             ),
             is_temporary: status.is_server_error()
-                || matches!(code, "ThrottlingException" | "DuplicateRequest"),
+                || matches!(status.as_u16(), 408 | 429)
+                || matches!(
+                    code,
+                    "RequestLimitExceeded" | "ThrottlingException" | "DuplicateRequest"
+                ),
         }
     }
 

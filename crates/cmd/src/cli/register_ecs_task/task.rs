@@ -95,20 +95,30 @@ pub fn instance(documents: &Documents, wanted: &Wanted<'_>) -> Result<Instance, 
         id: last_segment(arn).to_owned(),
         region: region.to_owned(),
         attributes: attributes.chain(wanted.more.iter().cloned()).collect(),
-        is_healthy: documents.others().all(is_healthy),
+        is_healthy: is_healthy(&serving, wanted.port),
         is_stopping: task["DesiredStatus"] == "STOPPED",
     })
 }
 
-/// A container that prepared the task and has ended without an error does not count.
-fn is_healthy(container: &Value) -> bool {
-    match container["KnownStatus"].as_str() {
-        Some("STOPPED") => container["ExitCode"] == 0,
-        Some("RUNNING") | None => {
-            container["Health"]["status"].as_str().is_none_or(|status| status == "HEALTHY")
-        }
-        Some(_) => false,
-    }
+/// Whether the application works: those of the containers that have the port, or else all.
+///
+/// The metadata does not say which are essential. If such a one ends, ECS stops the task, so others that have ended do not
+/// count. A container with a check has `Health`, but no `status` in it before the first result.
+fn is_healthy(containers: &[&Value], port: Option<u16>) -> bool {
+    let has_port = |one: &Value| {
+        items(&one["Ports"]).iter().any(|it| port.is_none_or(|port| it["ContainerPort"] == port))
+    };
+    let is_known = containers.iter().any(|one| has_port(one));
+    let deciding: Vec<_> = containers
+        .iter()
+        .filter(|one| (!is_known || has_port(one)) && one["KnownStatus"] != "STOPPED")
+        .collect();
+    let works = |one: &Value| {
+        one["KnownStatus"].as_str().is_none_or(|it| it == "RUNNING")
+            && (one["Health"].is_null() || one["Health"]["status"] == "HEALTHY")
+    };
+    // Without other containers, the application runs beside this process.
+    deciding.is_empty() == containers.is_empty() && deciding.iter().all(|one| works(one))
 }
 
 /// The port at which clients reach the task; `None` if it has none.
@@ -202,13 +212,27 @@ mod tests {
     }
 
     #[test]
-    fn the_task_is_healthy_if_its_other_containers_are() {
+    fn only_the_application_decides() {
+        let (plain, with_port) = (json!({}), json!({ "Ports": [{ "ContainerPort": 80 }] }));
+        let (killed, failing) = (
+            json!({ "KnownStatus": "STOPPED", "ExitCode": 137 }),
+            json!({ "Health": { "status": "UNHEALTHY" } }),
+        );
+        assert!(
+            is_healthy(&[&plain, &killed], None) && is_healthy(&[&with_port, &failing], Some(80))
+        );
+        assert!(!is_healthy(&[&plain, &failing], Some(80)));
+    }
+
+    #[test]
+    fn the_task_is_healthy_if_its_application_is() {
         for (application, expected) in [
             (json!({ "KnownStatus": "RUNNING" }), true),
             (json!({ "KnownStatus": "PULLED" }), false),
             (json!({ "KnownStatus": "RUNNING", "Health": { "status": "HEALTHY" } }), true),
             (json!({ "KnownStatus": "RUNNING", "Health": { "status": "UNKNOWN" } }), false),
-            (json!({ "KnownStatus": "STOPPED", "ExitCode": 0 }), true),
+            (json!({ "KnownStatus": "STOPPED", "ExitCode": 0 }), false),
+            (json!({ "KnownStatus": "RUNNING", "Health": {} }), false),
             (json!({ "KnownStatus": "STOPPED", "ExitCode": 137 }), false),
         ] {
             assert_eq!(

@@ -13,6 +13,7 @@
 //! | `marathon_events` | Marathon's stream of events | the events are the same in whatever parts it arrives |
 //! | `marathon_apps` | Marathon's list of apps or pods | each port of a task has a number |
 //! | `mesos` | the state of a Mesos master, or its events | they are read the same wherever they are cut |
+//! | `zookeeper` | a response of ZooKeeper | a master has a host, whose name changes no other part of a URL |
 //! | `ecs_event` | an event of EventBridge | a task has an id, and is the same in a notification of SNS |
 //! | `filter` | an expression | a written expression is parsed unchanged; `not` inverts each result |
 //! | `template` | a template of Go | it ends within its limits; an error has a valid line |
@@ -60,6 +61,7 @@ pub const TARGETS: &[Target] = &[
     ("marathon_events", marathon::events),
     ("marathon_apps", marathon::apps),
     ("mesos", masters::mesos),
+    ("zookeeper", masters::zookeeper::message),
     ("ecs_event", ecs::event),
     ("filter", filters::filter),
     ("template", templates::template),

@@ -26,6 +26,7 @@ mod state;
 mod task;
 #[path = "../../crates/sources/src/mesos/tasks.rs"]
 mod tasks;
+pub mod zookeeper;
 
 use crate::hosts::Hosts;
 use cluster::Cluster;
@@ -76,7 +77,7 @@ fn apply(cluster: &mut Cluster, received: Received) {
         Received::Event(event) => {
             let text = String::from_utf8_lossy(&event);
             let record = loose::parse(&text).expect("it was parsed before");
-            cluster.apply(&record, Duration::ZERO);
+            cluster.apply(&record);
         }
         Received::Unreadable(error) => assert!(!error.to_string().is_empty()),
     }

@@ -32,6 +32,8 @@ const SETS: &[Set] = &[
     Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "java", pins: &["pom.xml"], install: maven },
     Set { name: "docker", pins: &["packages.txt"], install: debian },
+    Set { name: "podman", pins: &["packages.txt"], install: debian },
+    Set { name: "zookeeper", pins: &["packages.txt"], install: debian },
     Set { name: "resolved", pins: &["packages.txt"], install: debian },
 ];
 

@@ -3,6 +3,10 @@
 //! Consul accepts almost anything, and so must we. These rules read only the catalog; those about DNS and about clocks
 //! are in the HTTP API, which has both.
 
+mod merges;
+
+pub use merges::merges;
+
 use crate::timeline::{Subject, Version};
 use crate::{Authorizer, Held, Interest, Offer, View};
 use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
@@ -81,9 +85,35 @@ pub fn examine(view: &View, rights: &Authorizer, now: Timestamp) -> Held<Vec<Fin
             findings.extend(found.into_iter().flatten().map(|it| it.of(offer.instance)));
         }
         findings.extend(duplicates(&offers));
+        findings.extend(merges(of_sources(&offers).map(|it| &it.instance.claim)));
     }
     findings.extend(checks(view, tenant, rights, now)?);
     Ok(findings)
+}
+
+/// What is wrong with the names and addresses that sources have given to these instances.
+pub fn of_imported(offers: &[Offer<'_>]) -> Vec<Finding> {
+    let addresses = of_sources(offers).filter_map(|it| Some(address(it, true)?.of(it.instance)));
+    let mut findings = merges(of_sources(offers).map(|it| &it.instance.claim));
+    findings.extend(addresses.filter(|it| it.kind == "address"));
+    findings
+}
+
+fn of_sources<'o, 'v>(offers: &'o [Offer<'v>]) -> impl Iterator<Item = &'o Offer<'v>> {
+    offers.iter().filter(|it| it.instance.owner.is_source())
+}
+
+/// Why no client can connect to an address.
+pub fn dead_address(ip: IpAddr) -> Option<String> {
+    let what = match ip.to_canonical() {
+        ip if ip.is_unspecified() => "an address to listen on",
+        ip if ip.is_multicast() || ip == std::net::Ipv4Addr::BROADCAST => "the address of a group",
+        IpAddr::V6(ip) if ip.is_unicast_link_local() => {
+            "an address that needs the name of an interface"
+        }
+        _ => return None,
+    };
+    Some(format!("{ip} is {what}, not one to connect to"))
 }
 
 fn address_of<'v>(offer: &Offer<'v>) -> &'v str {
@@ -131,13 +161,11 @@ fn address(offer: &Offer<'_>, is_one_machine: bool) -> Option<Finding> {
             "loopback",
             format!("{address} is a loopback address: each client connects to its own machine"),
         ),
-        () if ip.is_some_and(|ip| ip.is_unspecified()) => {
-            ("address", format!("{address} is an address to listen on, not one to connect to"))
-        }
+
         () if ip.is_none() && !is_host_name(address) => {
             ("address", format!("{address:?} is neither an IP address nor a host name"))
         }
-        () => return None,
+        () => ("address", dead_address(ip?)?),
     };
     Some(Finding::new(kind, text, ADVICE))
 }

@@ -384,6 +384,12 @@ impl View {
         }))
     }
 
+    /// Whether an owner has more than this number of instances on a node.
+    pub fn owns_more_on(&self, key: &NodeKey, owner: &Owner, count: usize) -> Held<bool> {
+        self.holds(|| Interest::Node(key.clone()))?;
+        Ok(self.state.instances_of(key).filter(|row| row.owner == *owner).nth(count).is_some())
+    }
+
     /// All rows of an owner. Those of an agent are on its node, and those of a source can be on any node.
     ///
     /// For agents and sources this reads only the nodes with their rows, for other owners it scans

@@ -6,11 +6,10 @@
 use catalog::cloud_map::{Change, Directory};
 use catalog::{Command, Held, NodeKey, View, WantedNode};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
-use model::{Instance, InstanceId, Owner, Tenant, Text};
+use model::{Check, CheckId, Instance, Owner, Phase, Status, Tenant, Text};
 use seams::{
-    CloudMapInstance, CloudMapSet, Complaint, NamedService, ServiceInstances, ServiceRef, Set,
+    CloudMapInstance, CloudMapSet, Complaint, Item, NamedService, ServiceInstances, ServiceRef,
 };
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The namespaces of a region by domain name, each with those of the same name.
@@ -32,19 +31,51 @@ impl<'v> Namespaces<'v> {
     }
 }
 
+/// A service with the instances that all items have in it.
+pub struct Joined<'s> {
+    pub service: &'s ServiceRef,
+    /// Whether `service` is that of a task that has started. Only then are its address families known.
+    is_final: bool,
+    pub members: BTreeMap<&'s Text, &'s CloudMapInstance>,
+}
+
+/// The services of these items, each once.
+pub fn join<'s>(items: impl Iterator<Item = &'s Item>) -> Vec<Joined<'s>> {
+    let mut all = BTreeMap::new();
+    for ServiceInstances { service, instances } in items.flat_map(|item| &item.services) {
+        let joined = all.entry(service.key()).or_insert(Joined {
+            service,
+            is_final: false,
+            members: BTreeMap::new(),
+        });
+        for member in instances {
+            if !joined.is_final && member.is_listed() {
+                (joined.service, joined.is_final) = (service, true);
+            }
+            // The address of a load balancer is a row of each task behind it, and is as good as the best of them.
+            let rank =
+                |member: &CloudMapInstance| (member.is_listed(), member.phase == Phase::Running);
+            if joined.members.get(&member.id).is_none_or(|known| rank(known) < rank(member)) {
+                joined.members.insert(&member.id, member);
+            }
+        }
+    }
+    all.into_values().collect()
+}
+
 /// The commands that create the missing namespaces and services of a set, and delete those services that are left over.
 /// The ids of new namespaces are made from `random`.
 pub fn changes(
     view: &View,
     owner: &Owner,
-    set: &CloudMapSet,
+    (set, services): (&CloudMapSet, &[Joined<'_>]),
     random: [u8; 32],
 ) -> Held<Vec<Command>> {
     let directory = view.cloud_map(Tenant::DEFAULT)?;
     let existing = Namespaces::of(directory, &set.region);
     let (mut changes, mut new_namespaces) = (Vec::new(), BTreeMap::new());
     let mut used = BTreeSet::new();
-    for ServiceInstances { service, instances } in &set.services {
+    for Joined { service, members, .. } in services {
         let named = match service {
             ServiceRef::Id(id) => {
                 used.insert(id.clone());
@@ -53,7 +84,7 @@ pub fn changes(
             ServiceRef::Named(named) => named,
         };
         // A task that has not started may not know the types of its addresses.
-        let is_needed = instances.iter().any(CloudMapInstance::is_listed);
+        let is_needed = members.values().any(|it| it.is_listed());
         let namespace = match existing.find(named) {
             Some(namespace) => namespace,
             None if !is_needed => continue,
@@ -91,13 +122,13 @@ pub fn changes(
 /// Adds the rows of the instances whose services exist, each on the node of its service.
 pub fn add_nodes(
     view: &View,
-    set: &CloudMapSet,
+    (set, services): (&CloudMapSet, &[Joined<'_>]),
     nodes: &mut Vec<WantedNode>,
     complaints: &mut Vec<Complaint>,
 ) -> Held<()> {
     let directory = view.cloud_map(Tenant::DEFAULT)?;
     let namespaces = Namespaces::of(directory, &set.region);
-    for ServiceInstances { service: reference, instances } in &set.services {
+    for Joined { service: reference, members, .. } in services {
         let service = match reference {
             ServiceRef::Id(id) => directory.service(id),
             ServiceRef::Named(named) => namespaces
@@ -113,24 +144,12 @@ pub fn add_nodes(
             }
             continue;
         };
-        let instances = instances.iter().map(|member| row(service, namespace, member)).collect();
-        nodes.push(WantedNode { name: service.node(), instances, ..WantedNode::default() });
+        let instances: Vec<_> =
+            members.values().map(|member| row(service, namespace, member)).collect();
+        let checks = instances.iter().filter_map(check).collect();
+        nodes.push(WantedNode { name: service.node(), instances, checks, ..WantedNode::default() });
     }
     Ok(())
-}
-
-/// The instances whose removal is no loss: those that have ended, and those that are now in other services.
-pub fn not_lost<'s>(set: &'s Set, removals: &[Command]) -> Cow<'s, BTreeSet<InstanceId>> {
-    let Some(cloud_map) = set.cloud_map.as_ref().filter(|_| !removals.is_empty()) else {
-        return Cow::Borrowed(&set.ended);
-    };
-    let members = cloud_map.services.iter().flat_map(|service| &service.instances);
-    Cow::Owned(
-        members
-            .map(|member| InstanceId::new(&member.id))
-            .chain(set.ended.iter().cloned())
-            .collect(),
-    )
 }
 
 /// What a change is about, for messages.
@@ -149,6 +168,26 @@ fn row(service: &Service, namespace: &Namespace, member: &CloudMapInstance) -> I
     let mut instance = service.instance(namespace, &member.id, member.attributes.clone());
     instance.phase = member.phase;
     instance
+}
+
+/// The check of a task that must get no traffic. Cloud Map reads the phase, but clients of Consul and sinks read checks.
+fn check(row: &Instance) -> Option<Check> {
+    let output = match row.phase {
+        Phase::Staging => "the task has not started yet",
+        Phase::Unhealthy => "the task is unhealthy, or its check has no result yet",
+        Phase::Killing => "the task is being stopped",
+        Phase::Running | Phase::Draining | Phase::Unreachable => return None,
+    };
+    let id = CheckId::new(format!("{}:phase", row.id));
+    Some(Check {
+        node: row.node.clone(),
+        id,
+        instance: row.id.clone(),
+        name: "Task".into(),
+        status: Status::Critical,
+        output: output.into(),
+        ..Check::default()
+    })
 }
 
 fn domain(service: &NamedService) -> String {
@@ -209,7 +248,7 @@ mod tests {
     use std::sync::Arc;
 
     /// A set with one instance for each `NAMESPACE/SERVICE`, which is also its origin.
-    fn set(services: &[&str], phase: Phase, origins: Option<&[&str]>) -> CloudMapSet {
+    fn set(services: &[&str], phase: Phase, origins: Option<&[&str]>) -> (CloudMapSet, Item) {
         let service = |names: &&str| {
             let (namespace, name) = names.split_once('/').unwrap();
             let named = NamedService {
@@ -224,17 +263,22 @@ mod tests {
             let instance = CloudMapInstance { id: "t1".into(), attributes: TextMap::new(), phase };
             ServiceInstances { service: ServiceRef::Named(named), instances: vec![instance] }
         };
-        CloudMapSet {
+        let settings = CloudMapSet {
             region: "r".into(),
             vpc: "vpc-1".into(),
             consul_name: "{service}".into(),
-            services: services.iter().map(service).collect(),
-            origins: origins.map(|origins| origins.iter().map(Text::new).collect()),
-        }
+            origins: origins.map(|origins| Arc::new(origins.iter().map(Text::new).collect())),
+        };
+        (settings, Item { services: services.iter().map(service).collect(), ..Item::default() })
     }
 
     /// Applies the changes for the set of a source; returns the services as `NAMESPACE/SERVICE`, sorted.
-    fn apply(catalog: &Arc<FakeCatalog>, source: &str, set: &CloudMapSet) -> Vec<String> {
+    fn apply(
+        catalog: &Arc<FakeCatalog>,
+        source: &str,
+        (settings, item): &(CloudMapSet, Item),
+    ) -> Vec<String> {
+        let set = (settings, &join([item].into_iter())[..]);
         let (owner, reader) = (Owner::source("ecs", source), catalog.access().reader);
         let commands = changes(&reader.view(), &owner, set, [source.as_bytes()[0]; 32]).unwrap();
         if !commands.is_empty() {
@@ -262,7 +306,7 @@ mod tests {
         let wanted = ["old/a", "new/a", "new/A", "new/b", "other/a"];
         assert_eq!(apply(&catalog, "a", &set(&wanted, Phase::Staging, None)), [""; 0]);
         let created = apply(&catalog, "a", &set(&wanted, Phase::Running, None));
-        assert_eq!(created, ["Old/a", "new/a", "new/b", "other/a"]);
+        assert_eq!(created, ["Old/a", "new/A", "new/b", "other/a"]);
         let view = catalog.access().reader.view();
         assert_eq!(view.cloud_map(Tenant::DEFAULT).unwrap().namespaces().count(), 4);
     }
@@ -273,7 +317,13 @@ mod tests {
         apply(&catalog, "a", &set(&["n/gone", "n/idle", "n/used"], Phase::Running, None));
         apply(&catalog, "b", &set(&["n/foreign"], Phase::Running, None));
         let (mut nodes, used) = (Vec::new(), set(&["n/used"], Phase::Staging, None));
-        add_nodes(&catalog.access().reader.view(), &used, &mut nodes, &mut Vec::new()).unwrap();
+        add_nodes(
+            &catalog.access().reader.view(),
+            (&used.0, &join([&used.1].into_iter())),
+            &mut nodes,
+            &mut Vec::new(),
+        )
+        .unwrap();
         let WantedNode { name, mut instances, .. } = nodes.remove(0);
         catalog.write(vec![
             Command::EnsureNode(name),

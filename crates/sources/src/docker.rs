@@ -2,7 +2,8 @@
 //!
 //! | file | does |
 //! |---|---|
-//! | `follow` | reads the daemon's events, and inspects the containers that they name |
+//! | `events` | reads the daemon's events |
+//! | `follow` | lists the containers, and inspects those that lists and events name |
 //! | `known` | keeps the containers, and makes the set of all their instances |
 //! | `container` | parses what the daemon reports of a container |
 //! | `attributes` | reads its `SERVICE_*` variables and labels |
@@ -15,6 +16,7 @@ mod attributes;
 mod checks;
 mod container;
 mod endpoints;
+mod events;
 mod follow;
 mod instances;
 mod known;

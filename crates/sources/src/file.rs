@@ -63,6 +63,7 @@ impl Source for Files {
 /// Reads the directory when complete files have changed, and at each interval.
 async fn follow(files: Files, publisher: Publisher) {
     let Files { mut directory, interval } = files;
+    publisher.reads_every(interval);
     let mut changes = Changes::default();
     loop {
         let began = Instant::now();

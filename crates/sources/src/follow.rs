@@ -1,26 +1,31 @@
 //! The loop that all sources use: it makes the catalog match what a source publishes.
 //!
-//! A pass compares the whole set with everything that the source's owner has in the catalog, proposes the
-//! difference, and repeats that if others wrote at the same time. It runs after each read of the source,
-//! and every 30 seconds to revert changes by others. It is skipped if neither the set nor the catalog changed
-//! since a pass that found no difference: most reads of a large source change nothing.
+//! A full pass compares the whole set with everything that the source's owner has in the catalog, proposes the
+//! difference, and repeats that if others wrote at the same time. It runs after reads of the source, and every 30
+//! seconds to revert changes by others. Between those, only the items that changed are compared (`changes`).
 
+mod changes;
 mod checks;
+mod complaints;
+mod handover;
 
-use crate::place::ThisNode;
+use crate::cloud_map::Joined;
+use crate::place::{Places, ThisNode};
 use crate::wanted::wanted;
 use crate::{cloud_map, tokens};
 use catalog::guard::{Guard, Read};
 use catalog::{
-    Command, Conflict, Difference, Held, InstanceKey, NodeKey, TableIndexes, View, Wanted,
-    reconcile,
+    Command, Difference, Held, InstanceKey, NodeKey, TableIndexes, View, Wanted, reconcile,
 };
-use model::{Author, Check, Folded, NodeName, Origin, Owner, Tenant};
+use complaints::{complaints, subject};
+use handover::Handover;
+use model::{Author, Check, Folded, InstanceId, NodeName, Origin, Owner, Tenant};
 use seams::{
-    CatalogAccess, Complaint, Consistency, LoggedComplaints, Prober, Published, ReadError,
-    Reconciled, Reconciler, Set, WriteError, evaluate,
+    CatalogAccess, CloudMapSet, Complaint, Consistency, Item, LoggedComplaints, Prober, Published,
+    ReadError, Reconciler, Set, WriteError, evaluate,
 };
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -31,6 +36,8 @@ use tracing::{info, warn};
 const FULL_PASS: Duration = Duration::from_secs(30);
 /// The first wait after a failed pass; it doubles up to [`FULL_PASS`].
 const FIRST_RETRY: Duration = Duration::from_millis(200);
+/// After a full pass, reads cause no other one for so many times as long as it took.
+const REST: u32 = 20;
 /// How many times a pass compares set and catalog if others write at the same time.
 const ATTEMPTS: usize = 4;
 /// How long a pass waits for rows that this node does not hold.
@@ -59,6 +66,19 @@ pub struct Follower {
     listed: HashSet<(Folded, Folded)>,
     /// The set and the catalog of the last pass, if it found no difference.
     matched: Option<Matched>,
+    /// The set that the catalog has, unless the last pass failed.
+    applied: Option<Arc<Set>>,
+    /// For each folded id, how many instances of that set have it.
+    ids: HashMap<Folded, usize>,
+    /// The nodes of hosts at the last full pass; `None` if no instance had a host.
+    places: Option<Places>,
+    /// The instances that stay in the catalog although the source does not list them.
+    kept: BTreeSet<InstanceId>,
+    /// The number of reads at the last full pass, and from when a read causes the next one.
+    compared: (u64, Instant),
+    /// When the next full pass is due in any case, and the wait after one that fails.
+    due: Instant,
+    retry: Duration,
     /// The definitions of the checks that the prober was given last.
     probed: Option<Vec<Check>>,
     /// Those of them that it does not run.
@@ -117,6 +137,13 @@ impl Follower {
             progress,
             listed: HashSet::new(),
             matched: None,
+            applied: None,
+            ids: HashMap::new(),
+            places: None,
+            kept: BTreeSet::new(),
+            compared: (0, Instant::now()),
+            due: Instant::now(),
+            retry: FIRST_RETRY,
             probed: None,
             not_run: Vec::new(),
             began: Instant::now(),
@@ -125,56 +152,75 @@ impl Follower {
 
     /// Follows the source. Returns only if the source withdraws, once its instances are removed.
     pub async fn run(mut self) {
-        let mut retry = FIRST_RETRY;
-        let mut logged = LoggedComplaints::default();
+        let (mut logged, mut handover) = (LoggedComplaints::default(), Handover::default());
         let mut checked = self.prober.changed();
         let mut restores = seams::Restores::of(&self.access.reader);
         loop {
             let published = self.published.borrow_and_update().clone();
-            let mut wait = FULL_PASS;
+            let mut has_news = true;
             if let Some(set) = &published.set {
-                match self.pass(set, published.reads).await {
-                    Ok(progress) => {
-                        let before = self.progress.borrow().held;
-                        if progress.held > 0 && before == 0 {
-                            warn!(
-                                source = %self.owner,
-                                instances = progress.held,
-                                "mass loss of a source: its instances are held"
-                            );
-                        }
-                        let is_contested = progress.is_contested;
-                        self.progress.send_replace(progress);
-                        if set.is_withdrawal {
-                            return;
-                        }
-                        if is_contested {
-                            (wait, retry) = (retry, (retry * 2).min(FULL_PASS));
-                        } else {
-                            retry = FIRST_RETRY;
-                        }
-                    }
-                    Err(failure) => {
-                        self.matched = None;
-                        let complaint =
-                            Complaint { cause: "catalog not updated", detail: failure.to_string() };
-                        self.progress.send_modify(|progress| progress.complaints = vec![complaint]);
-                        (wait, retry) = (retry, (retry * 2).min(FULL_PASS));
-                    }
+                let set = handover.filter(set, published.reads, Instant::now());
+                let is_read =
+                    published.reads != self.compared.0 && self.compared.1 <= Instant::now();
+                let earlier = self.applied.take();
+                let is_quick =
+                    match earlier.as_ref().filter(|_| !is_read && Instant::now() < self.due) {
+                        Some(earlier) => self.pass_changes(earlier, &set).await.unwrap_or(false),
+                        None => false,
+                    };
+                if is_quick {
+                    has_news = published.failure.is_some()
+                        || earlier.is_some_and(|it| complaints::differ(&it, &set));
+                    self.applied = Some(set);
+                } else if self.full_pass(set, published.reads).await.is_break() {
+                    return;
                 }
             }
-            self.log(&published, &mut logged);
+            if has_news {
+                self.log(&published, &mut logged);
+            }
+            let due = handover.due().map_or(self.due, |due| due.min(self.due));
             tokio::select! {
                 // A source that ended has published its last set, which stays.
                 Ok(()) = self.published.changed() => {}
                 () = &mut checked => {
                     checked = self.prober.changed();
-                    self.matched = None;
+                    (self.matched, self.applied) = (None, None);
                 }
-                () = restores.next() => {}
-                () = tokio::time::sleep(wait) => {}
+                () = restores.next() => self.applied = None,
+                () = tokio::time::sleep_until(due), if published.set.is_some() => {}
             }
         }
+    }
+
+    /// Runs a full pass, reports its result and plans the next one. Breaks after a withdrawal.
+    async fn full_pass(&mut self, set: Arc<Set>, reads: u64) -> ControlFlow<()> {
+        let began = Instant::now();
+        let is_settled = match self.pass(&set, reads).await {
+            Ok(progress) => {
+                if progress.held > 0 && self.progress.borrow().held == 0 {
+                    warn!(source = %self.owner, instances = progress.held, "mass loss of a source: its instances are held");
+                }
+                let is_settled = !progress.is_contested;
+                self.progress.send_replace(progress);
+                if set.is_withdrawal {
+                    return ControlFlow::Break(());
+                }
+                self.applied = Some(set);
+                is_settled
+            }
+            Err(failure) => {
+                self.matched = None;
+                let complaint =
+                    Complaint { cause: "catalog not updated", detail: failure.to_string() };
+                self.progress.send_modify(|progress| progress.complaints = vec![complaint]);
+                false
+            }
+        };
+        self.compared = (reads, began + began.elapsed() * REST);
+        self.due = Instant::now() + if is_settled { FULL_PASS } else { self.retry };
+        self.retry = if is_settled { FIRST_RETRY } else { (self.retry * 2).min(FULL_PASS) };
+        ControlFlow::Continue(())
     }
 
     /// Makes the catalog match a set. `reads` is the number of reads of the source so far.
@@ -182,13 +228,15 @@ impl Follower {
         let began = Instant::now();
         let reader = Arc::clone(&self.access.reader);
         let mut view = reader.current(Consistency::Default).await?;
-        let is_same =
-            |matched: &Matched| Arc::ptr_eq(&matched.set, set) && matched.tables == view.tables();
+        let is_same = |matched: &Matched| matched.tables == view.tables() && matched.set == *set;
         if self.matched.as_ref().is_some_and(is_same) {
             return Ok(self.progress.borrow().clone());
         }
         self.matched = None;
-        let mut refused = self.prepare(&mut view, set).await?;
+        self.ids.clear();
+        set.items().flat_map(Item::ids).for_each(|id| *self.ids.entry(id.fold()).or_default() += 1);
+        let services = cloud_map::join(set.items());
+        let mut refused = self.prepare(&mut view, set.cloud_map.as_ref(), &services).await?;
         let (published, named) = (set, tokens::named_in(set));
         reader.configure_tokens(&format!("{} definitions", self.owner), named.clone());
         view = seams::with_tokens(&*reader, view, &named).await?;
@@ -200,8 +248,10 @@ impl Follower {
         for attempt in 1..=ATTEMPTS {
             let (tables, reconciler) =
                 (view.tables(), Reconciler { tokens: named.clone(), ..self.reconciler(&view)? });
-            let compared =
-                evaluate(&*reader, view, HOLD_LIMIT, |view| self.compare(view, set, reads)).await?;
+            let compared = evaluate(&*reader, view, HOLD_LIMIT, |view| {
+                self.compare(view, set, &services, reads)
+            })
+            .await?;
             let Compared { wanted, difference, held, complaints: wrong } = compared;
             let Difference { mut writes, removals, conflicts } = difference;
             writes.extend(removals);
@@ -219,7 +269,7 @@ impl Follower {
             progress.complaints = complaints(&conflicts, &reconciled);
             progress.complaints.extend(self.not_run.iter().cloned());
             progress.complaints.extend(wrong.into_iter().chain(refused.iter().cloned()));
-            self.remember(&wanted, set.is_partial || held > 0);
+            self.remember(&wanted, held > 0);
             if has_nothing_to_do {
                 self.matched = Some(Matched { set: Arc::clone(published), tables });
             }
@@ -233,12 +283,18 @@ impl Follower {
 
     /// Creates and deletes the namespaces and services of Cloud Map for a set, and replaces the view by one that has
     /// these changes. Returns those that the catalog refuses.
-    async fn prepare(&self, view: &mut Arc<View>, set: &Set) -> Result<Vec<Complaint>, Failure> {
-        let Some(wanted) = &set.cloud_map else { return Ok(Vec::new()) };
+    async fn prepare(
+        &self,
+        view: &mut Arc<View>,
+        settings: Option<&CloudMapSet>,
+        services: &[Joined<'_>],
+    ) -> Result<Vec<Complaint>, Failure> {
+        let Some(settings) = settings else { return Ok(Vec::new()) };
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(Failure::Random)?;
         let reader = &*self.access.reader;
-        let changes = |view: &View| cloud_map::changes(view, &self.owner, wanted, random);
+        let changes =
+            |view: &View| cloud_map::changes(view, &self.owner, (settings, services), random);
         let commands = evaluate(reader, Arc::clone(view), HOLD_LIMIT, changes).await?;
         if commands.is_empty() {
             return Ok(Vec::new());
@@ -269,34 +325,72 @@ impl Follower {
     }
 
     /// Compares a set with a view of the catalog.
-    fn compare(&mut self, view: &View, set: &Set, reads: u64) -> Held<Compared> {
-        let (mut wanted, mut complaints) = wanted(&self.this, view, set)?;
-        if let Some(set) = &set.cloud_map {
-            cloud_map::add_nodes(view, set, &mut wanted.nodes, &mut complaints)?;
-        }
+    fn compare(
+        &mut self,
+        view: &View,
+        set: &Set,
+        services: &[Joined<'_>],
+        reads: u64,
+    ) -> Held<Compared> {
+        let has_hosts = set.instances().any(|listed| !listed.host.is_empty());
+        self.places = has_hosts.then(|| Places::new(&self.this, view)).transpose()?;
+        let (mut wanted, mut complaints) = self.rows(view, set, set.items(), services)?;
+        complaints.extend(complaints::of_rows(&wanted));
         self.fill_in(view, &mut wanted)?;
         let mut difference = reconcile(view, Tenant::DEFAULT, &self.owner, &wanted)?;
         let mut kept = removed_instances(&difference.removals);
-        complaints.extend(self.keep_unread(&mut difference.removals, set));
+        complaints.extend(self.keep_unread(view, &mut difference.removals, set));
         let now = self.began.elapsed();
+        let missing = difference.removals.iter().filter_map(removed_id);
         let (is_withdrawal, ended) =
-            (set.is_withdrawal, &cloud_map::not_lost(set, &difference.removals));
+            (set.is_withdrawal, &missing.filter(|id| self.is_no_loss(set, id)).cloned().collect());
         let read = Read { number: reads, now, is_withdrawal, ended };
         let held = self.guard.filter(view, &mut difference, read)?;
         let removed = removed_instances(&difference.removals);
         kept.retain(|key| !removed.contains(key));
+        self.kept =
+            kept.iter().filter_map(|key| Some(view.instance(key).ok()??.id.clone())).collect();
         let kept = self.checks_of(view, &kept);
         difference.writes.extend(self.changes(&kept));
         self.probe(&wanted, kept);
         Ok(Compared { wanted, difference, held, complaints })
     }
 
+    /// The rows of these items of a set, whose services of Cloud Map are `services`.
+    fn rows<'s>(
+        &self,
+        view: &View,
+        set: &Set,
+        items: impl Iterator<Item = &'s Item>,
+        services: &[Joined<'_>],
+    ) -> Held<(Wanted, Vec<Complaint>)> {
+        let local = Places::local(&self.this);
+        let (mut wanted, mut complaints) =
+            wanted(self.places.as_ref().unwrap_or(&local), items.flat_map(|item| &item.instances));
+        if let Some(settings) = &set.cloud_map {
+            cloud_map::add_nodes(view, (settings, services), &mut wanted.nodes, &mut complaints)?;
+        }
+        Ok((wanted, complaints))
+    }
+
+    /// Whether a missing instance has ended, or is in another service of Cloud Map now.
+    fn is_no_loss(&self, set: &Set, id: &InstanceId) -> bool {
+        set.ended.contains(id) || set.cloud_map.is_some() && self.ids.contains_key(&id.fold())
+    }
+
     /// Drops the removals that a partial set does not justify: the source may have failed to read these instances.
     /// Instances that an earlier set had, or that the source reports as ended, are removed.
-    fn keep_unread(&self, removals: &mut Vec<Command>, set: &Set) -> Option<Complaint> {
+    fn keep_unread(
+        &self,
+        view: &View,
+        removals: &mut Vec<Command>,
+        set: &Set,
+    ) -> Option<Complaint> {
         let is_unread = |command: &mut Command| match command {
             Command::RemoveInstance(node, id) => {
-                set.is_partial
+                let row =
+                    view.instance(&NodeKey::new(Tenant::DEFAULT, node).instance(id)).ok().flatten();
+                row.map_or(set.is_partial(), |row| set.may_lack(row))
                     && !set.ended.contains(id)
                     && !self.listed.contains(&(node.fold(), id.fold()))
             }
@@ -324,8 +418,8 @@ impl Follower {
     /// Logs the complaints that are new since the last call.
     fn log(&self, published: &Published, logged: &mut LoggedComplaints) {
         let progress = self.progress.borrow();
-        let wrong = published.set.iter().flat_map(|set| &set.complaints);
-        let all = published.failure.iter().chain(wrong).chain(&progress.complaints);
+        let wrong = published.set.as_deref().map(Set::complaints).unwrap_or_default();
+        let all = published.failure.iter().chain(&wrong).chain(&progress.complaints);
         let (new, is_over) = logged.update(all);
         for Complaint { cause, detail } in new {
             warn!(source = %self.owner, cause, detail, "source has a complaint");
@@ -336,29 +430,8 @@ impl Follower {
     }
 }
 
-/// The rows that could not be written, with the reason.
-fn complaints(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Complaint> {
-    let conflicts = conflicts.iter().map(|conflict| Complaint {
-        cause: "row belongs to another owner",
-        detail: format!(
-            "{} belongs to {}; give one of them another id",
-            conflict.row, conflict.owner
-        ),
-    });
-    let refused = reconciled.refused.iter().map(|(command, refusal)| Complaint {
-        cause: "catalog refuses a row",
-        detail: format!("{}: {refusal}", subject(command)),
-    });
-    let too_large = reconciled.too_large.iter().map(|(command, error)| Complaint {
-        cause: "row is too large",
-        detail: format!("{}: {error}", subject(command)),
-    });
-    let denied = reconciled.denied.iter().map(|(command, why)| Complaint {
-        cause: "permission denied",
-        detail: format!("{}: {why}; set the source's `token`", subject(command)),
-    });
-    conflicts.chain(refused).chain(too_large).chain(denied).collect()
-}
+#[cfg(test)]
+pub(crate) mod tests;
 
 /// The instances that these commands remove.
 fn removed_instances(removals: &[Command]) -> BTreeSet<InstanceKey> {
@@ -369,19 +442,9 @@ fn removed_instances(removals: &[Command]) -> BTreeSet<InstanceKey> {
     removed.collect()
 }
 
-/// What a command is about.
-fn subject(command: &Command) -> String {
+fn removed_id(command: &Command) -> Option<&InstanceId> {
     match command {
-        Command::PutInstance(instance) => format!("instance {} on {}", instance.id, instance.node),
-        Command::PutCheck(check) => format!("check {} on {}", check.id, check.node),
-        Command::PutNode(node) => format!("node {}", node.name),
-        Command::RemoveInstance(node, id) | Command::HoldInstance(node, id) => {
-            format!("instance {id} on {node}")
-        }
-        Command::CloudMap(request) => cloud_map::subject(&request.change),
-        other => format!("{other:?}"),
+        Command::RemoveInstance(_, id) => Some(id),
+        _ => None,
     }
 }
-
-#[cfg(test)]
-pub(crate) mod tests;

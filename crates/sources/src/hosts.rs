@@ -11,7 +11,7 @@ use std::time::Duration;
 /// How long addresses are used before the name is looked up again.
 const FRESH: Duration = Duration::from_secs(300);
 /// How long to wait before a name that could not be resolved is looked up again.
-const RETRY: Duration = Duration::from_secs(30);
+const RETRY: Duration = Duration::from_secs(5);
 /// The most names that are kept.
 const MOST_HOSTS: usize = 20_000;
 /// The longest name that DNS can carry, without its last dot.
@@ -19,7 +19,11 @@ const LONGEST_NAME: usize = 253;
 
 /// The hosts that are known by name.
 #[derive(Debug, Default)]
-pub struct Hosts(BTreeMap<Text, Host>);
+pub struct Hosts {
+    names: BTreeMap<Text, Host>,
+    /// No lookup is due before this time.
+    next_due: Option<Duration>,
+}
 
 #[derive(Debug, Default)]
 struct Host {
@@ -43,7 +47,7 @@ impl Hosts {
         if let Ok(ip) = host.parse() {
             return vec![ip];
         }
-        if self.0.len() >= MOST_HOSTS && !self.0.contains_key(host) {
+        if self.names.len() >= MOST_HOSTS && !self.names.contains_key(host) {
             return Vec::new();
         }
         // Other text is never looked up, so that no resolver receives it.
@@ -54,24 +58,31 @@ impl Hosts {
                 Host { error, is_known: true, ..Host::default() }
             }
         };
-        let known = self.0.entry(host.clone()).or_insert_with(first);
+        let known = self.names.entry(host.clone()).or_insert_with(first);
         known.is_used = true;
+        self.next_due = self.next_due.into_iter().chain(known.due).min();
         known.addresses.clone()
     }
 
     /// Removes the names that were not requested since the last call.
     pub fn forget_unused(&mut self) {
-        self.0.retain(|_, host| std::mem::take(&mut host.is_used));
+        self.names.retain(|_, host| std::mem::take(&mut host.is_used));
+        self.next_due = self.names.values().filter_map(|host| host.due).min();
     }
 
     /// The names that are to be looked up now.
     pub fn due(&mut self, now: Duration) -> Vec<Text> {
-        let due = self.0.iter_mut().filter(|(_, host)| host.due.is_some_and(|due| due <= now));
+        if self.next_due.is_none_or(|next| now < next) {
+            return Vec::new();
+        }
+        let due = self.names.iter_mut().filter(|(_, host)| host.due.is_some_and(|due| due <= now));
         let due = due.map(|(name, host)| {
             host.due = None;
             name.clone()
         });
-        due.collect()
+        let due = due.collect();
+        self.next_due = self.names.values().filter_map(|host| host.due).min();
+        due
     }
 
     /// Notes the result of a lookup; returns whether the addresses changed.
@@ -81,20 +92,21 @@ impl Hosts {
         result: Result<Vec<IpAddr>, String>,
         now: Duration,
     ) -> bool {
-        let Some(host) = self.0.get_mut(name) else { return false };
+        let Some(host) = self.names.get_mut(name) else { return false };
         let was_known = std::mem::replace(&mut host.is_known, true);
+        host.due = Some(now + if result.is_ok() { FRESH } else { RETRY });
+        self.next_due = self.next_due.into_iter().chain(host.due).min();
         match result {
             Ok(mut addresses) => {
                 // Resolvers rotate the addresses of a name.
                 addresses.sort_unstable();
                 addresses.dedup();
-                host.due = Some(now + FRESH);
+
                 let is_new = host.addresses != addresses;
                 host.addresses = addresses;
                 host.error.take().is_some() || is_new
             }
             Err(error) => {
-                host.due = Some(now + RETRY);
                 host.error = Some(error);
                 !was_known
             }
@@ -103,17 +115,22 @@ impl Hosts {
 
     /// Whether the first lookup of any name has not ended yet.
     pub fn is_pending(&self) -> bool {
-        self.0.values().any(|host| !host.is_known)
+        self.names.values().any(|host| !host.is_known)
     }
 
     /// When the next lookup is due.
     pub fn next_due(&self) -> Option<Duration> {
-        self.0.values().filter_map(|host| host.due).min()
+        self.next_due
+    }
+
+    /// Why a name cannot be resolved.
+    pub fn error(&self, name: &Text) -> Option<&str> {
+        self.names.get(name)?.error.as_deref()
     }
 
     /// The names that cannot be resolved, with the error.
     pub fn unresolved(&self) -> impl Iterator<Item = (&Text, &str)> {
-        self.0.iter().filter_map(|(name, host)| Some((name, host.error.as_deref()?)))
+        self.names.iter().filter_map(|(name, host)| Some((name, host.error.as_deref()?)))
     }
 }
 

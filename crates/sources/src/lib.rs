@@ -4,11 +4,12 @@
 //! of them. To add a source: a file beside `file` and a line in [`SOURCES`]; the configuration, its complaints and
 //! `rutter sources` follow.
 //!
-//! Decisions 0000, 0017, 0018, 0021, 0023.
+//! Decisions 0000, 0017, 0018, 0021, 0023, 0039.
 
 mod alias;
 mod cloud_map;
 mod counters;
+mod deadline;
 mod docker;
 mod ecs;
 mod file;

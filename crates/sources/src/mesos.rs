@@ -105,9 +105,11 @@ impl Source for Mesos {
             };
             let upstream = upstream::Upstream::new(settings, &masters);
             let directory = Directory::parse(settings.text(&ZK)).ok();
-            let leaders = Leaders::new(upstream, masters.clone(), scheme.to_owned(), directory);
-            let masters = Masters { configured: leaders.configured(), ..Masters::default() };
             let resync = settings.duration(&upstream::RESYNC);
+            let leaders =
+                Leaders::new(upstream, masters.clone(), scheme.to_owned(), directory, resync);
+            let masters = Masters { configured: leaders.configured(), ..Masters::default() };
+            publisher.reads_every(resync);
             session::follow(leaders, Tracker::new(publisher, masters), resync).await;
         })
     }

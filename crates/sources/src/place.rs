@@ -22,8 +22,8 @@ pub struct ThisNode {
 
 /// The nodes that agents serve, by what a source may call their hosts.
 #[derive(Debug)]
-pub struct Places<'p> {
-    this: &'p ThisNode,
+pub struct Places {
+    this: ThisNode,
     served: BTreeMap<String, NodeName>,
 }
 
@@ -38,9 +38,9 @@ pub struct Place {
     pub is_made: bool,
 }
 
-impl<'p> Places<'p> {
+impl Places {
     /// Those that a view shows.
-    pub fn new(this: &'p ThisNode, view: &View) -> Held<Places<'p>> {
+    pub fn new(this: &ThisNode, view: &View) -> Held<Places> {
         let mut served = BTreeMap::new();
         for node in view.nodes(Tenant::DEFAULT)?.value {
             if node.owner == Owner::leader() {
@@ -48,12 +48,12 @@ impl<'p> Places<'p> {
                 served.insert(canonical(&node.address), node.name.clone());
             }
         }
-        Ok(Places { this, served })
+        Ok(Places { this: this.clone(), served })
     }
 
     /// Those that suffice for instances without a host. A client agent need not hold the other nodes for them.
-    pub fn local(this: &'p ThisNode) -> Places<'p> {
-        Places { this, served: BTreeMap::new() }
+    pub fn local(this: &ThisNode) -> Places {
+        Places { this: this.clone(), served: BTreeMap::new() }
     }
 
     /// The place of an instance on this host.

@@ -9,9 +9,10 @@ use crate::turns::Runner;
 use catalog::{Token, View};
 use model::{NodeName, Owner, Tenant};
 use seams::{
-    BoxFuture, Candidacy, CatalogAccess, Credential, EventError, Inbox, Leases, NoLeases, Prober,
-    Published, RunsOn, SourceReport, Sources,
+    BoxFuture, Candidacy, CatalogAccess, Complaint, Credential, EventError, Inbox, Leases,
+    NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources,
 };
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -182,10 +183,20 @@ impl Sources for Running {
 impl Followed {
     fn report(&self, view: &View) -> Option<SourceReport> {
         let configured = self.configured.as_ref()?;
-        let (published, progress) = (self.published.borrow(), self.progress.borrow());
+        let (published, progress) =
+            (self.published.borrow().clone(), self.progress.borrow().clone());
         let set = published.set.as_deref();
-        let wrong = set.map(|set| set.complaints.as_slice()).unwrap_or_default();
-        let complaints = published.failure.iter().chain(wrong).chain(&progress.complaints);
+        let mut wrong = set.map(Set::complaints).unwrap_or_default();
+        let (is_stale, parts) = (published.is_overdue(published.read_at), published.parts());
+        if is_stale && published.failure.is_none() {
+            let detail =
+                "no read has ended within the interval; the last known instances are served"
+                    .to_owned();
+            wrong.push(Complaint { cause: "read is overdue", detail });
+        }
+        let faults: BTreeSet<_> =
+            set.into_iter().flat_map(Set::items).flat_map(|item| &item.faults).collect();
+        let complaints = published.failure.iter().chain(&wrong).chain(&progress.complaints);
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
         Some(SourceReport {
             kind: configured.plug.kind,
@@ -197,6 +208,9 @@ impl Followed {
             },
             age: published.read_at.map(|at| at.elapsed()),
             is_failing: published.failure.is_some(),
+            is_stale,
+            parts,
+            faults: faults.into_iter().cloned().collect(),
             listed: set.map_or(0, |set| set.listed()),
             in_catalog: owned.map_or(0, |owned| owned.instances),
             held: progress.held,

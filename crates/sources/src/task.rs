@@ -8,7 +8,7 @@
 //! | | the same after the container's name for one of a pod that has no port: `side-api-product` |
 //! | tags | the framework's name |
 //! | port | the first port that the task announces, else the first one of the agent that it was given |
-//! | address | where that port is reached; empty if that is the node's address |
+//! | address | where that port is reached, or its own in a container network; empty if that is the node's address |
 //! | ports | all ports at that address, if there are several |
 //!
 //! A port of a container is reached at the task's own address. Until that is known, the instance has no port, and a
@@ -34,6 +34,8 @@ pub struct ListedTask {
     pub host: Text,
     /// The facts behind its names.
     pub task: MesosTask,
+    /// Whether it is in a network in which each task has an address.
+    pub has_own_address: bool,
     /// The phase.
     pub phase: Phase,
     /// Its labels.
@@ -56,9 +58,15 @@ pub struct Health {
 impl ListedTask {
     /// The task as an instance; `None` if no letter or digit of its name can be part of a service's name.
     pub fn listed(self) -> Option<Listed> {
-        let ListedTask { id, host, task, phase, labels, health } = self;
+        let ListedTask { id, host, task, has_own_address, phase, labels, health } = self;
         let service = service(&name_of_service(&task))?;
-        let place = task.ports.first().map_or(PortPlace::Agent, |port| task.place(port));
+        let place = match task.ports.first() {
+            Some(port) => task.place(port),
+            None if has_own_address && task.host_ports.is_empty() => {
+                task.addresses.first().map_or(PortPlace::Unknown, |own| PortPlace::Task(own.ip))
+            }
+            None => PortPlace::Agent,
+        };
         let ports = ports(&task, place);
         let mut instance = Instance {
             service,

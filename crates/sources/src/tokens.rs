@@ -2,7 +2,7 @@
 
 use catalog::{Token, View};
 use lang::settings::Key;
-use seams::{Complaint, Denied, Set};
+use seams::{Complaint, Denied, Listed, Set};
 use std::collections::BTreeSet;
 
 /// The key of every source for its token.
@@ -14,15 +14,14 @@ pub const TOKEN: Key = Key::text_or(
 
 /// The different tokens that the instances of a set name.
 pub fn named_in(set: &Set) -> Vec<Token> {
-    let named =
-        set.instances.iter().filter_map(|it| Some(it.registration.token.as_ref()?.0.as_str()));
+    let named = set.instances().filter_map(|it| Some(it.registration.token.as_ref()?.0.as_str()));
     named.collect::<BTreeSet<_>>().into_iter().map(Token::new).collect()
 }
 
 /// The set without the instances whose token may not register them, and a complaint for each.
 pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Complaint>) {
-    let (mut permitted, mut complaints) = (set.clone(), Vec::new());
-    permitted.instances.retain(|listed| {
+    let (mut permitted, mut complaints, mut denied) = (set.clone(), Vec::new(), Vec::new());
+    let mut is_permitted = |listed: &Listed| {
         let (instance, Some(token)) = (&listed.registration.instance, &listed.registration.token)
         else {
             return true;
@@ -36,8 +35,14 @@ pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Complaint>) {
             cause: "permission denied",
             detail: format!("instance {}: {why}", instance.id),
         });
-        permitted.ended.insert(instance.id.clone());
+        denied.push(instance.id.clone());
         false
-    });
+    };
+    for (key, _, item) in set.changes(&Set::default()) {
+        let mut item = item.cloned().unwrap_or_default();
+        item.instances.retain(&mut is_permitted);
+        permitted.put(key, item);
+    }
+    permitted.ended.extend(denied);
     (permitted, complaints)
 }

@@ -6,7 +6,8 @@
 
 use crate::follow::{Follower, Progress};
 use crate::place::ThisNode;
-use model::{Owner, Tenant};
+use catalog::View;
+use model::{Instance, Owner, Row, Tenant};
 use seams::{
     CatalogAccess, Complaint, Prober, Published, Publisher, RunsOn, Set, Source, publishing,
 };
@@ -69,6 +70,7 @@ impl Runner {
                 return pending().await;
             }
             info!(source = %self.owner, "source started");
+            self.publisher.reset(self.earlier().await);
             let mut tasks = JoinSet::new();
             tasks.spawn(read(open(), self.publisher.clone()));
             tasks.spawn(self.follower().run());
@@ -79,7 +81,7 @@ impl Runner {
             tasks.shutdown().await;
             info!(source = %self.owner, "source stopped, it runs on another server");
             // Its next set may be old by the time that this server runs the source again.
-            self.publisher.forget();
+            self.publisher.reset(Vec::new());
             self.progress.send_replace(Progress::default());
             self.prober.run(&self.owner, Vec::new());
         }
@@ -93,8 +95,19 @@ impl Runner {
             return;
         }
         info!(source = %self.owner, "source is not configured any more, its instances are withdrawn");
-        self.publisher.publish(Set { is_withdrawal: true, ..Set::default() });
+        let mut set = Set::default();
+        set.is_withdrawal = true;
+        self.publisher.publish(set);
         self.follower().run().await;
+    }
+
+    /// The source's instances in the catalog. Without them, the loss guard decides about those that have ended meanwhile.
+    async fn earlier(&self) -> Vec<Arc<Row<Instance>>> {
+        let reader = &*self.access.reader;
+        let rows = |view: &View| {
+            Ok(view.rows_of(Tenant::DEFAULT, &self.owner)?.instances.into_iter().cloned().collect())
+        };
+        seams::evaluate(reader, reader.view(), LOOK, rows).await.unwrap_or_default()
     }
 
     fn follower(&self) -> Follower {

@@ -10,6 +10,7 @@ mod login;
 pub use backoff::Backoff;
 pub use login::Account;
 
+use crate::deadline::Deadline;
 use http::StatusCode;
 use http::header::AUTHORIZATION;
 use lang::settings::{Key, Settings};
@@ -135,7 +136,7 @@ impl UpstreamError {
 
     /// Whether the server rejects the request, so that it is useless to repeat it.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, UpstreamError::Status { status, .. } if status.is_client_error())
+        matches!(self, UpstreamError::Status { status, .. } if status.is_client_error() && !matches!(status.as_u16(), 408 | 429))
     }
 }
 
@@ -192,9 +193,22 @@ impl Upstream {
         Some(self.with_servers(&[server]))
     }
 
-    /// Reads `path`, which may have a query, from the first server that returns it.
-    pub async fn get(&self, path: &str) -> Result<Response, UpstreamError> {
-        self.send(path, Request::get).await
+    /// Reads `path`, which may have a query, from the first server that returns all of it in time. Returns its URL and
+    /// its body, of at most `largest` bytes.
+    pub async fn read(
+        &self,
+        path: &str,
+        largest: usize,
+        deadline: &Deadline,
+    ) -> Result<(Url, Vec<u8>), UpstreamError> {
+        let limits = deadline.limits();
+        let read = |url| {
+            deadline.measure(async move {
+                let mut response = self.send_to(Request { limits, ..Request::get(url) }).await?;
+                Ok((response.url, response.body.read(largest).await?))
+            })
+        };
+        self.first(path, read).await
     }
 
     /// Sends a request for `path` to one server after the other, until one returns success.
@@ -206,11 +220,19 @@ impl Upstream {
         path: &str,
         request: impl Fn(Url) -> Request,
     ) -> Result<Response, UpstreamError> {
+        self.first(path, |url| self.send_to(request(url))).await
+    }
+
+    async fn first<T, F: Future<Output = Result<T, UpstreamError>>>(
+        &self,
+        path: &str,
+        attempt: impl Fn(Url) -> F,
+    ) -> Result<T, UpstreamError> {
         let mut errors = Vec::new();
         let start = self.preferred.load(Ordering::Relaxed);
         for position in (start..start + self.servers.len()).map(|at| at % self.servers.len()) {
             let url = at(&self.servers[position], path)?;
-            let error = match self.send_to(request(url)).await {
+            let error = match attempt(url).await {
                 Ok(response) => {
                     self.preferred.store(position, Ordering::Relaxed);
                     return Ok(response);

@@ -1,9 +1,9 @@
 //! From the set that a source publishes to the rows that its owner wants: pure.
 
-use crate::place::{Place, Places, ThisNode};
-use catalog::{Held, View, Wanted, WantedNode};
+use crate::place::{Place, Places};
+use catalog::{Wanted, WantedNode};
 use model::{Folded, Mesos, Registration, Text};
-use seams::{Complaint, Listed, Set};
+use seams::{Complaint, Listed};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ struct Nodes<'s> {
 
 impl<'s> Nodes<'s> {
     /// The node for a host, and the address of the instances there.
-    fn at(&mut self, listed: &'s Listed, places: &Places<'_>) -> (usize, Text) {
+    fn at(&mut self, listed: &'s Listed, places: &Places) -> (usize, Text) {
         let host = listed.host.as_str();
         if let Some(known) = self.by_host.get(host) {
             return known.clone();
@@ -55,13 +55,14 @@ fn host_address(listed: &Listed) -> Option<IpAddr> {
 
 /// Puts each instance of a set on its node; the complaints are about ids that stand for two instances, of which
 /// the first is taken.
-pub fn wanted(this: &ThisNode, view: &View, set: &Set) -> Held<(Wanted, Vec<Complaint>)> {
-    let is_local = set.instances.iter().all(|listed| listed.host.is_empty());
-    let places = if is_local { Places::local(this) } else { Places::new(this, view)? };
+pub fn wanted<'s>(
+    places: &Places,
+    instances: impl Iterator<Item = &'s Listed>,
+) -> (Wanted, Vec<Complaint>) {
     let mut nodes = Nodes::default();
     let mut repeated = Vec::new();
-    for listed in &set.instances {
-        let (at, address) = nodes.at(listed, &places);
+    for listed in instances {
+        let (at, address) = nodes.at(listed, places);
         let (node, by_id) = &mut nodes.filled[at];
         let Registration { mut instance, checks, .. } = listed.registration.clone();
         instance.node = node.name.clone();
@@ -93,14 +94,13 @@ pub fn wanted(this: &ThisNode, view: &View, set: &Set) -> Held<(Wanted, Vec<Comp
     }
     let Nodes { mut filled, by_name, .. } = nodes;
     let nodes = by_name.into_values().map(|at| std::mem::take(&mut filled[at].0)).collect();
-    Ok((Wanted { nodes }, repeated))
+    (Wanted { nodes }, repeated)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use model::{Instance, MesosAgent};
-    use seams::fakes::FakeCatalog;
 
     #[test]
     fn a_host_that_is_known_by_name_has_the_address_that_the_source_knows() {
@@ -114,10 +114,9 @@ mod tests {
                 registration: Registration { instance, checks: Vec::new(), token: None },
             }
         };
-        let instances = vec![agent("db1.example.com", &["10.0.0.5"]), agent("gone.invalid", &[])];
-        let set = Set { instances, ..Set::default() };
-        let view = FakeCatalog::new(catalog::Acl::Off).access().reader.view();
-        let (wanted, _) = wanted(&ThisNode::default(), &view, &set).expect("all is held");
+        let instances = [agent("db1.example.com", &["10.0.0.5"]), agent("gone.invalid", &[])];
+
+        let (wanted, _) = wanted(&Places::local(&crate::ThisNode::default()), instances.iter());
         let found = wanted.nodes.iter().map(|node| {
             let [name, address] = [node.name.as_str(), node.address.as_str()];
             (name, address, node.instances[0].address.as_str())
@@ -139,15 +138,15 @@ mod tests {
                 registration: Registration { instance, checks: Vec::new(), token: None },
             }
         };
-        let instances = vec![
+        let instances = [
             listed("10.0.0.5", "web", 80),
             listed("10.0.0.5", "web", 80),
             listed("10.0.0.5", "WEB", 81),
             listed("10.0.0.6", "web", 81),
         ];
-        let set = Set { instances, ..Set::default() };
-        let view = FakeCatalog::new(catalog::Acl::Off).access().reader.view();
-        let (wanted, repeated) = wanted(&ThisNode::default(), &view, &set).expect("all is held");
+
+        let (wanted, repeated) =
+            wanted(&Places::local(&crate::ThisNode::default()), instances.iter());
         let ports = wanted.nodes.iter().map(|node| node.instances.iter().map(|is| is.port));
         assert_eq!(ports.map(Vec::from_iter).collect::<Vec<_>>(), [[80], [81]]);
         assert_eq!(repeated.len(), 1);

@@ -64,7 +64,20 @@ impl Docker {
         self.report("die", name);
     }
 
-    fn report(&self, action: &str, id: &str) {
+    /// Replaces or removes the inspection of a container, without an event.
+    pub fn put(&self, id: &str, inspection: Option<Value>) {
+        let mut all = self.shared.containers();
+        all.remove(id);
+        all.extend(inspection.map(|it| (id.to_owned(), it)));
+    }
+
+    /// The event streams of all clients.
+    pub fn events(&self) -> &Hub {
+        &self.shared.events
+    }
+
+    /// Sends an event about a container.
+    pub fn report(&self, action: &str, id: &str) {
         let event = json!({ "Type": "container", "Action": action, "Actor": { "ID": id } });
         self.shared.events.send(format!("{event}\n"));
     }

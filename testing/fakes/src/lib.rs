@@ -19,6 +19,7 @@ pub mod http;
 pub mod marathon;
 pub mod mesos;
 pub mod stream;
+pub mod systems;
 
 pub use cluster::{Agent, Cluster};
 pub use consul::Consul;

@@ -40,8 +40,8 @@ struct Shared {
 
 #[derive(Debug)]
 enum Apps {
-    /// The response of `/v2/apps`, to the byte.
-    Recorded(Mutex<Bytes>),
+    /// The response of `/v2/apps`, to the byte, and its apps.
+    Recorded(Mutex<(Bytes, Arc<Vec<Value>>)>),
     Live(Handle),
 }
 
@@ -53,7 +53,10 @@ impl Marathon {
 
     /// The same at this address, such as that of an earlier one.
     pub fn recorded_at(addr: SocketAddr, seed: u64) -> Result<Marathon> {
-        let apps = Apps::Recorded(Mutex::new(fixtures::bytes("marathon/apps.json").into()));
+        let parsed =
+            Arc::new(serde_json::from_value(fixtures::json("marathon/apps.json")["apps"].take())?);
+        let apps =
+            Apps::Recorded(Mutex::new((fixtures::bytes("marathon/apps.json").into(), parsed)));
         Marathon::start(addr, seed, apps)
     }
 
@@ -113,7 +116,8 @@ impl Marathon {
         };
         let mut apps = self.shared.apps();
         change(&mut apps);
-        *bytes.lock().expect("no holder panics") = json!({ "apps": apps }).to_string().into();
+        *bytes.lock().expect("no holder panics") =
+            (json!({ "apps": apps }).to_string().into(), Arc::new(apps));
     }
 
     /// Sends an event to all clients.
@@ -144,16 +148,16 @@ impl Shared {
 
     /// The apps with their tasks.
     fn apps(&self) -> Vec<Value> {
+        Arc::unwrap_or_clone(self.shared_apps())
+    }
+
+    fn shared_apps(&self) -> Arc<Vec<Value>> {
         match &self.apps {
             Apps::Live(cluster) => {
                 let world = cluster.world();
-                world.apps.values().map(|app| render::app(&world, app)).collect()
+                Arc::new(world.apps.values().map(|app| render::app(&world, app)).collect())
             }
-            Apps::Recorded(bytes) => {
-                let bytes = bytes.lock().expect("no holder panics").clone();
-                let mut all: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-                all["apps"].as_array_mut().map(std::mem::take).unwrap_or_default()
-            }
+            Apps::Recorded(both) => Arc::clone(&both.lock().expect("no holder panics").1),
         }
     }
 
@@ -193,7 +197,7 @@ impl Shared {
         let ids: Vec<&str> = request.all("id").collect();
         match &self.apps {
             Apps::Recorded(bytes) if ids.is_empty() && has("apps.tasks") => {
-                let bytes = bytes.lock().expect("no holder panics").clone();
+                let bytes = bytes.lock().expect("no holder panics").0.clone();
                 Reply::of(200, "application/json", bytes)
             }
             _ => {
@@ -214,7 +218,7 @@ impl Shared {
     /// `/v2/apps/ID`, also with a second slash before the id, and `/v2/apps/ID/tasks`.
     fn app(&self, path: &str) -> Reply {
         let id = format!("/{}", path.trim_matches('/'));
-        let apps = self.apps();
+        let apps = self.shared_apps();
         let find = |id: &str| apps.iter().find(|app| app["id"] == id);
         if let Some(app) = find(&id) {
             return Reply::json(200, &json!({ "app": app }));

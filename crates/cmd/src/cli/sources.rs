@@ -8,6 +8,9 @@ use super::status;
 use clap::Args;
 use serde_json::Value;
 
+/// The most parts of a source in the table.
+const MOST_PARTS: usize = 20;
+
 /// Lists the sources of the agent with their age, counts and errors.
 #[derive(Args)]
 #[command(
@@ -41,16 +44,31 @@ fn table(sources: &[Value]) -> String {
     }
     let header = ["Source", "State", "Read", "Listed", "In catalog", "Held"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
-    rows.extend(sources.iter().map(|source| {
-        vec![
+    for source in sources {
+        rows.push(vec![
             status::name(source),
             cell(&source["State"]),
             read_at(source),
             cell(&source["Listed"]),
             cell(&source["InCatalog"]),
             cell(&source["Held"]),
-        ]
-    }));
+        ]);
+        for part in items(&source["Parts"])
+            .iter()
+            .filter(|it| it["State"] != "current" || it["Complete"] == false)
+            .take(MOST_PARTS)
+        {
+            let listed = if part["Complete"] == true { "-" } else { "in part" };
+            rows.push(vec![
+                format!("  {}", cell(&part["Name"])),
+                cell(&part["State"]),
+                read_at(part),
+                listed.into(),
+                "-".into(),
+                "-".into(),
+            ]);
+        }
+    }
     let mut text = output::columns(&rows);
     for source in sources {
         status::add_complaints(&mut text, &status::name(source), &source["Complaints"]);

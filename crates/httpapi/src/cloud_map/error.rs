@@ -139,7 +139,7 @@ impl Error {
                     format!("Service {resource} already exists: {id}"),
                 );
                 error
-                    .with("CreatorRequestId", request)
+                    .with("CreatorRequestId", super::services::given_token(request))
                     .with("ServiceId", id)
                     .with("ServiceArn", &service_arn(id))
             }

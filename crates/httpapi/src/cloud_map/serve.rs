@@ -10,11 +10,11 @@ use crate::call::Call;
 use crate::problem::Problem;
 use catalog::View;
 use catalog::acl::{Access, Resource};
-use catalog::cloud_map::Request;
+use catalog::cloud_map::{Change, Rejection, Request};
 use http::StatusCode;
 use http::header::{AGE, HeaderValue};
 use jiff::Timestamp;
-use model::Owner;
+use model::{Owner, Text};
 use seams::{Consistency, ReadError, Reader};
 use serde_json::json;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ async fn respond(
     let (protocol, settings) = (call.dialect_as::<CloudMap>().protocol, api.settings.load_full());
     let now = Timestamp::now();
     let region = aws::verify(&settings, "servicediscovery", &call.request.head, body, now);
-    let region = region.map_err(Error::from)?.map(model::Text::new);
+    let region = region.map_err(Error::from)?.map(Text::new);
     call.act_as(aws::token_of(&settings, &call.request.head)).await?;
     let (call, region) = (&*call, region.as_deref());
     let authorizer = call.authorizer();
@@ -140,10 +140,27 @@ async fn propose(
     let Write { change, namespace, resource, delay_ms, response } = write;
     let (token, quotas) = (input.token(), settings.quotas);
     let digest = if token.is_empty() { 0 } else { input.digest(call.endpoint.pattern) };
-    let command = Request { change, token, digest, delay_ms, quotas }.into();
+    let own_token = match &change {
+        Change::CreateService(service) => {
+            Some((super::services::own_token(&token, &service.name), change.clone()))
+        }
+        _ => None,
+    };
     let (owner, authorizer) = (Owner::cloud_map(&namespace.name), call.authorizer());
-    let outcome = call.propose_as(owner, call.here(), &authorizer, vec![command]).await?;
-    let id = aws::id_of(outcome)?.map_err(|rejection| {
+    let submit = |change, token| {
+        let command = Request { change, token, digest, delay_ms, quotas }.into();
+        call.propose_as(owner.clone(), call.here(), &authorizer, vec![command])
+    };
+    let mut result = aws::id_of(submit(change, token).await?)?;
+    let is_needed = |own: &Text| match &result {
+        Err(Rejection::TokenUsedForService(_)) => true,
+        Err(Rejection::ServiceExists(_, token)) => token == own,
+        _ => false,
+    };
+    if let Some((token, change)) = own_token.filter(|(own, _)| is_needed(own)) {
+        result = aws::id_of(submit(change, token).await?)?;
+    }
+    let id = result.map_err(|rejection| {
         Error::of(&rejection, &resource, |id| settings.service_arn(&namespace, id))
     })?;
     Ok(match response {

@@ -58,6 +58,19 @@ pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
     scope.write(&namespace, name, Change::CreateService(Box::new(service)), Response::Service)
 }
 
+/// The token under which a service is created whose `CreatorRequestId` has created another one.
+///
+/// `CreateService` has no error for that, and AWS's controller for App Mesh sends one id for all services. The catalog
+/// rejects it, and must go on doing so for the entries that are in logs.
+pub fn own_token(token: &str, name: &str) -> Text {
+    format!("{token}\0{name}").into()
+}
+
+/// The `CreatorRequestId` in the token of a service.
+pub fn given_token(token: &str) -> &str {
+    token.rsplit_once('\0').map_or(token, |(given, _)| given)
+}
+
 const BOTH_CHECKS: &str =
     "You can specify either HealthCheckConfig or HealthCheckCustomConfig, but not both.";
 
@@ -217,7 +230,7 @@ pub fn describe(
         "HealthCheckConfig": probe,
         "HealthCheckCustomConfig": (service.health == HealthConfig::Custom).then(|| json!({ "FailureThreshold": 1 })),
         "CreateDate": seconds(service.created),
-        "CreatorRequestId": unless_empty(&service.request),
+        "CreatorRequestId": unless_empty(given_token(&service.request)),
         "CreatedByAccount": settings.account,
     })
 }

@@ -7,10 +7,10 @@ use super::checks::{DefinedIn, Definition};
 use super::filter::{self, CheckRow, InstanceRow};
 use super::json::{FieldPath, members};
 use super::names::{check_check, check_registration};
-use super::rights;
 use super::services::agent_service;
 use super::shapes::{AgentService, CheckShape};
 use super::sidecar;
+use super::{local_rows, rights};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::long::{self, Rows, member};
@@ -56,6 +56,12 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 /// `PUT service/deregister/:id`; also removes its sidecar.
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
     let instance = rights::instance_to_write(&call, &call.name())?;
+    if let Some(row) = local_rows::of_source(&call, &instance.id) {
+        let (id, owner) = (lang::quote(row.id.as_str()), &row.owner);
+        return Err(Problem::Absent(format!(
+            "Unknown service ID {id}: it belongs to {owner}. Remove it there, or use maintenance mode"
+        )));
+    }
     let registrar = &call.context.registrar;
     let sidecar = sidecar::registered(&**registrar, &instance.id);
     registrar.deregister(instance.id, call.author()).await?;
@@ -167,7 +173,7 @@ pub async fn update(mut call: Call) -> Result<Answer, Problem> {
 pub async fn services(call: Call) -> Result<Answer, Problem> {
     let search = filter::of(&call, &filter::INSTANCE)?;
     let authorizer = call.authorizer();
-    let mut instances = call.context.registrar.instances();
+    let mut instances = local_rows::instances(&call, None);
     instances.retain(|instance| authorizer.service_read(instance.service.as_str()));
     filter::retain(&mut instances, search.as_ref(), |search, is| {
         search.keeps(&InstanceRow::new(is))
@@ -185,7 +191,7 @@ pub async fn services(call: Call) -> Result<Answer, Problem> {
 pub async fn checks(call: Call) -> Result<Answer, Problem> {
     let authorizer = call.authorizer();
     let node = call.context.identity.node_name.as_str();
-    let mut checks = call.context.registrar.checks();
+    let mut checks = local_rows::checks(&call);
     let seen = |check: &Check| match check.service.as_str() {
         "" => authorizer.node_read(node),
         service => authorizer.service_read(service),

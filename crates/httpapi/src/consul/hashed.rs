@@ -4,11 +4,12 @@
 //! here for their configuration. Source: Consul, "HTTP API: features", hash-based blocking queries.
 
 use super::shapes::AgentService;
-use super::{params, rights};
+use super::{local_rows, params, rights};
 use crate::answer::{Answer, json};
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::read::jitter;
+use catalog::Watch;
 use http::header::{HeaderName, HeaderValue};
 use model::Instance;
 use seams::ReadError;
@@ -26,6 +27,9 @@ pub async fn service(call: Call) -> Result<Answer, Problem> {
     let wait = params::wait(&call)?;
     let deadline = Instant::now() + wait + jitter(wait);
     let mut unchanged = None;
+    let of_source = local_rows::of_source(&call, &call.name().as_str().into())
+        .map(|_| Watch::Node(local_rows::node(&call)));
+    let in_catalog = call.here().reader.subscribe(of_source.as_slice());
     loop {
         let changed = call.context.registrar.changed();
         if let Some(answer) = changed_response(&call, &mut unchanged)? {
@@ -33,6 +37,7 @@ pub async fn service(call: Call) -> Result<Answer, Problem> {
         }
         tokio::select! {
             () = changed => {}
+            () = in_catalog.changed() => {}
             () = sleep_until(deadline) => {
                 let instance = readable_instance(&call)?;
                 return Ok(answer(&call, &instance, &hash_of(&call, &instance)));

@@ -3,8 +3,8 @@
 //! Load balancers and systemd units evaluate only the status: 200, 429 or 503, or 404 if it is not registered
 //! here. Source: Consul, "Service HTTP API", local service health; recorded answers.
 
-use super::rights;
 use super::shapes::{AgentService, LocalCheck};
+use super::{local_rows, rights};
 use crate::answer::{Answer, Content, json};
 use crate::call::Call;
 use crate::problem::Problem;
@@ -63,7 +63,7 @@ impl InstanceHealth {
     fn of(call: &Call, instance: Instance) -> InstanceHealth {
         let registrar = &call.context.registrar;
         let mut checks = registrar.checks_of(&InstanceId::default());
-        checks.extend(registrar.checks_of(&instance.id));
+        checks.extend(local_rows::checks_of(call, &instance.id));
         let aggregate = Aggregate::of(&checks);
         InstanceHealth { instance, checks, aggregate }
     }
@@ -109,7 +109,7 @@ pub async fn by_name(call: Call) -> Result<Answer, Problem> {
         return Err(Problem::invalid("Missing service Name"));
     }
     Problem::unless(call.authorizer().service_read(&name), "service:read", &name)?;
-    let instances = call.context.registrar.instances_of(&name).into_iter();
+    let instances = local_rows::instances(&call, Some(&name)).into_iter();
     let all_health: Vec<InstanceHealth> =
         instances.map(|is| InstanceHealth::of(&call, is)).collect();
     let Some(worst) = all_health.iter().map(|health| health.aggregate).max() else {

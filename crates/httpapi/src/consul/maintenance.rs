@@ -3,10 +3,11 @@
 //! Maintenance mode is a critical check that is never run, so it works with all clients that evaluate checks.
 //! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
 
-use super::rights;
+use super::{local_rows, rights};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::Command;
 use lang::{number, quote};
 use model::{Check, CheckDetails, CheckId, Status, Text};
 use seams::RegisterError;
@@ -67,12 +68,15 @@ fn reason(call: &Call, what: &str) -> Text {
 
 /// Registers or removes the check. If it exists already, its reason is not changed.
 async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem> {
+    let node = call.context.identity.node_name.clone();
+    let mut check = Check { node, status: Status::Critical, ..check };
+    check.kind = Text::new("maintenance");
+    if local_rows::of_source(call, &check.instance).is_some() {
+        return set_in_catalog(call, enable, check).await;
+    }
     let registrar = &call.context.registrar;
     match (enable, registrar.check(&check.id).is_some()) {
         (true, false) => {
-            let node = call.context.identity.node_name.clone();
-            let mut check = Check { node, status: Status::Critical, ..check };
-            check.kind = Text::new("maintenance");
             registrar.register_check(check, call.token_to_keep(), call.author()).await?;
         }
         (false, true) => match registrar.deregister_check(check.id, call.author()).await {
@@ -82,5 +86,17 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
         },
         _ => {}
     }
+    Ok(Answer::empty())
+}
+
+/// The same for the instance of a source. The check is not the source's, so it stays until the instance is removed.
+async fn set_in_catalog(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem> {
+    let exists = local_rows::checks_of(call, &check.instance).iter().any(|it| it.id == check.id);
+    let command = match (enable, exists) {
+        (true, false) => Command::PutCheck(Box::new(check)),
+        (false, true) => Command::RemoveCheck(check.node, check.id),
+        _ => return Ok(Answer::empty()),
+    };
+    call.write(call.here(), &call.authorizer(), vec![command], "").await?;
     Ok(Answer::empty())
 }

@@ -26,6 +26,7 @@ mod json;
 pub mod keyring;
 pub mod kv;
 pub mod local_health;
+mod local_rows;
 pub mod maintenance;
 mod majority;
 pub mod members;

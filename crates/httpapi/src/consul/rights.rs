@@ -1,5 +1,6 @@
 //! The rights that the endpoints of this agent's own registrations need.
 
+use super::local_rows;
 use crate::call::Call;
 use crate::problem::Problem;
 use catalog::{Authorizer, NodeKey, View};
@@ -15,7 +16,7 @@ pub fn must_write_agent(call: &Call) -> Result<(), Problem> {
 
 /// An instance of this agent, if the token may read it. For an unknown id, the right for a service of that name counts.
 pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Problem> {
-    let instance = call.context.registrar.instance(&id.into());
+    let instance = local_rows::instance(call, &id.into());
     let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
     Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
     Ok(instance)
@@ -23,7 +24,7 @@ pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Probl
 
 /// An instance of this agent that must exist, if the token may write it.
 pub fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
-    let instance = call.context.registrar.instance(&id.into());
+    let instance = local_rows::instance(call, &id.into());
     let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
     must_write_service(&call.authorizer(), name)?;
     instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()).into())

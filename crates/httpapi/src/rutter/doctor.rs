@@ -53,12 +53,13 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     };
     let rights = view.authorizer(&call.token);
     let names = call.context.names.as_deref().filter(|_| is_own);
+    let of_sources = super::sources::findings(&call);
     let report = |view: &View| -> Result<ReadOutput, Stop> {
         let mut findings = examine(view, &rights, reader.now())?;
         findings.extend(
             names.map(|names| of_dns(names, view, &rights)).transpose()?.into_iter().flatten(),
         );
-        findings.extend(of_members.iter().flatten().cloned());
+        findings.extend(of_members.iter().flatten().chain(&of_sources).cloned());
         let skipped = [
             ("dns", names.is_none()),
             ("clocks", of_members.is_none()),

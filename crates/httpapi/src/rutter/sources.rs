@@ -5,8 +5,10 @@ use super::response::seconds;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::doctor::Finding;
 use seams::SourceReport;
 use serde::Serialize;
+use std::time::Duration;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -15,7 +17,7 @@ struct SourceShape<'r> {
     name: &'r str,
     owner: &'r str,
     /// `standby` if another server runs the source, `reading` before the first successful read, `failing` if the last
-    /// read failed, otherwise `current`.
+    /// read failed, `stale` if a read is overdue, otherwise `current`.
     state: &'static str,
     /// The node of the server that runs the source, if it is another one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -26,6 +28,18 @@ struct SourceShape<'r> {
     in_catalog: usize,
     held: usize,
     complaints: Vec<ComplaintShape<'r>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    parts: Vec<PartShape<'r>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct PartShape<'r> {
+    name: &'r str,
+    state: &'static str,
+    age_seconds: Option<f64>,
+    complete: bool,
+    error: Option<&'r str>,
 }
 
 /// Lists the sources by kind and name.
@@ -38,11 +52,16 @@ pub async fn sources(call: Call) -> Result<Answer, Problem> {
 }
 
 fn shape(report: &SourceReport) -> SourceShape<'_> {
-    let state = match report.age {
-        _ if report.runs_on.is_some() => "standby",
-        _ if report.is_failing => "failing",
-        None => "reading",
-        Some(_) => "current",
+    let parts = report.parts.iter().map(|part| PartShape {
+        name: &part.name,
+        state: state(part.age, part.error.is_some(), part.is_stale),
+        age_seconds: part.age.map(seconds),
+        complete: part.is_complete,
+        error: part.error.as_deref(),
+    });
+    let state = match report.runs_on {
+        Some(_) => "standby",
+        None => state(report.age, report.is_failing, report.is_stale),
     };
     SourceShape {
         kind: report.kind,
@@ -55,7 +74,43 @@ fn shape(report: &SourceReport) -> SourceShape<'_> {
         in_catalog: report.in_catalog,
         held: report.held,
         complaints: by_cause(&report.complaints),
+        parts: parts.collect(),
     }
+}
+
+fn state(age: Option<Duration>, is_failing: bool, is_stale: bool) -> &'static str {
+    match age {
+        _ if is_failing => "failing",
+        None => "reading",
+        Some(_) if is_stale => "stale",
+        Some(_) => "current",
+    }
+}
+
+/// What only the sources of this agent know: the names and addresses that they could not use, and that they are not current.
+pub(super) fn findings(call: &Call) -> Vec<Finding> {
+    const ADVICE: &str = "see `rutter sources`";
+    let sources = call
+        .context
+        .sources
+        .as_ref()
+        .filter(|_| call.site.is_none() && call.must_read_agent().is_ok());
+    let (mut findings, node) = (Vec::new(), call.context.identity.node_name.as_str());
+    for report in sources.map(|sources| sources.reports()).unwrap_or_default() {
+        let finding = |text: String| Finding {
+            node: node.to_owned(),
+            ..Finding::new("source", format!("{}/{}: {text}", report.kind, report.name), ADVICE)
+        };
+        findings.extend(
+            (report.is_failing || report.is_stale).then(|| finding("it is not current".to_owned())),
+        );
+        // A container may have ports that are not meant for clients.
+        findings.extend(report.faults.iter().map(|(service, it)| Finding {
+            service: service.to_string(),
+            ..finding(format!("{}: {}", it.cause, it.detail)).note_if(true)
+        }));
+    }
+    findings
 }
 
 #[cfg(test)]
@@ -71,6 +126,9 @@ mod tests {
         let mut complaints: Vec<_> = (0..12).map(|n| complaint("line cannot be read", n)).collect();
         complaints.push(complaint("file is no text", 12));
         let report = SourceReport {
+            is_stale: false,
+            parts: Vec::new(),
+            faults: Vec::new(),
             kind: "file",
             name: "static".to_owned(),
             owner: "source:file/static".to_owned(),

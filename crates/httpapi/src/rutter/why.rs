@@ -12,6 +12,7 @@ mod remedy;
 mod requests;
 pub(super) mod shapes;
 mod subject;
+mod warnings;
 
 use super::response::of_view;
 use crate::consul::catalog::{datacenter, may_read};
@@ -105,6 +106,7 @@ impl Explainer<'_, '_> {
         }
         (answer.unsynced, answer.more_unsynced) = self.unsynced(&key);
         answer.denied = denied::of(input, &key)?;
+        answer.warnings = warnings::of(input, &query.service, &judged);
         answer.gone = self.gone(&key, query.node.as_deref());
         (answer.instances, answer.more_instances) = render_instances(input, judged);
         answer.protocols = protocols;
@@ -297,6 +299,7 @@ impl Explainer<'_, '_> {
             dns_answer.as_mut().map(|dns_answer| std::mem::take(&mut dns_answer.instances));
         let judged =
             self.of_dns(listed.unwrap_or_default(), preferred_zone(dns_answer.as_ref()).as_ref())?;
+        answer.warnings = warnings::of(self.input, name, &judged);
         let served = judged.iter().filter(|judged| judged.is_served()).count();
         answer.protocols.push(ProtocolShape::dns(question, dns_answer, served, judged.len()));
         (answer.instances, answer.more_instances) = render_instances(self.input, judged);

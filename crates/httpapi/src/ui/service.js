@@ -186,6 +186,7 @@ function answers(why) {
   return [
     why.Absence && notice("critical", `${why.Absence.Text[0].toUpperCase()}${why.Absence.Text.slice(1)}.`, nearest),
     (why.Denied ?? []).map((/** @type {any} */ it) => notice("warning", `The token of ${it.Protocol.toUpperCase()} lacks ${short(it.Right)}. ${it.Reason}`)),
+    (why.Warnings ?? []).map((/** @type {string} */ it) => notice("warning", it)),
     why.Doors.length > 0 && h("div", { class: "card", key: "answers" }, why.Doors.map(line)),
   ];
 }

@@ -62,7 +62,13 @@ impl<A: Adapter> Configured<A> {
         let refuse = |what| Err(vec![Complaint { place, what }]);
         let Some(plug) = plugs.iter().find(|plug| plug.kind().eq_ignore_ascii_case(kind)) else {
             let nearest = spelling::nearest(kind, plugs.iter().map(Adapter::kind));
-            let hint = nearest.map(|kind| format!("; did you mean {kind:?}?")).unwrap_or_default();
+            let all = || {
+                format!(
+                    "; there are {}",
+                    Vec::from_iter(plugs.iter().map(Adapter::kind)).join(", ")
+                )
+            };
+            let hint = nearest.map_or_else(all, |kind| format!("; did you mean {kind:?}?"));
             return refuse(format!("there is no {word} {kind:?}{hint}"));
         };
         let fits = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);

@@ -10,6 +10,8 @@ use std::collections::BTreeMap;
 /// The most bytes of the output of a failed `HEALTHCHECK` that are kept.
 const MAX_OUTPUT: usize = 4096;
 
+const STARTING: &str = "starting";
+
 /// A container.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
@@ -36,6 +38,8 @@ pub struct State {
     pub paused: bool,
     pub restarting: bool,
     pub health: Option<Health>,
+    /// Its name in Podman before 4.0.
+    healthcheck: Option<Health>,
 }
 
 /// The result of its `HEALTHCHECK`.
@@ -60,6 +64,7 @@ pub struct HealthRun {
 #[serde(default, rename_all = "PascalCase")]
 pub struct Config {
     pub image: String,
+    pub healthcheck: Option<HealthDefinition>,
     #[serde(deserialize_with = "or_default")]
     pub env: Vec<String>,
     #[serde(deserialize_with = "or_default")]
@@ -67,6 +72,15 @@ pub struct Config {
     /// By `80/tcp`.
     #[serde(deserialize_with = "or_default")]
     pub exposed_ports: BTreeMap<String, serde_json::Value>,
+}
+
+/// Its `HEALTHCHECK`.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct HealthDefinition {
+    /// `NONE`, `CMD` or `CMD-SHELL`, and the arguments.
+    #[serde(deserialize_with = "or_default")]
+    test: Vec<String>,
 }
 
 /// How it is attached to its host.
@@ -120,6 +134,20 @@ impl Container {
         }
         container.name = container.name.trim_start_matches('/').to_owned();
         container.config.env.retain(|variable| variable.starts_with(super::attributes::PREFIX));
+        let (state, defined) =
+            (&mut container.state, container.config.healthcheck.take().unwrap_or_default());
+        // Podman may have no status before the first run.
+        let first = defined
+            .test
+            .first()
+            .filter(|kind| *kind != "NONE")
+            .map(|_| Health { status: STARTING.to_owned(), log: Vec::new() });
+        state.health = state
+            .health
+            .take()
+            .or(state.healthcheck.take())
+            .filter(|it| !it.status.is_empty())
+            .or(first);
         if let Some(health) = &mut container.state.health {
             let last = health.log.pop().filter(|_| health.status == "unhealthy");
             health.log = last.into_iter().collect();
@@ -128,6 +156,11 @@ impl Container {
             }
         }
         Ok(container)
+    }
+
+    /// Whether its `HEALTHCHECK` has no result yet.
+    pub fn is_starting(&self) -> bool {
+        self.state.health.as_ref().is_some_and(|it| it.status == STARTING)
     }
 
     /// Whether its process exists. Docker also reports one that waits for its restart as running.

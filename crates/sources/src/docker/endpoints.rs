@@ -13,6 +13,9 @@ use super::container::{Attachment, Binding, Container};
 use net::Network;
 use std::net::{IpAddr, SocketAddr};
 
+/// The network of Swarm's routing mesh, in which only its load balancer reaches containers.
+const INGRESS: &str = "ingress";
+
 /// A port of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Port {
@@ -48,13 +51,17 @@ pub fn endpoint(container: &Container, port: Port, rules: &Rules) -> Option<Sock
 fn shared_address(container: &Container, rules: &Rules) -> Option<IpAddr> {
     let networks = &container.network_settings.networks;
     let configured = rules.networks.iter().flat_map(|wanted| {
-        networks.iter().filter(move |(name, _)| wanted == "*" || wanted == *name)
+        networks
+            .iter()
+            .filter(move |(name, _)| wanted == *name || wanted == "*" && *name != INGRESS)
     });
     let configured = configured.flat_map(|(_, attachment)| addresses(attachment));
-    let with_node = networks.values().flat_map(addresses).filter(|(ip, prefix)| {
-        let subnet = format!("{ip}/{prefix}").parse::<Network>();
-        *prefix > 0 && subnet.is_ok_and(|subnet| subnet.contains(rules.address))
-    });
+    let others = networks.iter().filter(|(name, _)| *name != INGRESS);
+    let with_node =
+        others.flat_map(|(_, attachment)| addresses(attachment)).filter(|(ip, prefix)| {
+            let subnet = format!("{ip}/{prefix}").parse::<Network>();
+            *prefix > 0 && subnet.is_ok_and(|subnet| subnet.contains(rules.address))
+        });
     configured.chain(with_node).map(|(ip, _)| ip).next()
 }
 
@@ -72,6 +79,13 @@ fn published(binding: &Binding, node: IpAddr) -> Option<(bool, SocketAddr)> {
     if bound.is_loopback() && !node.is_loopback() {
         return None;
     }
+    // A port on `::` accepts only IPv6. One on `0.0.0.0` accepts both with Podman, and with Docker before 20.10.
+    if bound.is_unspecified() && bound.is_ipv6() && node.is_ipv4() {
+        return None;
+    }
     let ip = if bound.is_unspecified() { node } else { bound };
-    Some((bound.is_ipv4() != node.is_ipv4(), SocketAddr::new(ip, binding.host_port.parse().ok()?)))
+    Some((
+        bound.is_ipv4() != node.is_ipv4(),
+        SocketAddr::new(ip, binding.host_port.parse().ok().filter(|port| *port > 0)?),
+    ))
 }

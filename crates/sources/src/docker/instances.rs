@@ -23,6 +23,10 @@ const MAX_META: (usize, usize, usize) = (64, 128, 512);
 pub struct Converted {
     pub registrations: Vec<Registration>,
     pub complaints: Vec<Complaint>,
+    /// The ports that cannot be reached, with the service of the first.
+    pub fault: Option<(Text, Complaint)>,
+    /// The services that are named after its image.
+    pub named_by_image: Vec<Text>,
 }
 
 /// A port that becomes an instance.
@@ -66,13 +70,22 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
             Some(endpoint) => services.push(Service { container, port, endpoint, attributes }),
             // Images expose ports that most users do not need.
             None if reachable > 0 && !is_named => {}
-            None => unreachable.push(port.number.to_string()),
+            None => unreachable
+                .push((port.number.to_string(), attributes.get("name").map(|name| name.value))),
         }
     }
-    if !unreachable.is_empty() {
-        let fix = "publish it, add its network to `networks`, or set SERVICE_IGNORE=true";
-        complain("port cannot be reached", format!("port {}: {fix}", unreachable.join(", ")));
-    }
+    converted.fault = unreachable.first().map(|(_, name)| {
+        let ports = Vec::from_iter(unreachable.iter().map(|(port, _)| port.as_str())).join(", ");
+        let fix = format!(
+            "publish it on {}, add its network to `networks`, or set SERVICE_IGNORE=true",
+            rules.address
+        );
+        let detail = format!("container {}: port {ports}: {fix}", container.name);
+        (
+            name.unwrap_or(default_name(container)).into(),
+            Complaint { cause: "port cannot be reached", detail },
+        )
+    });
     if services.len() > MAX_INSTANCES {
         let what = format!("only the lowest {MAX_INSTANCES} of {} are registered", services.len());
         complain("container has too many ports", what);
@@ -81,6 +94,9 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
     let mut errors = BTreeSet::new();
     let registrations = services.iter().filter_map(|service| {
         let instance = service.instance(reachable > 1, rules, &mut errors)?;
+        if !service.attributes.contains_key("name") {
+            converted.named_by_image.push(instance.service.as_str().into());
+        }
         let checks = checks::of(service, &instance.id, rules, &mut errors);
         Some(Registration { instance, checks, token: None })
     });
@@ -189,4 +205,14 @@ fn default_name(container: &Container) -> &str {
         || image.len() >= 12 && image.chars().all(|c| c.is_ascii_hexdigit());
     let name = image.rsplit('/').next().and_then(|last| last.split([':', '@']).next());
     name.filter(|name| !is_id && !name.is_empty()).unwrap_or(&container.name)
+}
+
+/// The container's image without its registry and its tag.
+pub fn repository(container: &Container) -> &str {
+    let image = container.config.image.as_str();
+    let path = image
+        .split_once('/')
+        .filter(|(host, _)| host.contains(['.', ':']) || *host == "localhost")
+        .map_or(image, |(_, path)| path);
+    path.trim_start_matches("library/").split([':', '@']).next().unwrap_or(path)
 }

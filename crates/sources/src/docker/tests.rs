@@ -9,7 +9,7 @@ use seams::{Listed, Published, Set, publishing};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 fn rules() -> Rules {
     Rules {
@@ -55,7 +55,7 @@ fn set_of(rules: &Rules, inspections: &[Value]) -> Set {
         let container = Container::parse(inspection.to_string().as_bytes()).unwrap();
         known.update(&container.id.clone(), Some(container));
     }
-    known.set(rules, Instant::now())
+    known.set(rules, Duration::ZERO)
 }
 
 /// `SERVICE ID ADDRESS:PORT`, then its tags, metadata and checks.
@@ -89,8 +89,8 @@ fn shown(listed: &Listed) -> String {
 #[track_caller]
 fn check_all(rules: &Rules, inspections: &[Value], expected: &[&str]) {
     let set = set_of(rules, inspections);
-    let complaints = set.complaints.iter().map(|complaint| format!("!{}", complaint.detail));
-    let found: Vec<String> = set.instances.iter().map(shown).chain(complaints).collect();
+    let complaints = set.complaints().into_iter().map(|complaint| format!("!{}", complaint.detail));
+    let found: Vec<String> = set.instances().map(shown).chain(complaints).collect();
     let fits = |(found, expected): (&String, &&str)| match expected.strip_suffix('…') {
         Some(start) => found.starts_with(start),
         None => found == expected,
@@ -162,9 +162,18 @@ fn labels_override_variables_and_other_attributes_are_metadata() {
 fn the_address_is_in_a_shared_network_or_where_the_port_is_published() {
     check("80/tcp>:::2>0.0.0.0:1", &["app n1:c:80 :1"]);
     check("80/tcp>127.0.0.1:1>10.0.0.9:2", &["app n1:c:80 10.0.0.9:2"]);
+    check("80/tcp>:::1", &["!container c: port 80: publish it on 10.0.0.1…"]);
     check("80/tcp>127.0.0.1:1", &["!container c: port 80: publish it…"]);
     let mut container = inspection("c", "80/tcp>:1");
     container["NetworkSettings"]["Networks"]["six"] = json!({"GlobalIPv6Address": "fd00::2"});
+    let mut of_swarm = inspection("c", "80/tcp");
+    of_swarm["NetworkSettings"]["Networks"] = json!({"ingress": {"IPAddress": "10.0.0.5", "IPPrefixLen": 24}, "shop": {"IPAddress": "10.0.1.5"}});
+    check_all(&rules(), std::slice::from_ref(&of_swarm), &["!container c: port 80: publish it…"]);
+    check_all(
+        &Rules { networks: vec!["*".into()], ..rules() },
+        &[of_swarm],
+        &["app n1:c:80 10.0.1.5:80"],
+    );
     for (networks, address, expected) in [
         (&["other"][..], [10, 0, 0, 1], "app n1:c:80 :1"),
         (&["six", "bridge"], [10, 0, 0, 1], "app n1:c:80 fd00::2:80"),
@@ -247,6 +256,7 @@ fn the_state_of_a_container_is_a_check() {
             json!({"Health": {"Status": "unhealthy", "Log": log}}),
             &["app n1:c:80 :1 [critical unhealthy: no database]"],
         ),
+        (json!({"Healthcheck": {"Status": "starting"}}), &["app n1:c:80 :1 [critical starting]"]),
         (json!({"Paused": true}), &["app n1:c:80 :1 [critical paused]"]),
         (json!({"Restarting": true}), &[]),
     ] {
@@ -275,10 +285,7 @@ fn a_faulty_container_is_reported_by_name() {
     check_all(&rules(), &[new, old], &["app x :2", "!container a: X is the id of container b…"]);
     let range: String = (1..=300).map(|port| format!("{port}/tcp>:{port} ")).collect();
     let set = set_of(&rules(), &[inspection("c", &range)]);
-    assert_eq!(
-        (set.instances.len(), set.complaints[0].cause),
-        (256, "container has too many ports")
-    );
+    assert_eq!((set.listed(), set.complaints()[0].cause), (256, "container has too many ports"));
 }
 
 /// A daemon with the containers `a` and `b`.
@@ -295,7 +302,7 @@ struct Fake {
 
 async fn serve(fake: Arc<Mutex<Fake>>, mut exchange: Exchange) {
     if exchange.path.starts_with("/events?") {
-        exchange.send("HTTP/1.1 200 OK\r\n\r\n").await;
+        // As in Podman, the headers would follow with the first event.
         fake.lock().unwrap().events = Some(exchange);
         return;
     }
@@ -318,7 +325,7 @@ async fn becomes(
     holds: impl Fn(&Published, &Set) -> bool,
 ) {
     let has = |set: &Set| {
-        set.instances.iter().map(|is| is.registration.instance.id.as_str()).eq(ids.iter().copied())
+        set.instances().map(|is| is.registration.instance.id.as_str()).eq(ids.iter().copied())
     };
     let wanted =
         published.wait_for(|now| now.set.as_ref().is_some_and(|set| has(set) && holds(now, set)));
@@ -337,14 +344,14 @@ async fn faults_of_a_daemon_remove_nothing() {
     let source = Box::new(Containers { daemon, rules: rules(), interval, timeout: limit });
     let _running = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(source.run(publisher)));
     let names_a =
-        |set: &Set| set.complaints.iter().any(|is| is.detail.starts_with("container a: "));
+        |set: &Set| set.complaints().iter().any(|is| is.detail.starts_with("container a: "));
     let both = ["n1:a:80", "n1:b:80"];
 
-    becomes(&mut published, &both[1..], |_, set| set.is_partial && names_a(set)).await;
+    becomes(&mut published, &both[1..], |_, set| set.is_partial() && names_a(set)).await;
     fake.lock().unwrap().hanging = "";
-    becomes(&mut published, &both, |_, set| !set.is_partial && set.complaints.is_empty()).await;
+    becomes(&mut published, &both, |_, set| !set.is_partial() && set.complaints().is_empty()).await;
     fake.lock().unwrap().hanging = "a";
-    becomes(&mut published, &both, |_, set| !set.is_partial && names_a(set)).await;
+    becomes(&mut published, &both, |_, set| !set.is_partial() && names_a(set)).await;
 
     // A list that lacks a container does not end it.
     fake.lock().unwrap().hanging = "";
@@ -375,7 +382,7 @@ proptest::proptest! {
             container["Config"]["Labels"][name] = value.into();
         }
         let set = set_of(&rules(), &[container]);
-        let checks = set.instances.iter().flat_map(|listed| &listed.registration.checks);
+        let checks = set.instances().flat_map(|listed| &listed.registration.checks);
         for run in checks.filter_map(|check| check.definition.as_deref()) {
             let url = url::Url::parse(&run.http).ok();
             assert!(url.is_none_or(|url| url.authority() == "10.0.0.1:1"), "{run:?}");

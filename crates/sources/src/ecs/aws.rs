@@ -9,9 +9,11 @@
 //! | repeated | throttling, status 500 and above, timeouts, broken connections |
 //! | attempts | [`ATTEMPTS`], after random waits of up to [`FIRST_BACKOFF`], doubled each time |
 //! | response | at most [`LARGEST_RESPONSE`] bytes, within [`ATTEMPT_LIMIT`] |
+//! | all attempts of a call | within the deadline of its bucket |
 
 mod convert;
 mod credentials;
+mod endpoints;
 mod limiter;
 mod others;
 mod sdk;
@@ -26,6 +28,7 @@ use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
 use aws_sdk_ecs::config::{IdentityCache, StalledStreamProtectionConfig};
 use credentials::CredentialCache;
+use endpoints::Endpoints;
 use lang::xml;
 use limiter::Limiter;
 use model::Text;
@@ -67,6 +70,7 @@ pub struct Aws {
     config: SdkConfig,
     ecs: aws_sdk_ecs::Client,
     ec2_endpoint: Option<Url>,
+    endpoints: Endpoints,
     connector: aws_smithy_http_client::Connector,
     /// `None` if requests are not signed.
     credentials: Option<CredentialCache>,
@@ -98,7 +102,7 @@ pub enum Failure {
 
 impl Aws {
     /// Finds the region. Credentials are loaded by the first call.
-    pub async fn open(access: &Access) -> Result<Aws, Complaint> {
+    pub async fn open(access: &Access, interval: Duration) -> Result<Aws, Complaint> {
         let loader = loader(access).no_credentials().identity_cache(IdentityCache::no_cache());
         let config = loader.load().await;
         let Some(region) = config.region().cloned() else {
@@ -108,12 +112,17 @@ impl Aws {
         let credentials = (access.login != Login::Anonymous).then(|| {
             CredentialCache::new(Access { region: Some(region.to_string()), ..access.clone() })
         });
+        let variant = [config.use_fips(), config.use_dual_stack()].map(Option::unwrap_or_default);
+        let endpoints = Endpoints::of(region.as_ref(), variant)
+            .await
+            .map_err(|detail| Complaint { cause: "region has no such endpoint", detail })?;
         Ok(Aws {
+            endpoints,
             region: region.as_ref().into(),
             ecs: sdk::client(&config, access, credentials.clone()),
             ec2_endpoint: access.ec2_endpoint.clone(),
             connector: signed::connector(),
-            limiter: Limiter::new(access.calls_per_second),
+            limiter: Limiter::new(access.calls_per_second, interval),
             credentials,
             config,
         })
@@ -153,6 +162,10 @@ impl AwsError {
     fn new(call: &'static str, failure: Failure, message: impl AsRef<str>) -> AwsError {
         let letters = message.as_ref().chars().filter(|letter| !letter.is_control());
         AwsError { call, failure, message: letters.take(SHOWN_MESSAGE).collect() }
+    }
+
+    fn late(call: &'static str, limit: Duration) -> AwsError {
+        AwsError::new(call, Failure::Transport, format!("no response within {} s", limit.as_secs()))
     }
 
     fn incomplete(call: &'static str, message: impl AsRef<str>) -> AwsError {

@@ -37,6 +37,8 @@ pub struct Cluster {
     gone: BTreeMap<Text, Gone>,
     /// By name.
     pub services: BTreeMap<Text, Service>,
+    /// The ids of the tasks that changed since the last set.
+    pub changed: BTreeSet<Text>,
 }
 
 /// A task that exists.
@@ -45,6 +47,10 @@ pub struct Tracked {
     pub task: Task,
     /// Whether `DescribeTasks` has returned it, and so its tags.
     pub is_described: bool,
+    /// Since when it has its `lastStatus`.
+    pub since: Duration,
+    /// When its last description was requested.
+    described_at: Duration,
     /// When its last event was applied.
     event_at: Option<Duration>,
 }
@@ -68,10 +74,9 @@ pub struct Descriptions {
 /// A complete poll.
 #[derive(Debug, Default)]
 pub struct Polled {
-    /// All services, if they were read.
-    pub services: Option<Vec<Service>>,
     /// The ARNs of all tasks that are meant to run.
     pub listed: Vec<Text>,
+    /// Of listed tasks, and of those that were looked up because they are not.
     pub described: Descriptions,
 }
 
@@ -81,25 +86,44 @@ impl Cluster {
         Cluster { reference, ..Cluster::default() }
     }
 
-    /// Whether a listed task must be described although events report its changes: it is new, or not healthy yet.
+    /// Whether a listed task must be described although events report its changes: it is new, or its health can change.
     pub fn is_unsettled(&self, arn: &str, has_check: impl Fn(&Task) -> bool) -> bool {
         self.tasks.get(last_segment(arn)).is_none_or(|Tracked { task, is_described, .. }| {
-            let is_any_healthy = task.containers.iter().any(|one| one.health_status == "HEALTHY");
-            let is_waiting = has_check(task) && task.health_status != "HEALTHY" && !is_any_healthy;
             !is_described
                 || task.last_status != "RUNNING"
-                || is_waiting
-                || task.health_status == "UNHEALTHY"
+                || has_check(task)
+                || task.health_status.ends_with("HEALTHY")
         })
+    }
+
+    /// Notes a task from before the start, which is looked up unless it is listed.
+    pub fn had(&mut self, id: Text, now: Duration) {
+        self.remove(id, 0, false, now);
+    }
+
+    /// The tasks that are missing in a list and whose end is not confirmed, by ARN or id.
+    pub fn unlisted(&self, listed: &[Text]) -> Vec<Text> {
+        let listed: BTreeSet<&str> = listed.iter().map(|arn| last_segment(arn)).collect();
+        let known =
+            self.tasks.values().filter(|it| !is_ending(&it.task)).map(|it| &it.task.task_arn);
+        let lost = self.gone.iter().filter(|(_, gone)| !gone.has_ended).map(|(id, _)| id);
+        known.chain(lost).filter(|arn| !listed.contains(last_segment(arn))).cloned().collect()
     }
 
     /// Applies a poll that began at this time.
     pub fn apply_poll(&mut self, polled: Polled, began: Duration) {
         self.gone.retain(|_, gone| began.saturating_sub(gone.at) < REMEMBERED);
         let listed: BTreeSet<&str> = polled.listed.iter().map(|arn| last_segment(arn)).collect();
+        let mut present = BTreeSet::new();
+        for task in polled.described.tasks {
+            present.extend((!is_ending(&task)).then(|| Text::new(task.id())));
+            self.apply_description(task, began);
+        }
         let is_absent = |(id, tracked): &(&Text, &Tracked)| {
             let lag = if is_ending(&tracked.task) { Duration::ZERO } else { LIST_LAG };
-            !listed.contains(id.as_str()) && tracked.event_at.is_none_or(|at| at + lag <= began)
+            !listed.contains(id.as_str())
+                && (!present.contains(*id) || is_ending(&tracked.task))
+                && tracked.event_at.is_none_or(|at| at + lag <= began)
         };
         let absent = self.tasks.iter().filter(is_absent);
         let absent: Vec<_> = absent.map(|(id, is)| (id.clone(), is_ending(&is.task))).collect();
@@ -114,17 +138,12 @@ impl Cluster {
                 self.remove(id.into(), 0, true, began);
             }
         }
-        for task in polled.described.tasks {
-            self.apply_description(task, began);
-        }
-        if let Some(services) = polled.services {
-            self.replace_services(services);
-        }
+
         self.read_at = Some(began);
     }
 
     /// A service that is being deleted is no longer listed, but its tasks still need it.
-    fn replace_services(&mut self, services: Vec<Service>) {
+    pub fn replace_services(&mut self, services: Vec<Service>) {
         let used: BTreeSet<&str> = self.tasks.values().filter_map(|is| is.task.service()).collect();
         self.services.retain(|name, service| {
             service.is_active = false;
@@ -139,14 +158,23 @@ impl Cluster {
         if self.arn != task.cluster_arn && !task.cluster_arn.is_empty() {
             self.arn = task.cluster_arn.clone();
         }
-        if task.version > 0 && task.version < self.version(&id) {
+        let is_overtaken = self
+            .tasks
+            .get(&id)
+            .is_some_and(|it| now < it.described_at && task.version <= it.task.version);
+        if is_overtaken || task.version > 0 && task.version < self.version(&id) {
+            self.changed.insert(id.clone());
             if let Some(tracked) = self.tasks.get_mut(&id) {
                 (tracked.task.tags, tracked.is_described) = (task.tags, true);
             }
             return;
         }
         let event_at = self.tasks.get(&id).and_then(|tracked| tracked.event_at);
-        self.put(id, Tracked { task, is_described: true, event_at }, now);
+        self.put(
+            id,
+            Tracked { task, is_described: true, event_at, since: now, described_at: now },
+            now,
+        );
     }
 
     /// Applies the task of an event. Returns false if it is old, or about another cluster with this name.
@@ -163,13 +191,23 @@ impl Cluster {
             is_described = known.is_described;
             inherit(&mut task, &known.task);
         }
-        self.put(id, Tracked { task, is_described, event_at: Some(now) }, now);
+        self.put(
+            id,
+            Tracked {
+                task,
+                is_described,
+                event_at: Some(now),
+                since: now,
+                described_at: Duration::ZERO,
+            },
+            now,
+        );
         true
     }
 
-    /// The ids of the tasks whose end ECS has reported recently.
-    pub fn ended(&self) -> impl Iterator<Item = &Text> {
-        self.gone.iter().filter(|(_, gone)| gone.has_ended).map(|(id, _)| id)
+    /// Whether ECS has reported the end of a task recently.
+    pub fn has_ended(&self, id: &str) -> bool {
+        self.gone.get(id).is_some_and(|gone| gone.has_ended)
     }
 
     fn version(&self, id: &Text) -> i64 {
@@ -177,10 +215,14 @@ impl Cluster {
         of_task.or(self.gone.get(id).map(|gone| gone.version)).unwrap_or(0)
     }
 
-    fn put(&mut self, id: Text, tracked: Tracked, now: Duration) {
+    fn put(&mut self, id: Text, mut tracked: Tracked, now: Duration) {
         if is_stopped(&tracked.task) {
             return self.remove(id, tracked.task.version, true, now);
         }
+        let known =
+            self.tasks.get(&id).filter(|it| it.task.last_status == tracked.task.last_status);
+        tracked.since = known.map_or(now, |it| it.since);
+        self.changed.insert(id.clone());
         self.gone.remove(&id);
         self.tasks.insert(id, tracked);
     }
@@ -188,6 +230,7 @@ impl Cluster {
     fn remove(&mut self, id: Text, version: i64, has_ended: bool, at: Duration) {
         let version = version.max(self.version(&id));
         self.tasks.remove(&id);
+        self.changed.insert(id.clone());
         self.gone.insert(id, Gone { version, at, has_ended });
     }
 }
@@ -226,6 +269,10 @@ mod tests {
                 ["poll", version, status] => {
                     polled.described.tasks.push(task(version.parse().unwrap(), status));
                 }
+                ["unlisted", version, status] => {
+                    polled.listed.clear();
+                    polled.described.tasks.push(task(version.parse().unwrap(), status));
+                }
                 ["absent"] => polled.listed.clear(),
                 ["missing"] => polled.described.missing = polled.listed.clone(),
                 ["event", version, status] => {
@@ -239,7 +286,7 @@ mod tests {
         }
         match cluster.tasks.get("1") {
             Some(tracked) => tracked.task.last_status.to_string(),
-            None => if cluster.ended().count() > 0 { "ended" } else { "absent" }.to_owned(),
+            None => if cluster.has_ended("1") { "ended" } else { "absent" }.to_owned(),
         }
     }
 
@@ -263,6 +310,9 @@ mod tests {
             ("event 3 RUNNING, absent, missing", "RUNNING"),
             ("event 3 RUNNING, wait 5, absent", "absent"),
             ("event 4 STOPPING, absent", "ended"),
+            ("poll 3 RUNNING, unlisted 3 RUNNING", "RUNNING"),
+            ("poll 3 RUNNING, unlisted 4 STOPPING", "ended"),
+            ("poll 3 RUNNING, absent, unlisted 5 STOPPED", "ended"),
         ] {
             assert_eq!(after(steps), expected, "{steps}");
         }

@@ -109,6 +109,9 @@ pub enum Network {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ContainerDefinition {
     pub name: Text,
+    /// Whether the task goes on without it.
+    pub is_optional: bool,
+    /// Whether it has a check that counts for the task: only those of essential containers do.
     pub has_health_check: bool,
     pub labels: BTreeMap<Text, Text>,
     pub ports: Vec<PortMapping>,
@@ -170,6 +173,8 @@ pub struct Connect {
     pub namespace: Text,
     /// The name of each port mapping, with the name under which it is found.
     pub services: Vec<(Text, Text)>,
+    /// The name of each port mapping with a further name that clients use, its `dnsName`.
+    pub aliases: Vec<(Text, Text)>,
 }
 
 /// A container instance: the machine of tasks that do not run on Fargate.

@@ -1,38 +1,41 @@
 //! Drives the source: polls ECS, performs lookups, and publishes.
 //!
-//! Four loops share what is known, so that a slow call delays no event:
+//! The loops share what is known, and none waits for another, so a call that hangs delays only what needs its result:
 //!
 //! | loop | runs | does |
 //! |---|---|---|
-//! | `polls` | at each tick of the schedule | reads the clusters and what their tasks need, and publishes the set as read |
-//! | `changes` | after events | publishes the set as changed |
-//! | `completions` | after that, if a new task needs something | looks it up, which is a change again |
+//! | `polls` | for each cluster | reads its tasks, its services, and each second the tasks that wait |
+//! | `changes` | after events, reads and lookups | begins the lookups that are due, and publishes the set |
 //! | `queue` | always | receives events |
+
+mod polls;
 
 use super::aws::Aws;
 use super::events::Event;
 use super::inbox::Mailbox;
-use super::known::{Known, Listing};
+use super::known::{self, Known};
 use super::lookups::Lookup;
 use super::read::{self, Results};
-use super::schedule::{Poll, Schedule};
+use super::schedule::Schedule;
 use super::settings::Config;
 use super::{queue, task};
 use crate::upstream::Backoff;
-use catalog::View;
-use futures_util::future::join_all;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use model::{Tenant, Text};
-use seams::{BoxFuture, Complaint, Consistency, Publisher, Reader, Source};
+use seams::{BoxFuture, Complaint, Publisher, Reader, Set, Source};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
-/// The shortest time between two sets that events cause. A deployment sends hundreds in a second.
-const PAUSE: Duration = Duration::from_millis(200);
-/// The most rounds of lookups before a set is published. Each can make others necessary, as a host its EC2 instance.
-const MOST_ROUNDS: usize = 12;
+/// After making a set, the next one waits so many times as long as that took. A deployment sends hundreds of events in a second.
+const REST: u32 = 4;
+/// How long a set waits for what its new tasks need, since they may replace others; and how long the first one does.
+const PATIENCE: Duration = Duration::from_millis(800);
+const FIRST_PATIENCE: Duration = Duration::from_secs(30);
 
 /// The source before it runs.
 pub struct Ecs {
@@ -54,8 +57,8 @@ struct State {
     /// Why the queue and the file with the secret cannot be read.
     queue_failure: Option<Complaint>,
     secret_failure: Option<Complaint>,
-    /// Whether a poll has published a set. Until then, a change would lack most tasks.
-    is_published: bool,
+    /// The result of the last attempt to list the clusters.
+    listed: Option<Result<(), Complaint>>,
 }
 
 struct Follower {
@@ -65,10 +68,6 @@ struct Follower {
     shared: Arc<Shared>,
     mailbox: Arc<Mailbox>,
     publisher: Publisher,
-    /// Notified when a published set lacks something.
-    incomplete: Notify,
-    /// Held during lookups, so that two loops do not perform the same one.
-    looking_up: tokio::sync::Mutex<()>,
 }
 
 impl Source for Ecs {
@@ -81,23 +80,14 @@ impl Source for Ecs {
                 Arc::new(Mailbox::new(Arc::clone(&shared), config.events_secret_file.clone()));
             shared.lock().secret_failure = mailbox.read_secret().await.err();
             publisher.accept_events(mailbox.clone());
-            let (incomplete, looking_up) = Default::default();
-            let this = Follower {
-                config,
-                catalog,
-                aws,
-                shared,
-                mailbox,
-                publisher,
-                incomplete,
-                looking_up,
-            };
+            publisher.take_earlier().iter().for_each(|row| shared.lock().known.had(row));
+            let this = Follower { config, catalog, aws, shared, mailbox, publisher };
             let queue = async {
                 if let Some(url) = &this.config.queue {
                     queue::follow(&this.aws, url, &this.shared).await;
                 }
             };
-            tokio::join!(this.polls(), this.changes(), this.completions(), queue);
+            tokio::join!(this.polls(), this.changes(), this.secrets(), queue);
         })
     }
 }
@@ -105,7 +95,7 @@ impl Source for Ecs {
 async fn open(config: &Config, publisher: &Publisher) -> Aws {
     let mut backoff = Backoff::default();
     loop {
-        match Aws::open(&config.access).await {
+        match Aws::open(&config.access, config.intervals.tasks).await {
             Ok(aws) => return aws,
             Err(failure) => publisher.fail(failure),
         }
@@ -120,7 +110,7 @@ impl Shared {
             schedule: Schedule::new(config.intervals),
             queue_failure: None,
             secret_failure: None,
-            is_published: false,
+            listed: None,
         };
         Shared { state: Mutex::new(state), changed: Notify::new(), began: Instant::now() }
     }
@@ -178,141 +168,95 @@ impl Shared {
 }
 
 impl Follower {
-    async fn polls(&self) {
+    async fn secrets(&self) {
         loop {
-            let began = Instant::now();
-            let secret_failure = self.mailbox.read_secret().await.err();
-            let due = {
-                let mut state = self.shared.lock();
-                state.secret_failure = secret_failure;
-                state.schedule.due(self.shared.now(), state.known.tasks())
-            };
-            match due {
-                Some(poll) => self.poll(poll).await,
-                None => self.publisher.keep_current(),
-            }
-            let tick = {
-                let state = self.shared.lock();
-                state.schedule.tick(state.known.tasks())
-            };
-            sleep_until(began + tick).await;
+            sleep(self.config.intervals.tasks).await;
+            let failure = self.mailbox.read_secret().await.err();
+            self.shared.lock().secret_failure = failure;
         }
-    }
-
-    /// Reads and publishes. A cluster that cannot be read completely stays as it was, and does not hold up the others.
-    async fn poll(&self, poll: Poll) {
-        let mut failures = match self.clusters(poll).await {
-            Ok(clusters) => {
-                let polls = clusters
-                    .iter()
-                    .map(|(name, reference)| self.poll_cluster(name, reference, poll));
-                join_all(polls).await.into_iter().filter_map(Result::err).collect()
-            }
-            Err(failure) => vec![failure],
-        };
-        let has_set = {
-            let mut state = self.shared.lock();
-            state.schedule.done(poll, failures.is_empty());
-            state.known.attempted_at = poll.at;
-            failures.is_empty() || state.known.is_any_read()
-        };
-        if has_set {
-            // A server that has just taken over may not have the newest services yet.
-            match self.catalog.current(Consistency::Default).await {
-                Ok(_) => self.complete(|listing| self.publish_poll(listing, &failures)).await,
-                Err(error) => failures
-                    .push(Complaint { cause: "catalog cannot be read", detail: error.to_string() }),
-            }
-        }
-        if let Some(failure) = failures.into_iter().next() {
-            self.shared.lock().schedule.done(poll, false);
-            self.publisher.fail(failure);
-        }
-    }
-
-    fn publish_poll(&self, Listing { mut set, .. }: Listing, failures: &[Complaint]) {
-        self.shared.lock().is_published = true;
-        set.complaints.extend(failures.iter().skip(1).cloned());
-        match failures {
-            [] => self.publisher.publish(set),
-            _ => self.publisher.change(set),
-        }
-    }
-
-    /// The name of each cluster, with its name or ARN for requests.
-    async fn clusters(&self, poll: Poll) -> Result<Vec<(Text, Text)>, Complaint> {
-        if poll.has_services {
-            let references = match &self.config.clusters[..] {
-                [] => self.aws.list_clusters().await?,
-                configured => configured.to_vec(),
-            };
-            self.shared.lock().known.set_clusters(&references);
-        }
-        let state = self.shared.lock();
-        let clusters = state.known.clusters.iter();
-        Ok(clusters.map(|(name, cluster)| (name.clone(), cluster.reference.clone())).collect())
-    }
-
-    async fn poll_cluster(&self, name: &str, reference: &str, poll: Poll) -> Result<(), Complaint> {
-        let to_describe = |listed: &[Text]| match poll.is_full {
-            true => listed.to_vec(),
-            false => self.shared.lock().known.unsettled(name, listed),
-        };
-        let polled = read::poll(&self.aws, reference, poll.has_services, to_describe).await;
-        let polled = polled.map_err(Complaint::from).map_err(|Complaint { cause, detail }| {
-            Complaint { cause, detail: format!("cluster {name}: {detail}") }
-        })?;
-        self.shared.lock().known.apply_poll(name, polled, poll.at);
-        Ok(())
     }
 
     async fn changes(&self) {
+        let (mut lookups, mut under_way) = (FuturesUnordered::new(), BTreeSet::new());
+        let (mut patience, mut patient_until, mut rests_until) =
+            (FIRST_PATIENCE, None, Instant::now());
+        let mut due: Option<Instant> = None;
         loop {
-            self.shared.changed.notified().await;
-            if !self.shared.lock().is_published {
+            tokio::select! {
+                () = self.shared.changed.notified() => {}
+                Some(batch) = lookups.next() => Vec::into_iter(batch).for_each(|it| _ = under_way.remove(&it)),
+                () = sleep_until(due.unwrap_or(rests_until)), if due.is_some() => {}
+            }
+            let began = Instant::now();
+            if began < rests_until {
+                due = Some(rests_until);
                 continue;
             }
-            let Listing { set, due } = self.listing(&self.catalog.view());
-            self.publisher.change(set);
-            if !due.is_empty() {
-                self.incomplete.notify_one();
+            let (view, mut state) = (self.catalog.view(), self.shared.lock());
+            let is_local = |id: &str| {
+                view.cloud_map(Tenant::DEFAULT).is_ok_and(|all| all.service(id).is_some())
+            };
+            let set = state.known.set(&is_local, self.shared.now());
+            let new: Vec<Lookup> = std::mem::take(&mut state.known.due)
+                .into_iter()
+                .filter(|it| under_way.insert(it.clone()))
+                .collect();
+            lookups.extend(read::batches(&new).map(|batch| self.look_up(batch.to_vec())));
+            due = Some(patient_until.unwrap_or(began + patience))
+                .filter(|until| began < *until && state.known.is_pending());
+            patient_until = due;
+            if due.is_none() && self.publish(&state, set) {
+                patience = PATIENCE;
             }
-            sleep(PAUSE).await;
+            rests_until = Instant::now() + began.elapsed() * REST;
         }
     }
 
-    async fn completions(&self) {
-        loop {
-            self.incomplete.notified().await;
-            self.complete(|listing| self.publisher.change(listing.set)).await;
+    /// Publishes a set, unless nothing was read yet. Returns whether it did.
+    fn publish(&self, state: &State, mut set: Set) -> bool {
+        let clusters = &state.known.clusters;
+        let mut failures = state
+            .listed
+            .iter()
+            .filter_map(|it| it.as_ref().err())
+            .chain(state.known.failures())
+            .cloned();
+        let failure = failures.next();
+        set.notes.extend(
+            failures.chain(state.queue_failure.clone()).chain(state.secret_failure.clone()),
+        );
+        if clusters.values().any(|it| it.cluster.read_at.is_some()) {
+            let read_at = clusters.iter().map(|(name, it)| {
+                (known::part(name), it.ended_at.map(|at| self.shared.began + at))
+            });
+            self.publisher.reads_every(state.schedule.interval(state.known.tasks()));
+            self.publisher.publish_parts(set, read_at.collect(), failure);
+        } else if clusters.is_empty() && state.listed == Some(Ok(())) {
+            self.publisher.reads_every(self.config.intervals.services);
+            self.publisher.publish(set);
+        } else {
+            failure.into_iter().for_each(|failure| self.publisher.fail(failure));
+            return false;
         }
+        true
     }
 
-    /// Performs the lookups that are due, and those that their results make necessary. `publish` gets the last listing
-    /// before any other loop runs, so that it replaces no newer one.
-    async fn complete(&self, publish: impl FnOnce(Listing)) {
-        let _held = self.looking_up.lock().await;
-        let mut listing = self.listing(&self.catalog.view());
-        for _ in 0..MOST_ROUNDS {
-            if listing.due.is_empty() {
-                break;
-            }
-            join_all(read::batches(&listing.due).map(|batch| self.look_up(batch))).await;
-            listing = self.listing(&self.catalog.view());
-        }
-        publish(listing);
-    }
-
-    async fn look_up(&self, batch: &[Lookup]) {
+    /// Performs lookups, and returns them.
+    async fn look_up(&self, batch: Vec<Lookup>) -> Vec<Lookup> {
         let (began, name) = (self.shared.now(), batch[0].cluster().cloned().unwrap_or_default());
-        let reference = self.shared.lock().known.clusters.get(&name).map(|is| is.reference.clone());
-        let attribute = &self.config.rules.host_attribute;
-        let results =
-            read::look_up(&self.aws, batch, &reference.unwrap_or(name.clone()), attribute).await;
+        let reference =
+            self.shared.lock().known.clusters.get(&name).map(|it| it.cluster.reference.clone());
+        let results = read::look_up(
+            &self.aws,
+            &batch,
+            &reference.unwrap_or(name.clone()),
+            &self.config.rules,
+        )
+        .await;
         let known = &mut self.shared.lock().known;
         let found = match results {
             Ok(Results { found, tasks, services }) => {
-                if let Some(cluster) = known.clusters.get_mut(&name) {
+                if let Some(known::Followed { cluster, .. }) = known.clusters.get_mut(&name) {
                     tasks.into_iter().for_each(|task| cluster.apply_description(task, began));
                     cluster.services.extend(services.into_iter().map(|is| (is.name.clone(), is)));
                 }
@@ -320,20 +264,7 @@ impl Follower {
             }
             Err(failure) => vec![Err(failure); batch.len()],
         };
-        for (lookup, found) in batch.iter().zip(found) {
-            known.lookups.record(lookup.clone(), found, began);
-        }
-    }
-
-    fn listing(&self, view: &View) -> Listing {
-        let is_local =
-            |id: &str| view.cloud_map(Tenant::DEFAULT).is_ok_and(|all| all.service(id).is_some());
-        let mut state = self.shared.lock();
-        let mut listing = state.known.listing(&is_local);
-        listing
-            .set
-            .complaints
-            .extend(state.queue_failure.iter().chain(&state.secret_failure).cloned());
-        listing
+        batch.iter().zip(found).for_each(|(lookup, found)| known.record(lookup, found, began));
+        batch
     }
 }

@@ -10,6 +10,7 @@ use model::cloud_map::{RecordType, attribute};
 use model::{Phase, Text, is_sink_label};
 use seams::{CloudMapInstance, ServiceRef};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The most attributes `PORT_name`. With the others they stay below Cloud Map's limit of 30.
 const MOST_NAMED_PORTS: usize = 20;
@@ -51,7 +52,7 @@ pub fn rows(
         return Ok(Vec::new());
     }
     let balancers = service.map(|service| service.balancers_of(task)).unwrap_or_default();
-    let phase = of.phase(mapper.rules, fails_at_balancer(mapper, of, balancers)?);
+    let phase = of.phase(mapper.rules, fails_at_balancer(mapper, of, balancers, tracked.since)?);
     let aliases = &mapper.rules.aliases;
     let alias = task.service().and_then(|name| aliases.get(name));
     let mut rows = Vec::with_capacity(services.len());
@@ -101,13 +102,14 @@ fn fails_at_balancer(
     mapper: &mut Mapper<'_, '_>,
     of: Described<'_>,
     balancers: &[Balancer],
+    since: Duration,
 ) -> Result<bool, Unknown> {
     let mut fails = false;
     for balancer in balancers
         .iter()
         .filter(|one| mapper.rules.has_target_health && !one.target_group.is_empty())
     {
-        let found = mapper.finder.optional(Lookup::Targets(balancer.target_group.clone()))?;
+        let found = mapper.finder.newer(Lookup::Targets(balancer.target_group.clone()), since)?;
         let port = of.port(&balancer.container_name, balancer.container_port);
         let (Found::Targets(unhealthy), Some(port)) = (found, port) else { continue };
         let Addresses { v4, v6 } = of.addresses(mapper.rules);
@@ -139,6 +141,8 @@ fn of_task(
         phase = Phase::Staging;
         if of.task.last_status == "RUNNING" {
             explain(mapper, of, addresses, &mapped.port);
+            let fault = mapper.item.complaints.pop().map(|it| (mapped.service.key().1, it));
+            mapper.item.faults.extend(fault);
         }
     }
     let mut attributes = common_attributes(mapper, of, addresses, port);

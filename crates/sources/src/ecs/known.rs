@@ -1,16 +1,22 @@
 //! Everything that is known about the clusters of a source, and the set that follows from it.
+//!
+//! Each task is an item of the set. An event converts its task again, and a poll those of its cluster.
 
 use super::cluster::{Cluster, Polled, Tracked};
-use super::documents::{Task, last_segment};
+use super::documents::{Service, Task, last_segment};
 use super::instances::{self, Row};
-use super::lookups::{Finder, Found, Lookup, Lookups};
+use super::lookups::{Finder, Found, Lookup, Lookups, Unknown};
 use super::mapping::{Mapper, origin};
 use super::settings::Rules;
 use super::task::is_ending;
-use model::{InstanceId, Phase, Text};
-use seams::{CloudMapInstance, CloudMapSet, ServiceInstances, ServiceRef, Set};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use model::{Instance, InstanceId, Phase, Text};
+use seams::{CloudMapSet, Complaint, Item, Part, ServiceInstances, Set, Unread};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 use std::time::Duration;
+
+/// How long a task counts as waiting for its start or its health. The `startPeriod` of a check has at most 5 minutes.
+const WAITING: Duration = Duration::from_secs(600);
 
 /// The state of a source. Times are those of a monotonic clock.
 #[derive(Debug)]
@@ -18,53 +24,110 @@ pub struct Known {
     rules: Rules,
     region: Text,
     /// By name.
-    pub clusters: BTreeMap<Text, Cluster>,
-    pub lookups: Lookups,
-    /// The rows of each task in the last set, by its id. They stay while something that the task needs is unknown.
-    rows: HashMap<Text, Vec<Row>>,
-    /// When the last poll began that was applied.
-    polled_at: Duration,
-    /// When the last poll began that has ended, whether it failed or not.
-    pub attempted_at: Duration,
+    pub clusters: BTreeMap<Text, Followed>,
+    lookups: Lookups,
+    /// What must be looked up.
+    pub due: BTreeSet<Lookup>,
+    /// The ids of the tasks from before the start, by the name of their cluster.
+    earlier: BTreeMap<Text, Vec<Text>>,
+    /// Whether lookups were performed since the last set.
+    has_results: bool,
+    set: Set,
 }
 
-/// A set, and what must be read to complete or to renew it.
-#[derive(Debug)]
-pub struct Listing {
-    pub set: Set,
-    /// Sorted.
-    pub due: Vec<Lookup>,
+/// A cluster, with the state of its reads and of its items.
+#[derive(Debug, Default)]
+pub struct Followed {
+    pub cluster: Cluster,
+    /// The results of the last attempts to read its tasks and its services.
+    reads: [Option<Result<(), Complaint>>; 2],
+    /// When its last successful poll ended.
+    pub ended_at: Option<Duration>,
+    /// Whether it was unreadable for longer than `stale_after`.
+    is_stale: bool,
+    /// Whether all its tasks are converted again.
+    is_outdated: bool,
+    needed: HashSet<Lookup>,
+    /// The tasks that lack something, each with why and whether it has earlier rows.
+    incomplete: BTreeMap<Text, (Unknown, bool)>,
+    /// The tasks that wait for their start or their health, each with its target groups.
+    waiting: BTreeMap<Text, Vec<Lookup>>,
+}
+
+/// The name of a cluster's part.
+pub fn part(cluster: &str) -> Text {
+    format!("cluster {cluster}").into()
 }
 
 impl Known {
     /// Nothing is known yet.
     pub fn new(rules: Rules, region: Text) -> Known {
-        let (clusters, lookups, rows, polled_at, attempted_at) = Default::default();
-        Known { rules, region, clusters, lookups, rows, polled_at, attempted_at }
+        let (clusters, lookups, due, earlier, has_results) = Default::default();
+        let mut set = Set::default();
+        set.cloud_map = Some(CloudMapSet {
+            region: region.clone(),
+            vpc: rules.vpc.clone(),
+            consul_name: rules.consul_name.clone(),
+            origins: None,
+        });
+        Known { rules, region, clusters, lookups, due, earlier, has_results, set }
+    }
+
+    /// Notes an instance from before the start.
+    pub fn had(&mut self, row: &Instance) {
+        if let Some(cluster) = cluster_of(row).filter(|_| !row.id.as_str().starts_with("lb-")) {
+            self.earlier.entry(cluster.clone()).or_default().push(row.id.as_str().into());
+        }
     }
 
     /// Sets the clusters, by their names or ARNs. The tasks of others are forgotten.
-    pub fn set_clusters(&mut self, references: &[Text]) {
+    pub fn set_clusters(&mut self, references: &[Text], now: Duration) {
         let mut before = std::mem::take(&mut self.clusters);
         for reference in references {
             let name = last_segment(reference);
-            let known = before.remove(name).unwrap_or_else(|| Cluster::new(reference.clone()));
+            let mut known = before.remove(name).unwrap_or_else(|| Followed {
+                cluster: Cluster::new(reference.clone()),
+                ..Followed::default()
+            });
+            self.earlier
+                .remove(name)
+                .into_iter()
+                .flatten()
+                .for_each(|id| known.cluster.had(id, now));
             self.clusters.entry(name.into()).or_insert(known);
+        }
+        for (name, Followed { cluster, .. }) in before {
+            cluster
+                .tasks
+                .keys()
+                .chain(&cluster.changed)
+                .for_each(|id| self.set.put(&origin(&name, id), Item::default()));
         }
     }
 
     /// The number of tasks.
     pub fn tasks(&self) -> usize {
-        self.clusters.values().map(|cluster| cluster.tasks.len()).sum()
+        self.clusters.values().map(|it| it.cluster.tasks.len()).sum()
     }
 
-    /// Whether any cluster was read.
-    pub fn is_any_read(&self) -> bool {
-        self.clusters.values().any(|cluster| cluster.read_at.is_some())
+    /// Whether a first attempt to read something has not ended.
+    pub fn is_pending(&self) -> bool {
+        self.clusters.values().any(|it| {
+            it.reads.contains(&None)
+                || it.incomplete.values().any(|(why, _)| *why == Unknown::Pending)
+        })
     }
 
-    /// Those of the listed tasks of a cluster that must be described although events report their changes.
-    pub fn unsettled(&self, cluster: &str, listed: &[Text]) -> Vec<Text> {
+    /// Why clusters cannot be read.
+    pub fn failures(&self) -> impl Iterator<Item = &Complaint> {
+        self.clusters.values().filter_map(Followed::failure)
+    }
+
+    /// Those of the listed tasks of a cluster that must be described, and the tasks that must be looked up.
+    pub fn to_describe(&self, cluster: &str, listed: &[Text], is_full: bool) -> [Vec<Text>; 2] {
+        let Some(Followed { cluster, .. }) = self.clusters.get(cluster) else {
+            return Default::default();
+        };
         let has_check = |task: &Task| match self
             .lookups
             .get(&Lookup::Definition(task.task_definition_arn.clone()))
@@ -72,131 +135,221 @@ impl Known {
             Ok(Found::Definition(is)) => is.containers.iter().any(|one| one.has_health_check),
             _ => true,
         };
-        let cluster = self.clusters.get(cluster);
-        let is_unsettled = |arn: &&Text| cluster.is_none_or(|is| is.is_unsettled(arn, has_check));
-        listed.iter().filter(is_unsettled).cloned().collect()
+        [
+            listed
+                .iter()
+                .filter(|arn| is_full || cluster.is_unsettled(arn, has_check))
+                .cloned()
+                .collect(),
+            cluster.unlisted(listed),
+        ]
     }
 
-    /// Applies a poll of a cluster that began at this time.
-    pub fn apply_poll(&mut self, cluster: &str, polled: Polled, began: Duration) {
-        if let Some(cluster) = self.clusters.get_mut(cluster) {
-            cluster.apply_poll(polled, began);
-            self.polled_at = began;
-        }
+    /// The ARNs of at most so many tasks of a cluster that wait, the newest first. Their target groups are due.
+    pub fn waiting(&mut self, cluster: &str, most: usize, now: Duration) -> Vec<Text> {
+        let Some(Followed { cluster, waiting, needed, .. }) = self.clusters.get(cluster) else {
+            return Vec::new();
+        };
+        let poll = cluster.read_at.unwrap_or_default();
+        self.due.extend(
+            needed
+                .iter()
+                .filter(|it| self.lookups.is_due(it, poll, now))
+                .chain(waiting.values().flatten())
+                .cloned(),
+        );
+        let mut tasks: Vec<&Tracked> = waiting
+            .keys()
+            .filter_map(|id| cluster.tasks.get(id))
+            .filter(|it| now < it.since + WAITING)
+            .collect();
+        tasks.sort_by_key(|it| (it.task.last_status != "RUNNING", std::cmp::Reverse(it.since)));
+        tasks.iter().take(most).map(|it| it.task.task_arn.clone()).collect()
+    }
+
+    /// Applies a poll of a cluster that began and ended at these times.
+    pub fn apply_poll(
+        &mut self,
+        cluster: &str,
+        polled: Result<Polled, Complaint>,
+        [began, ended]: [Duration; 2],
+    ) {
+        let Some(it) = self.clusters.get_mut(cluster) else { return };
+        it.ended_at = polled.is_ok().then_some(ended).or(it.ended_at);
+        it.reads[0] = Some(polled.map(|polled| it.cluster.apply_poll(polled, began)));
+        it.is_stale = self
+            .rules
+            .stale_after
+            .zip(it.cluster.read_at)
+            .is_some_and(|(after, at)| at + after < began);
+        it.is_outdated = true;
+    }
+
+    /// Applies a read of the services of a cluster.
+    pub fn apply_services(&mut self, cluster: &str, services: Result<Vec<Service>, Complaint>) {
+        let Some(it) = self.clusters.get_mut(cluster) else { return };
+        it.reads[1] = Some(services.map(|services| it.cluster.replace_services(services)));
+        it.is_outdated = true;
     }
 
     /// Applies the task of an event; returns false if it is old or belongs to no cluster of this source.
     pub fn apply_event(&mut self, task: Task, now: Duration) -> bool {
         let is_here = task.cluster_arn.split(':').nth(3) == Some(&self.region);
-        let cluster = self.clusters.get_mut(last_segment(&task.cluster_arn)).filter(|_| is_here);
-        cluster.is_some_and(|cluster| cluster.apply_event(task, now))
+        let known = self.clusters.get_mut(last_segment(&task.cluster_arn)).filter(|_| is_here);
+        known.is_some_and(|it| it.cluster.apply_event(task, now))
+    }
+
+    /// Applies a lookup that began at this time.
+    pub fn record(&mut self, lookup: &Lookup, result: Result<Found, Complaint>, at: Duration) {
+        self.due.remove(lookup);
+        self.has_results = true;
+        if self.lookups.record(lookup.clone(), result, at) {
+            self.clusters.values_mut().for_each(|it| it.is_outdated |= it.needed.contains(lookup));
+        }
     }
 
     /// The set. `is_local` says whether the catalog has a service of Cloud Map with an id.
-    pub fn listing(&mut self, is_local: &dyn Fn(&str) -> bool) -> Listing {
-        let Known { rules, region, clusters, lookups, rows, polled_at, attempted_at } = self;
-        let (mut finder, mut complaints) = (Finder::new(lookups), BTreeSet::new());
-        let (mut before, mut set, mut services) =
-            (std::mem::take(rows), Set::default(), Services::default());
-        for (name, cluster) in clusters.iter() {
-            let Some(read_at) = cluster.read_at else {
-                set.is_partial = true;
-                continue;
-            };
-            let is_stale = rules.stale_after.is_some_and(|after| read_at + after < *attempted_at);
-            let (finder, complaints) = (&mut finder, &mut complaints);
-            let mut mapper = Mapper { rules, region, cluster: name, is_local, finder, complaints };
-            set.ended.extend(cluster.ended().map(InstanceId::new));
-            for (id, tracked) in &cluster.tasks {
-                let listed = instances::rows(&mut mapper, cluster, tracked).ok();
-                let Some(listed) = listed.or_else(|| Some(kept(before.remove(id)?, tracked)))
-                else {
-                    set.is_partial = true;
-                    continue;
-                };
-                if !listed.iter().any(|row| row.member.id == *id) {
-                    // Its rows were not lost: it belongs to no service any more.
-                    set.ended.insert(InstanceId::new(id));
-                }
-                listed.iter().for_each(|row| services.add(row, is_stale));
-                rows.insert(id.clone(), listed);
+    pub fn set(&mut self, is_local: &dyn Fn(&str) -> bool, now: Duration) -> Set {
+        let (mut clusters, mut is_polled) = (std::mem::take(&mut self.clusters), false);
+        for (name, it) in clusters.iter_mut().filter(|(_, it)| !it.reads.contains(&None)) {
+            let is_whole = std::mem::take(&mut it.is_outdated);
+            if is_whole {
+                it.needed.clear();
+                it.cluster.changed.extend(it.cluster.tasks.keys().cloned());
+            } else if self.has_results {
+                it.cluster.changed.extend(it.incomplete.keys().cloned());
+            }
+            std::mem::take(&mut it.cluster.changed)
+                .into_iter()
+                .for_each(|id| self.convert((name, it), id, is_local, now));
+            let poll = it.cluster.read_at.unwrap_or_default();
+            self.due.extend(
+                it.needed
+                    .iter()
+                    .take_while(|_| is_whole)
+                    .filter(|one| self.lookups.is_due(one, poll, now))
+                    .cloned(),
+            );
+            is_polled |= is_whole;
+        }
+        self.set.parts = clusters.iter().map(|(name, it)| (part(name), it.part(name))).collect();
+        if is_polled {
+            self.lookups.keep(|lookup| clusters.values().any(|it| it.needed.contains(lookup)));
+        }
+        if std::mem::take(&mut self.has_results) || is_polled {
+            self.set.notes =
+                self.lookups.failures().cloned().collect::<BTreeSet<_>>().into_iter().collect();
+        }
+        let prunes = self.rules.prunes_services
+            && self.set.parts.values().all(|part| *part == Part::default());
+        if let Some(settings) =
+            self.set.cloud_map.as_mut().filter(|it| is_polled || prunes && it.origins.is_none())
+        {
+            settings.origins = prunes.then(|| Arc::new(origins(&clusters)));
+        }
+        self.clusters = clusters;
+        self.set.ended.expire(now);
+        self.set.clone()
+    }
+
+    /// Makes the item of a task. While something that it needs is unknown, its rows stay.
+    fn convert(
+        &mut self,
+        (name, it): (&Text, &mut Followed),
+        id: Text,
+        is_local: &dyn Fn(&str) -> bool,
+        now: Duration,
+    ) {
+        let (key, mut item, mut finder) =
+            (origin(name, &id), Item::default(), Finder::new(&self.lookups));
+        it.incomplete.remove(&id);
+        it.waiting.remove(&id);
+        let Some(tracked) = it.cluster.tasks.get(&id) else {
+            self.set.ended.extend(it.cluster.has_ended(&id).then(|| InstanceId::new(id)));
+            return self.set.put(&key, item);
+        };
+        let mut mapper = Mapper {
+            rules: &self.rules,
+            region: &self.region,
+            cluster: name,
+            is_local,
+            finder: &mut finder,
+            item: &mut item,
+        };
+        match instances::rows(&mut mapper, &it.cluster, tracked) {
+            Ok(rows) => {
+                // It was not lost if it belongs to no service any more.
+                self.set.ended.extend(
+                    rows.iter().all(|row| row.member.id != id).then(|| InstanceId::new(&id)),
+                );
+                item.services = rows
+                    .into_iter()
+                    .map(|Row { service, member }| ServiceInstances {
+                        service,
+                        instances: vec![member],
+                    })
+                    .collect();
+            }
+            Err(why) => {
+                item = self.set.item(&key).cloned().unwrap_or_default();
+                it.incomplete.insert(id.clone(), (why, !item.services.is_empty()));
             }
         }
-        let needed = finder.needed;
-        lookups.keep(&needed);
-        let mut due: Vec<_> =
-            needed.into_iter().filter(|one| lookups.is_due(one, *polled_at)).collect();
-        due.sort();
-        complaints.extend(lookups.failures().cloned());
-        set.complaints = complaints.into_iter().collect();
-        let origins = (rules.prunes_services && !set.is_partial).then(|| origins(clusters));
-        set.cloud_map = Some(CloudMapSet {
-            region: region.clone(),
-            vpc: rules.vpc.clone(),
-            consul_name: rules.consul_name.clone(),
-            services: services.finish(),
-            origins,
-        });
-        Listing { set, due }
+        for member in item.services.iter_mut().flat_map(|of| &mut of.instances) {
+            if matches!(member.phase, Phase::Staging | Phase::Unhealthy)
+                && now < tracked.since + WAITING
+            {
+                let groups = finder
+                    .needed
+                    .iter()
+                    .filter(|it| member.is_listed() && matches!(it, Lookup::Targets(_)));
+                it.waiting.insert(id.clone(), groups.cloned().collect());
+            }
+            if is_ending(&tracked.task) {
+                member.phase = Phase::Killing;
+            } else if it.is_stale && member.is_listed() {
+                member.phase = Phase::Unhealthy;
+            }
+        }
+        self.due.extend(finder.missing);
+        it.needed.extend(finder.needed);
+        self.set.put(&key, item);
     }
 }
 
-/// The earlier rows of a task. A task that is being stopped must not stay listed.
-fn kept(mut rows: Vec<Row>, tracked: &Tracked) -> Vec<Row> {
-    if is_ending(&tracked.task) {
-        rows.iter_mut().for_each(|row| row.member.phase = Phase::Killing);
+impl Followed {
+    fn failure(&self) -> Option<&Complaint> {
+        self.reads.iter().flatten().find_map(|read| read.as_ref().err())
     }
-    rows
+
+    fn part(&self, name: &Text) -> Part {
+        let is_complete = self.cluster.read_at.is_some()
+            && !self.reads.contains(&None)
+            && self.incomplete.values().all(|(_, has_rows)| *has_rows);
+        let is_of = |names: &BTreeSet<Text>, row: &Instance| {
+            cluster_of(row).is_none_or(|name| names.contains(name))
+        };
+        Part {
+            error: self.failure().map(|it| it.detail.clone()),
+            unread: (!is_complete).then(|| Unread::new([name.clone()], is_of)),
+        }
+    }
+}
+
+fn cluster_of(row: &Instance) -> Option<&Text> {
+    row.meta.as_ref()?.get("ECS_CLUSTER_NAME")
 }
 
 /// The ECS services and the groups of tasks that exist.
-fn origins(clusters: &BTreeMap<Text, Cluster>) -> BTreeSet<Text> {
+fn origins(clusters: &BTreeMap<Text, Followed>) -> BTreeSet<Text> {
     let mut origins = BTreeSet::new();
-    for (name, cluster) in clusters {
+    for (name, Followed { cluster, .. }) in clusters {
         let active = cluster.services.values().filter(|service| service.is_active);
         origins.extend(active.map(|service| origin(name, &format!("service:{}", service.name))));
         let groups: BTreeSet<&Text> = cluster.tasks.values().map(|is| &is.task.group).collect();
         origins.extend(groups.into_iter().map(|group| origin(name, group)));
     }
     origins
-}
-
-/// The members of each service, while a set is made.
-#[derive(Default)]
-struct Services(BTreeMap<(Text, Text), Joined>);
-
-struct Joined {
-    service: ServiceRef,
-    /// Whether `service` is that of a task that has started. Only then are its address families known.
-    is_final: bool,
-    members: BTreeMap<Text, CloudMapInstance>,
-}
-
-impl Services {
-    fn add(&mut self, Row { service, member }: &Row, is_stale: bool) {
-        let new = || Joined { service: service.clone(), is_final: false, members: BTreeMap::new() };
-        let joined = self.0.entry(service.key()).or_insert_with(new);
-        if !joined.is_final && member.is_listed() {
-            (joined.service, joined.is_final) = (service.clone(), true);
-        }
-        let mut member = member.clone();
-        if is_stale && member.is_listed() {
-            member.phase = Phase::Unhealthy;
-        }
-        // The address of a load balancer is a row of each task behind it, and is as good as the best of them.
-        let rank = |member: &CloudMapInstance| (member.is_listed(), member.phase == Phase::Running);
-        if joined.members.get(&member.id).is_none_or(|known| rank(known) < rank(&member)) {
-            joined.members.insert(member.id.clone(), member);
-        }
-    }
-
-    fn finish(self) -> Vec<ServiceInstances> {
-        let members = |Joined { service, members, .. }| ServiceInstances {
-            service,
-            instances: members.into_values().collect(),
-        };
-        self.0.into_values().map(members).collect()
-    }
 }
 
 #[cfg(test)]

@@ -9,8 +9,11 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// How long hosts and the objects of Cloud Map are used before they are read again.
+/// How long the addresses of machines and the objects of Cloud Map are used before they are read again.
 const FRESH: Duration = Duration::from_secs(600);
+
+/// How often a lookup that failed is repeated before the next poll, a second apart.
+const QUICK_ATTEMPTS: u32 = 3;
 
 /// Something that can be read. Those that belong to a cluster have its name first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -71,6 +74,8 @@ struct Entry {
     at: Duration,
     found: Option<Found>,
     failure: Option<Complaint>,
+    /// The attempts that failed in a row.
+    failures: u32,
 }
 
 impl Lookup {
@@ -106,32 +111,46 @@ impl Lookups {
         self.0.get(lookup).ok_or(Unknown::Pending)?.found.as_ref().ok_or(Unknown::Failed)
     }
 
-    /// Whether something must be read, if the last poll began at this time. A failed lookup is repeated once a poll.
-    pub fn is_due(&self, lookup: &Lookup, poll: Duration) -> bool {
-        let Some(Entry { at, found, failure }) = self.0.get(lookup) else { return true };
+    /// Whether something must be read now, if the last poll began at `poll`.
+    pub fn is_due(&self, lookup: &Lookup, poll: Duration, now: Duration) -> bool {
+        let Some(Entry { at, found, failures, .. }) = self.0.get(lookup) else { return true };
         match lookup {
-            _ if failure.is_some() => *at < poll,
+            _ if *failures > 0 => {
+                *at < poll || *failures <= QUICK_ATTEMPTS && *at + Duration::from_secs(1) <= now
+            }
             // EC2's reads may lag behind those of ECS.
             Lookup::Machine(_) if *found == Some(Found::Nothing) => *at < poll,
-            Lookup::Targets(_) | Lookup::Alias(_) => *at < poll,
+            // No event of a task says that its host is being drained.
+            Lookup::Host(..) | Lookup::Targets(_) | Lookup::Alias(_) => *at < poll,
             Lookup::Definition(_) | Lookup::Task(..) | Lookup::Service(..) => false,
             _ => *at + FRESH < poll,
         }
     }
 
-    /// Records an attempt that began at this time.
-    pub fn record(&mut self, lookup: Lookup, result: Result<Found, Complaint>, at: Duration) {
+    /// Records an attempt that began at this time. Returns whether an earlier attempt had another result.
+    pub fn record(
+        &mut self,
+        lookup: Lookup,
+        result: Result<Found, Complaint>,
+        at: Duration,
+    ) -> bool {
+        let is_other = self.0.get(&lookup).is_some_and(|known| {
+            result.as_ref().is_ok_and(|found| known.found.as_ref() != Some(found))
+        });
         let entry = self.0.entry(lookup).or_default();
         entry.at = at;
         match result {
-            Ok(found) => (entry.found, entry.failure) = (Some(found), None),
-            Err(failure) => entry.failure = Some(failure),
+            Ok(found) => (entry.found, entry.failure, entry.failures) = (Some(found), None, 0),
+            Err(failure) => {
+                (entry.failure, entry.failures) = (Some(failure), entry.failures.saturating_add(1))
+            }
         }
+        is_other
     }
 
     /// Forgets all others.
-    pub fn keep(&mut self, needed: &HashSet<Lookup>) {
-        self.0.retain(|lookup, _| needed.contains(lookup));
+    pub fn keep(&mut self, is_needed: impl Fn(&Lookup) -> bool) {
+        self.0.retain(|lookup, _| is_needed(lookup));
     }
 
     /// Why the last attempts failed.
@@ -146,19 +165,33 @@ pub struct Finder<'l> {
     lookups: &'l Lookups,
     /// All that were requested.
     pub needed: HashSet<Lookup>,
+    /// Those of them that the task waits for.
+    pub missing: Vec<Lookup>,
 }
 
 impl<'l> Finder<'l> {
     /// Nothing was requested yet.
     pub fn new(lookups: &'l Lookups) -> Finder<'l> {
-        Finder { lookups, needed: HashSet::new() }
+        Finder { lookups, needed: HashSet::new(), missing: Vec::new() }
     }
 
     /// A result without which a task cannot be listed.
     pub fn required(&mut self, lookup: Lookup) -> Result<&'l Found, Unknown> {
         let found = self.lookups.get(&lookup);
+        if found == Err(Unknown::Pending) {
+            self.missing.push(lookup.clone());
+        }
         self.needed.insert(lookup);
         found
+    }
+
+    /// An optional result that says nothing about a task if it is from before this time.
+    pub fn newer(&mut self, lookup: Lookup, since: Duration) -> Result<&'l Found, Unknown> {
+        if self.lookups.0.get(&lookup).is_some_and(|it| it.at < since && it.failures == 0) {
+            self.missing.push(lookup.clone());
+            return self.required(lookup).and(Err(Unknown::Pending));
+        }
+        self.optional(lookup)
     }
 
     /// A result that a task only waits for until the first attempt has failed.

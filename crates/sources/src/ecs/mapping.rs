@@ -8,7 +8,7 @@ use super::settings::{LONGEST_TTL, Mode, Rules, is_domain, label};
 use super::task::Described;
 use model::Text;
 use model::cloud_map::{NamespaceKind, RecordType};
-use seams::{Complaint, NamedService, ServiceRef};
+use seams::{Complaint, Item, NamedService, ServiceRef};
 use std::collections::BTreeSet;
 
 /// A service that a task belongs to.
@@ -36,7 +36,8 @@ pub struct Mapper<'m, 'l> {
     /// Whether the catalog has a service of Cloud Map with this id.
     pub is_local: &'m dyn Fn(&str) -> bool,
     pub finder: &'m mut Finder<'l>,
-    pub complaints: &'m mut BTreeSet<Complaint>,
+    /// What is wrong with the task.
+    pub item: &'m mut Item,
 }
 
 /// What a service is created for: an ECS service or a family, in a cluster.
@@ -171,7 +172,28 @@ impl Mapper<'_, '_> {
 
     fn by_connect(&mut self, of: Described<'_>, connect: &Connect) -> Result<Vec<Mapped>, Unknown> {
         let mut found = Vec::new();
-        for (port_name, name) in &connect.services {
+        let mut names = connect.services.clone();
+        for (port_name, alias) in &connect.aliases {
+            let namespace = self.namespace_of(connect)?.to_ascii_lowercase();
+            let is_default = |(_, name): &(Text, Text)| {
+                alias.strip_prefix(name.as_str()).is_some_and(|rest| rest.starts_with('.'))
+            };
+            match alias.strip_suffix(&format!(".{namespace}")) {
+                Some(name) => names.push((port_name.clone(), name.into())),
+                None if !alias.contains('.') => names.push((port_name.clone(), alias.clone())),
+                // The name of its namespace is not known.
+                None if !self.rules.reads_cloud_map && connect.services.iter().any(is_default) => {}
+                // A zone for it would hide all other names of that domain.
+                None => {
+                    names.push((port_name.clone(), alias.clone()));
+                    let why = format!(
+                        "{alias} is outside of its namespace, and is served as {alias}.{namespace}"
+                    );
+                    self.complain(of, "name of Service Connect differs", &why);
+                }
+            }
+        }
+        for (port_name, name) in &names {
             let Some((owner, port)) =
                 of.definition.ports().find(|(_, port)| port.name == *port_name)
             else {
@@ -240,7 +262,7 @@ impl Mapper<'_, '_> {
     /// Complains once for all tasks of a group.
     pub fn complain(&mut self, of: Described<'_>, cause: &'static str, why: &str) {
         let detail = format!("{} in cluster {}: {why}", of.task.group, self.cluster);
-        self.complaints.insert(Complaint { cause, detail });
+        self.item.complaints.push(Complaint { cause, detail });
     }
 }
 

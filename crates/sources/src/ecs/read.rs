@@ -4,13 +4,17 @@ use super::aws::{Aws, AwsError, SERVICES_PER_CALL, TASKS_PER_CALL};
 use super::cluster::{Descriptions, Polled};
 use super::documents::{Service, Task, last_segment};
 use super::lookups::{Found, Lookup};
-use futures_util::future::try_join_all;
+use super::settings::Rules;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use model::Text;
 use seams::Complaint;
 use std::time::Duration;
 
 /// How long the name of a load balancer may take to resolve.
 const RESOLVE_LIMIT: Duration = Duration::from_secs(10);
+
+/// The most calls of one read that are under way, or wait for the rate limit, before those for a task that waits.
+const MOST_AT_ONCE: usize = 4;
 
 /// What a batch of lookups has found.
 #[derive(Debug, Default)]
@@ -22,35 +26,41 @@ pub struct Results {
     pub services: Vec<Service>,
 }
 
-/// Reads a cluster. `to_describe` selects among the listed tasks.
-pub async fn poll(
+/// Reads the tasks of a cluster. `to_describe` selects among the listed ones, and names those that are missing.
+pub async fn tasks(
     aws: &Aws,
     cluster: &str,
-    has_services: bool,
-    to_describe: impl FnOnce(&[Text]) -> Vec<Text>,
+    to_describe: impl FnOnce(&[Text]) -> [Vec<Text>; 2],
 ) -> Result<Polled, AwsError> {
-    let tasks = async {
-        let listed = aws.list_tasks(cluster).await?;
-        let selected = to_describe(&listed);
-        let calls = selected.chunks(TASKS_PER_CALL).map(|arns| aws.describe_tasks(cluster, arns));
-        let mut described = Descriptions::default();
-        for Descriptions { tasks, missing } in try_join_all(calls).await? {
-            described.tasks.extend(tasks);
-            described.missing.extend(missing);
-        }
-        Ok((listed, described))
-    };
-    let services = async {
-        if !has_services {
-            return Ok(None);
-        }
-        let listed = aws.list_services(cluster).await?;
-        let calls =
-            listed.chunks(SERVICES_PER_CALL).map(|arns| aws.describe_services(cluster, arns));
-        Ok(Some(try_join_all(calls).await?.concat()))
-    };
-    let ((listed, described), services) = tokio::try_join!(tasks, services)?;
-    Ok(Polled { services, listed, described })
+    let listed = aws.list_tasks(cluster).await?;
+    let [selected, unlisted] = to_describe(&listed);
+    let (described, looked_up) =
+        tokio::join!(describe(aws, cluster, &selected), describe(aws, cluster, &unlisted));
+    // The loss guard decides about those that cannot be looked up.
+    let (mut described, looked_up) = (described?, looked_up.unwrap_or_default());
+    described.tasks.extend(looked_up.tasks);
+    described.missing.extend(looked_up.missing);
+    Ok(Polled { listed, described })
+}
+
+async fn describe(aws: &Aws, cluster: &str, arns: &[Text]) -> Result<Descriptions, AwsError> {
+    let calls: Vec<_> =
+        arns.chunks(TASKS_PER_CALL).map(|arns| aws.describe_tasks(cluster, arns)).collect();
+    let (mut calls, mut all) =
+        (stream::iter(calls).buffer_unordered(MOST_AT_ONCE), Descriptions::default());
+    while let Some(Descriptions { tasks, missing }) = calls.try_next().await? {
+        all.tasks.extend(tasks);
+        all.missing.extend(missing);
+    }
+    Ok(all)
+}
+
+/// Reads the services of a cluster.
+pub async fn services(aws: &Aws, cluster: &str) -> Result<Vec<Service>, AwsError> {
+    let listed = aws.list_services(cluster).await?;
+    let calls: Vec<_> =
+        listed.chunks(SERVICES_PER_CALL).map(|arns| aws.describe_services(cluster, arns)).collect();
+    stream::iter(calls).buffer_unordered(MOST_AT_ONCE).try_concat().await
 }
 
 /// Divides sorted lookups into those that one call performs.
@@ -68,12 +78,12 @@ pub fn batches(lookups: &[Lookup]) -> impl Iterator<Item = &[Lookup]> {
     })
 }
 
-/// Performs a batch of lookups. `cluster` is the name or ARN of theirs, `attribute` the setting `host_attribute`.
+/// Performs a batch of lookups. `cluster` is the name or ARN of theirs.
 pub async fn look_up(
     aws: &Aws,
     batch: &[Lookup],
     cluster: &str,
-    attribute: &str,
+    rules: &Rules,
 ) -> Result<Results, Complaint> {
     let keys: Vec<Text> = batch.iter().map(|lookup| lookup.key().clone()).collect();
     let mut results = Results { found: vec![Found::Nothing; keys.len()], ..Results::default() };
@@ -82,7 +92,7 @@ pub async fn look_up(
         Lookup::Task(..) => results.tasks = aws.describe_tasks(cluster, &keys).await?.tasks,
         Lookup::Service(..) => results.services = aws.describe_services(cluster, &keys).await?,
         Lookup::Host(..) => {
-            for (id, host) in aws.describe_hosts(cluster, &keys, attribute).await? {
+            for (id, host) in aws.describe_hosts(cluster, &keys, &rules.host_attribute).await? {
                 if let Some(at) = keys.iter().position(|arn| id == last_segment(arn)) {
                     results.found[at] = Found::Host(host);
                 }
@@ -106,7 +116,9 @@ pub async fn look_up(
                 .await?
                 .map_or(Found::Nothing, |(name, _)| Found::Namespace(name));
         }
-        Lookup::Targets(_) => *first = Found::Targets(aws.unhealthy_targets(key).await?),
+        Lookup::Targets(_) => {
+            *first = Found::Targets(aws.unhealthy_targets(key, rules.is_unknown_healthy).await?)
+        }
         Lookup::Alias(_) => *first = resolve(key).await?,
     }
     Ok(results)

@@ -1,55 +1,29 @@
-//! Decides when ECS is read, and how much of it.
+//! Decides how often the tasks of a cluster are read, and how many of them are described.
 //!
-//! | | without events | while events arrive |
-//! |---|---|---|
-//! | the list of tasks | `interval` | `push_interval` |
-//! | all their descriptions | each time | each tenth time |
-//! | the services | `services_interval` | five times as seldom |
+//! Events may be lost, and there are none about health. So they save only the descriptions of running tasks without a
+//! health check, which are then read at each `push_interval`.
 //!
-//! With more than [`FULL_SPEED_TASKS`], the times for tasks grow in proportion, so that the rate of calls does not.
+//! With more than [`FULL_SPEED_TASKS`], the times grow in proportion, so that the rate of calls does not.
 
 use super::settings::Intervals;
 use std::time::Duration;
 
 /// The most tasks that are read at the configured interval.
 const FULL_SPEED_TASKS: usize = 5_000;
-/// While events arrive, each poll with this number describes all tasks, since events about health can be lost too.
-const FULL_POLL_EVERY: u32 = 10;
-const SERVICES_FACTOR: u32 = 5;
 /// How long events count as arriving after the last message or empty response of the queue.
 const PUSH_LASTS: Duration = Duration::from_secs(300);
 
-/// The times of the last reads, on a monotonic clock.
+/// The intervals of a source. Times are those of a monotonic clock.
 #[derive(Debug)]
 pub struct Schedule {
     intervals: Intervals,
-    /// When the last poll began, unless it failed.
-    tasks_at: Option<Duration>,
-    services_at: Option<Duration>,
-    polls_since_full: u32,
     pushed_at: Option<Duration>,
 }
 
-/// What a poll reads beside the list of tasks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Poll {
-    /// When it begins.
-    pub at: Duration,
-    pub has_services: bool,
-    /// Whether all tasks are described, or only those that are new or changing.
-    pub is_full: bool,
-}
-
 impl Schedule {
-    /// Nothing was read yet.
+    /// No event has arrived yet.
     pub fn new(intervals: Intervals) -> Schedule {
-        Schedule {
-            intervals,
-            tasks_at: None,
-            services_at: None,
-            polls_since_full: 0,
-            pushed_at: None,
-        }
+        Schedule { intervals, pushed_at: None }
     }
 
     /// Records that the way of events works.
@@ -62,38 +36,18 @@ impl Schedule {
         self.pushed_at = None;
     }
 
-    /// The time from one call of [`Schedule::due`] to the next, with this number of tasks.
-    pub fn tick(&self, tasks: usize) -> Duration {
+    /// The time from one poll to the next, with this number of tasks in all clusters.
+    pub fn interval(&self, tasks: usize) -> Duration {
         stretched(self.intervals.tasks, tasks)
     }
 
-    /// The poll that is due now, if any.
-    pub fn due(&self, now: Duration, tasks: usize) -> Option<Poll> {
+    /// Whether a poll describes all tasks, if the last one that did began at `last`.
+    pub fn is_full(&self, last: Duration, now: Duration, tasks: usize) -> bool {
         let has_push = self.pushed_at.is_some_and(|at| now.saturating_sub(at) < PUSH_LASTS);
-        // Ticks are never exact, and one that comes a little early must not be skipped.
-        let slack = self.tick(tasks) / 2;
-        let is_over =
-            |since: Option<Duration>, every| since.is_none_or(|at| now + slack >= at + every);
-        if has_push && !is_over(self.tasks_at, stretched(self.intervals.tasks_with_push, tasks)) {
-            return None;
-        }
-        let factor = if has_push { SERVICES_FACTOR } else { 1 };
-        Some(Poll {
-            at: now,
-            has_services: is_over(self.services_at, self.intervals.services * factor),
-            is_full: !has_push || self.polls_since_full + 1 >= FULL_POLL_EVERY,
-        })
-    }
-
-    /// Records a poll. If its tasks or services could not be read, the next tick repeats that.
-    pub fn done(&mut self, poll: Poll, is_complete: bool) {
-        self.tasks_at = is_complete.then_some(poll.at);
-        if is_complete {
-            self.polls_since_full = if poll.is_full { 0 } else { self.polls_since_full + 1 };
-        }
-        if is_complete && poll.has_services {
-            self.services_at = Some(poll.at);
-        }
+        // Polls are never exact, and one that comes a little early must count.
+        !has_push
+            || now + self.interval(tasks) / 2
+                >= last + stretched(self.intervals.tasks_with_push, tasks)
     }
 }
 
@@ -106,50 +60,28 @@ mod tests {
     use super::*;
     use crate::ecs::settings::tests::read;
 
-    const MINUTE: Duration = Duration::from_secs(60);
-
-    /// The calls in the ten minutes after the first poll, for 100 services with the default intervals.
-    fn calls(tasks: usize, has_push: bool) -> usize {
+    /// The calls for tasks without health checks in ten minutes, in the first seconds of which events arrive.
+    fn calls(tasks: usize, push_s: u64) -> usize {
         let mut schedule = Schedule::new(read("").0.intervals);
-        let (mut now, mut calls) = (Duration::ZERO, 0);
-        while now <= MINUTE * 10 {
-            if has_push {
+        let (mut now, mut last, mut calls) = (Duration::ZERO, Duration::ZERO, 0);
+        while now.as_secs() < 600 {
+            if now.as_secs() < push_s {
                 schedule.push_works(now);
             }
-            if let Some(poll) = schedule.due(now, tasks) {
-                schedule.done(poll, true);
-                let pages = tasks.div_ceil(100) * if poll.is_full { 2 } else { 1 };
-                calls +=
-                    if now.is_zero() { 0 } else { pages + 11 * usize::from(poll.has_services) };
+            now += schedule.interval(tasks);
+            if schedule.is_full(last, now, tasks) {
+                last = now;
             }
-            now += schedule.tick(tasks);
+            calls += tasks.div_ceil(100) * if last == now { 2 } else { 1 };
         }
         calls
     }
 
     #[test]
     fn t12_the_calls_of_ten_minutes_stay_within_their_limits() {
-        assert_eq!(calls(5_000, false), 60 * 100 + 10 * 11);
-        assert_eq!(calls(10_000, false), calls(5_000, false));
-        assert_eq!(calls(5_000, true), 10 * 50 + 50 + 2 * 11);
-    }
-
-    #[test]
-    fn polls_are_frequent_again_when_events_end_or_a_poll_fails() {
-        let mut schedule = Schedule::new(read("").0.intervals);
-        let soon = Duration::from_secs(10);
-        schedule.push_works(Duration::ZERO);
-        let first = schedule.due(Duration::ZERO, 1).unwrap();
-        schedule.done(first, false);
-        assert!(schedule.due(soon, 1).unwrap().has_services);
-        schedule.done(first, true);
-        assert_eq!(schedule.due(soon, 1), None);
-        assert!(!schedule.due(MINUTE, 1).unwrap().is_full);
-        assert!(schedule.due(PUSH_LASTS, 1).unwrap().is_full);
-        schedule.push_fails();
-        assert_eq!(
-            schedule.due(soon, 1),
-            Some(Poll { at: soon, has_services: false, is_full: true })
-        );
+        assert_eq!(calls(5_000, 0), 60 * 100);
+        assert_eq!(calls(10_000, 0), calls(5_000, 0));
+        assert_eq!(calls(5_000, 600), 60 * 50 + 10 * 50);
+        assert_eq!(calls(5_000, 1), 60 * 50 + 5 * 50 + 30 * 50);
     }
 }

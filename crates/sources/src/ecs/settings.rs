@@ -21,11 +21,16 @@ const CLUSTERS: Key =
     Key::texts_or("clusters", "the names or ARNs of the clusters; without any, all are read", &[]);
 const INTERVAL: Key =
     Key::duration("interval", "how often the tasks are read", seconds(10), SHORTEST, HOUR);
-const PUSH_INTERVAL: Key =
-    Key::duration("push_interval", "the same while events arrive", seconds(60), SHORTEST, HOUR);
+const PUSH_INTERVAL: Key = Key::duration(
+    "push_interval",
+    "how often running tasks without a health check are described while events arrive",
+    seconds(60),
+    SHORTEST,
+    HOUR,
+);
 const SERVICES_INTERVAL: Key = Key::duration(
     "services_interval",
-    "how often the services are read, or five times as seldom while events arrive",
+    "how often the services are read",
     seconds(60),
     SHORTEST,
     HOUR,

@@ -72,7 +72,14 @@ impl Described<'_> {
         if *health_status == "HEALTHY" {
             return true;
         }
-        let mut statuses = containers.iter().map(|one| &one.health_status).chain([health_status]);
+        let is_optional = |name: &str| {
+            self.definition.containers.iter().any(|one| one.is_optional && one.name == name)
+        };
+        let mut statuses = containers
+            .iter()
+            .filter(|one| !is_optional(&one.name))
+            .map(|one| &one.health_status)
+            .chain([health_status]);
         if statuses.any(|status| *status == "UNHEALTHY") {
             return false;
         }

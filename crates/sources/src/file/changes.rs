@@ -37,7 +37,9 @@ impl Changes {
         let now = Instant::now();
         let last = self.last.replace(seen.clone());
         let is_busy = |path, mark| last.as_ref().is_some_and(|last| last.get(path) != Some(mark));
-        let busy = seen.iter().filter(|(path, mark)| is_busy(*path, *mark));
+        // A removal waits for a poll too, so that it is applied together with the file that replaces this one.
+        let removed = last.iter().flatten().filter(|(path, _)| !seen.contains_key(*path));
+        let busy = seen.iter().filter(|(path, mark)| is_busy(*path, *mark)).chain(removed);
         let since = |path| self.busy.get(path).copied().unwrap_or(now);
         self.busy = busy.map(|(path, _)| (path.clone(), since(path))).collect();
         // For a file that is being written, the state at its last read counts.
@@ -89,6 +91,7 @@ mod tests {
             look(&mut changes, &[("a", 1), ("b", 1), ("log", 4)]),
             due(&["a", "b"], &[false])
         );
+        assert_eq!(look(&mut changes, &[("b", 1), ("log", 9)]), None, "a may be replaced");
         assert_eq!(look(&mut changes, &[("b", 1), ("log", 5)]), due(&["b"], &[false]));
         tokio::time::advance(INTERVAL).await;
         assert_eq!(look(&mut changes, &[("b", 1), ("log", 6)]), due(&["b"], &[true]));

@@ -3,7 +3,8 @@
 use super::changes::Due;
 use super::list;
 use crate::plug::{Defined, Definitions};
-use seams::{Complaint, Listed, Set};
+use model::Text;
+use seams::{Complaint, Item, Listed, Part, Set, Unread};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -93,18 +94,30 @@ impl Directory {
             );
             return Err(Complaint { cause: "too many instances", detail });
         }
-        let files = || self.files.values();
-        let wrong = files().flat_map(|file| file.complaints.iter().cloned());
+
         let busy = due.busy.iter().filter(|(_, is_long)| **is_long).map(|(path, _)| Complaint {
             cause: "file is being written",
             detail: format!("{}: it is read once it is complete", path.display()),
         });
-        Ok(Set {
-            instances: files().flat_map(|file| file.instances.iter().cloned()).collect(),
-            complaints: busy.chain(wrong).collect(),
-            is_partial: files().any(|file| !file.was_whole),
-            ..Set::default()
-        })
+        let mut set = Set::default();
+        set.notes = busy.collect();
+        for (path, file) in &self.files {
+            let name = Text::from(format!("file {}", path.display()));
+            set.put(
+                &name,
+                Item {
+                    instances: file.instances.clone(),
+                    complaints: file.complaints.clone(),
+                    ..Item::default()
+                },
+            );
+            let part = Part {
+                error: file.complaints.first().map(|it| it.detail.clone()),
+                unread: (!file.was_whole).then(Unread::any),
+            };
+            set.parts.extend((part != Part::default()).then_some((name, part)));
+        }
+        Ok(set)
     }
 }
 
@@ -174,6 +187,13 @@ fn read(path: &Path, parse: Definitions) -> File {
         Ok(is) if is.len() > LARGEST_FILE => {
             let detail = format!("{shown} has {} bytes; at most {LARGEST_FILE} are read", is.len());
             return complain("file is too large", detail);
+        }
+        // Reading a pipe or a device may never end. A link to /dev/null is a way to disable a file.
+        Ok(is)
+            if !is.is_file()
+                && !path.canonicalize().is_ok_and(|it| it == Path::new("/dev/null")) =>
+        {
+            return complain("file cannot be read", format!("{shown} is no regular file"));
         }
         Ok(_) => {}
         Err(error) => return complain("file cannot be read", format!("{shown}: {error}")),

@@ -25,8 +25,8 @@ fn definitions(path: &Path) -> Defined {
 fn shown(set: &Set) -> (Vec<String>, Vec<String>, bool) {
     let instance = |one: &seams::Listed| format!("{}@{}", one.registration.instance.id, one.host);
     let complaint = |one: &Complaint| one.cause.to_owned();
-    let instances = set.instances.iter().map(instance).collect();
-    (instances, set.complaints.iter().map(complaint).collect(), set.is_partial)
+    let instances = set.instances().map(instance).collect();
+    (instances, set.complaints().iter().map(complaint).collect(), set.is_partial())
 }
 
 fn read(directory: &mut Directory) -> Result<Set, Complaint> {
@@ -97,7 +97,7 @@ async fn changes_are_published_and_a_directory_that_is_gone_keeps_the_last_set()
     let (publisher, mut published) = publishing();
     let running = tokio::spawn(Box::new(files).run(publisher));
     let lists = |count: usize| {
-        move |is: &Published| is.set.as_ref().is_some_and(|set| set.instances.len() == count)
+        move |is: &Published| is.set.as_ref().is_some_and(|set| set.listed() == count)
     };
     until(&mut published, lists(0)).await;
     std::fs::write(path.join("a"), "web h1:80").expect("the directory can be written");

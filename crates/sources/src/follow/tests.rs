@@ -1,7 +1,8 @@
 //! The catalog follows what a source publishes, on a clock that the tests move.
 
 use super::*;
-use model::{Instance, InstanceId, Registration, Status, Text};
+use model::{Instance, InstanceId, Phase, Registration, Status, Text};
+use proptest::collection::vec;
 use seams::fakes::FakeCatalog;
 use seams::{BoxFuture, Listed, Publisher, publishing};
 use std::sync::Mutex;
@@ -60,7 +61,7 @@ impl Followed {
         is_partial: bool,
         ended: std::ops::Range<u8>,
     ) -> (usize, usize) {
-        let ended = ended.map(|host| InstanceId::new(format!("db-{host}"))).collect();
+        let ended = ended.map(|host| InstanceId::new(format!("db-{host}")));
         let listed = |host: u8| {
             let id = format!("db-{host}");
             let instance =
@@ -70,9 +71,14 @@ impl Followed {
             let registration = Registration { instance, checks: vec![check], token: None };
             Listed { host: format!("10.0.0.{host}").as_str().into(), registration }
         };
-        let instances = hosts.map(listed).collect();
+        let mut set: Set = hosts.map(listed).collect();
+        set.ended.extend(ended);
+        set.parts.insert(
+            "all".into(),
+            seams::Part { error: None, unread: is_partial.then(seams::Unread::any) },
+        );
         self.progress.mark_unchanged();
-        self.publisher.publish(Set { instances, is_partial, ended, ..Set::default() });
+        self.publisher.publish(set);
         self.progress.changed().await.expect("the loop runs");
         let view = self.catalog.access().reader.view();
         let owned = view.owned(Tenant::DEFAULT, &Owner::source("file", "static"));
@@ -116,7 +122,7 @@ async fn a_check_without_a_definition_has_the_status_that_its_source_publishes()
         let registration = Registration { instance, checks: vec![check], token: None };
         let listed = Listed { host: "10.0.0.1".into(), registration };
         source.progress.mark_unchanged();
-        source.publisher.publish(Set { instances: vec![listed], ..Set::default() });
+        source.publisher.publish(Set::from_iter([listed]));
         source.progress.changed().await.expect("the loop runs");
         let view = source.catalog.access().reader.view();
         let checks = view.checks(Tenant::DEFAULT).expect("all is held").value;
@@ -222,10 +228,12 @@ async fn a_row_that_another_source_gives_up_is_taken_over_soon() {
     let registration =
         Registration { instance: Instance::clone(row), checks: Vec::new(), token: None };
     let listed = Listed { host: "10.0.0.1".into(), registration };
-    publisher.publish(Set { instances: vec![listed], ..Set::default() });
+    publisher.publish(Set::from_iter([listed]));
     progress.wait_for(|progress| progress.is_contested).await.expect("the loop runs");
     let began = Instant::now();
-    source.publisher.publish(Set { is_withdrawal: true, ..Set::default() });
+    let mut withdrawal = Set::default();
+    withdrawal.is_withdrawal = true;
+    source.publisher.publish(withdrawal);
     progress.wait_for(|progress| !progress.is_contested).await.expect("the loop runs");
     assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
     let view = source.catalog.access().reader.view();
@@ -249,10 +257,111 @@ async fn instances_of_this_node_need_only_its_rows_and_those_of_their_owner() {
     let held = [node, catalog::Interest::Owner(Tenant::DEFAULT, owner)].into_iter().collect();
     let holdings = catalog::Holdings::Only(held);
 
-    for set in [Set { instances, ..Set::default() }, Set::default()] {
+    for set in [Set::from_iter(instances), Set::default()] {
         let view = catalog.access().reader.view().restricted(holdings.clone());
-        let compared = follower.compare(&view, &set, 1).expect("no other rows are needed");
+        let compared = follower.compare(&view, &set, &[], 1).expect("no other rows are needed");
         assert_ne!(compared.difference, Difference::default());
         follower.pass(&Arc::new(set), 1).await.expect("the catalog is written");
+    }
+}
+
+/// An item with one task, which has a check unless it is running.
+fn task(id: u8, host: u8, phase: Phase) -> Item {
+    let mut instance = Instance {
+        id: format!("t{id}").as_str().into(),
+        service: "web".into(),
+        ..Instance::default()
+    };
+    instance.phase = phase;
+    let checks = Vec::from_iter(
+        (phase != Phase::Running)
+            .then(|| Check { id: instance.id.as_str().into(), ..Check::default() }),
+    );
+    let listed = Listed {
+        host: format!("10.0.0.{host}").into(),
+        registration: Registration { instance, checks, token: None },
+    };
+    Item { instances: vec![listed], ..Item::default() }
+}
+
+#[test]
+fn the_end_of_the_last_instance_waits_briefly_for_the_next() {
+    let (running, waiting, now) = (Some(Phase::Running), Some(Phase::Unhealthy), Instant::now());
+    // The other task before and after, the seconds that pass, whether the end was read; whether it is still delayed.
+    for (before, after, seconds, reads, is_delayed) in [
+        (waiting, waiting, 1, 0, true),
+        (waiting, running, 0, 0, false),
+        (waiting, waiting, 2, 0, false),
+        (waiting, waiting, 0, 1, false),
+        (running, running, 0, 0, false),
+        (None, waiting, 0, 0, false),
+    ] {
+        let (mut handover, mut set) = (Handover::default(), Set::default());
+        let mut put = |id: u8, phase: Option<Phase>, reads, at| {
+            set.put(
+                &id.to_string().into(),
+                phase.map(|phase| task(id, 1, phase)).unwrap_or_default(),
+            );
+            handover.filter(&Arc::new(set.clone()), reads, at).item(&"1".into()).is_some()
+        };
+        put(1, running, 0, now);
+        put(2, before, 0, now);
+        put(1, None, reads, now);
+        assert_eq!(
+            put(2, after, reads, now + Duration::from_secs(seconds)),
+            is_delayed,
+            "{before:?} {after:?} {seconds} {reads}"
+        );
+    }
+}
+
+/// Applies rounds of changes, each as key, id, host and kind. Returns how many rounds needed no full pass.
+async fn follow_changes(rounds: Vec<Vec<(u8, u8, u8, u8)>>) -> usize {
+    let (catalog, this) = (FakeCatalog::new(catalog::Acl::Off), Arc::new(ThisNode::default()));
+    let (owner, prober) = (Owner::source("mesos", "main"), Arc::new(FakeProber::default()));
+    let mut follower = Follower::new(
+        catalog.access(),
+        prober,
+        this,
+        owner,
+        publishing().1,
+        watch::Sender::default(),
+    );
+    let (mut set, mut quick) = (Set::default(), 0);
+    (0..100).for_each(|id| set.put(&id.to_string().into(), task(id, id / 2, Phase::Running)));
+    follower.pass(&Arc::new(set.clone()), 0).await.expect("it is written");
+    for round in rounds {
+        let earlier = set.clone();
+        for (key, id, host, kind) in round {
+            let new = match kind {
+                0 | 1 => Item::default(),
+                2 => task(id, host, Phase::Running),
+                3 | 4 => task(key, key / 2, Phase::Unhealthy),
+                _ => task(key, key / 2, Phase::Running),
+            };
+            let key = key.to_string().into();
+            set.ended.extend(earlier.item(&key).into_iter().flat_map(Item::ids));
+            set.put(&key, new);
+        }
+        if follower.pass_changes(&earlier, &set).await.expect("it is written") {
+            quick += 1;
+        } else {
+            follower.pass(&Arc::new(set.clone()), 0).await.expect("it is written");
+        }
+        let compared =
+            follower.compare(&catalog.access().reader.view(), &set, &[], 0).expect("all is held");
+        assert_eq!(compared.difference, Difference::default());
+    }
+    quick
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(8))]
+    #[test]
+    fn a_pass_over_the_changes_leaves_nothing_for_a_full_one(
+        rounds in vec(vec((60..140_u8, 0..140_u8, 0..70_u8, 0..8_u8), 1..4), 60),
+    ) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        assert!(runtime.block_on(follow_changes(rounds)) > 15);
     }
 }

@@ -6,7 +6,7 @@ use model::{Phase, Text};
 use seams::Complaint;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub struct App {
     pub id: Text,
     /// The current definition.
     pub definition: Arc<Definition>,
-    /// How many tasks it should have.
+    /// With this many tasks, those that are missing have ended.
     pub wanted: usize,
     /// Its tasks.
     pub tasks: Vec<Task>,
@@ -52,8 +52,22 @@ pub struct Task {
     pub health: Vec<Health>,
     /// Whether an event reported after these results that one of several health checks fails.
     pub is_reported_unhealthy: bool,
-    /// Whether a readiness check failed in a deployment.
-    pub is_not_ready: bool,
+    /// Whether a deployment still waits for it.
+    pub readiness: Readiness,
+    /// When it started. Up to 1.4, a task with a persistent volume starts again under its id.
+    pub started: Text,
+}
+
+/// The state of a readiness check. Marathon runs it only for the new tasks of a deployment, and sends no event for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Readiness {
+    /// It has succeeded, or does not apply.
+    #[default]
+    Ready,
+    /// There is no result: not yet, or no longer, since each step of a deployment begins without any.
+    Unknown,
+    /// It has failed.
+    NotReady,
 }
 
 /// The result of a health check.
@@ -102,7 +116,7 @@ impl Task {
         let is_healthy = is_alive && self.health.len() >= checks && !self.is_reported_unhealthy;
         match self.state {
             State::Staging | State::Ended => Phase::Staging,
-            State::Running if is_healthy && !self.is_not_ready => Phase::Running,
+            State::Running if is_healthy && self.readiness == Readiness::Ready => Phase::Running,
             State::Running => Phase::Unhealthy,
             State::Killing => Phase::Killing,
             State::Unreachable => Phase::Unreachable,
@@ -132,6 +146,8 @@ pub struct Apps {
     pub apps: Vec<App>,
     /// The ids of the others; an empty one stands for any app.
     pub unread: BTreeSet<Text>,
+    /// The apps that are not listed, and were not found when they were looked up.
+    pub deleted: BTreeSet<Text>,
     /// What is wrong with them.
     pub complaints: Vec<Complaint>,
 }
@@ -196,13 +212,8 @@ pub fn one(app: &shapes::App) -> App {
     };
     // Between deployments, results of readiness checks are left over from the last one.
     let is_deploying = app.deployments.iter().flatten().next().is_some();
-    let not_ready: BTreeSet<&str> = app
-        .readiness_check_results
-        .iter()
-        .flatten()
-        .filter(|result| is_deploying && !result.ready)
-        .map(|result| result.task_id.as_str())
-        .collect();
+    let results = app.readiness_check_results.iter().flatten();
+    let results: BTreeMap<&str, bool> = results.map(|it| (it.task_id.as_str(), it.ready)).collect();
     for Part(task) in app.tasks.iter().flatten() {
         match task {
             Ok(given) if !given.id.is_empty() => {
@@ -210,8 +221,17 @@ pub fn one(app: &shapes::App) -> App {
                 for port in ports.filter(|port| u16::try_from(**port).is_err()) {
                     wrong.push(format!("task {}: {port} is no port", given.id.escape_debug()));
                 }
-                let is_not_ready = not_ready.contains(given.id.as_str());
-                read.tasks.push(Task { is_not_ready, ..self::task(given) });
+                let readiness = match results.get(given.id.as_str()) {
+                    Some(false) if is_deploying => Readiness::NotReady,
+                    None if is_deploying
+                        && read.definition.has_readiness
+                        && given.version >= app.version =>
+                    {
+                        Readiness::Unknown
+                    }
+                    _ => Readiness::Ready,
+                };
+                read.tasks.push(Task { readiness, ..self::task(given) });
             }
             failed => {
                 let why = failed.as_ref().err().map_or("it has no id", String::as_str);
@@ -242,6 +262,7 @@ fn task(task: &shapes::Task) -> Task {
         host: text(&task.host),
         agent: text(&task.slave_id),
         version: text(&task.version),
+        started: text(&task.started_at),
         state,
         host_ports: host_ports(task.ports.as_deref().unwrap_or_default()),
         addresses: addresses(task.ip_addresses.as_deref().unwrap_or_default()),

@@ -25,6 +25,10 @@ pub struct Definition {
     pub ports: Vec<Port>,
     /// The number of health checks.
     pub checks: usize,
+    /// Whether a deployment waits for a readiness check.
+    pub has_readiness: bool,
+    /// Whether each task has an address in a container network.
+    pub has_own_address: bool,
     /// Whether Docker runs the tasks in a network of their own.
     pub is_in_docker_network: bool,
     /// What load balancers need; `None` for a pod, and for an app that was not read yet.
@@ -62,6 +66,8 @@ impl Definition {
             labels,
             ports,
             checks: given.len(),
+            has_readiness: matches!(&app.readiness_checks, Some(Part(Ok(all))) if !all.is_empty()),
+            has_own_address: ports::mode(app) == Mode::Container,
             is_in_docker_network: kind == Some("DOCKER") && ports::mode(app) != Mode::Host,
             app: Some(Arc::new(for_balancers)),
         }

@@ -2,15 +2,18 @@
 
 use super::app::Apps;
 use super::events::{self, Action};
-use super::known::{Known, Scope};
+use super::known::{Known, LANES, Scope};
 use super::plan::Plan;
-use super::read::{Found, read};
+use super::read::{DEFAULT_FRAMEWORK, Found, read};
 use super::stream::{self, News};
+use crate::deadline::Deadline;
 use crate::lookups::Lookups;
 use crate::upstream::Upstream;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use model::Text;
-use seams::{BoxFuture, Complaint, Publisher};
-use std::collections::BTreeSet;
+use seams::{BoxFuture, Complaint, Part, Publisher, Unread};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
@@ -28,14 +31,16 @@ const REST: u32 = 4;
 /// How long the first set waits for the addresses of hosts that are known by name.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+/// When an app is read again whose tasks wait for something that no event reports.
+const SOON: Duration = Duration::from_secs(1);
 /// The most host names that are looked up at once.
 const MOST_LOOKUPS: usize = 16;
 
-/// A read that is under way.
+/// A read that has ended.
 struct Reading {
     scope: Scope,
     began: Instant,
-    result: BoxFuture<'static, Result<Found, Complaint>>,
+    result: Result<Found, Complaint>,
 }
 
 struct Follower {
@@ -43,16 +48,19 @@ struct Follower {
     publisher: Publisher,
     known: Known,
     plan: Plan,
-    /// What was not read since the start. Until all of it is, nothing is published: what is missing would be removed.
+    /// What was not read since the start. Nothing is published until the apps were read and the rest was tried.
     unread: BTreeSet<Scope>,
+    /// Why the pods or the name cannot be read, although the apps were.
+    failures: BTreeMap<Scope, Complaint>,
+    /// For each lane.
+    deadlines: [Deadline; LANES],
     /// Why there are no events.
     silence: Option<Complaint>,
     lookups: Lookups,
     /// Whether there are changes that were not published.
     is_changed: bool,
-    /// Whether all apps, and all pods, were read since a read was published.
-    are_apps_read: bool,
-    are_pods_read: bool,
+    /// Whether all apps were read since a read was published.
+    is_read: bool,
     /// When they may be published.
     rests_until: Instant,
     is_published: bool,
@@ -63,66 +71,63 @@ struct Follower {
 pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) {
     let (sender, mut news) = mpsc::channel(MOST_NEWS);
     let mut stream = pin!(stream::follow(upstream.clone(), sender));
+    let mut known = Known::default();
+    known.set_framework(DEFAULT_FRAMEWORK);
+    publisher.take_earlier().iter().for_each(|row| known.had(row));
+    publisher.reads_every(resync);
     let mut follower = Follower {
         upstream,
         publisher,
-        known: Known::default(),
+        known,
         plan: Plan::new(resync, Instant::now()),
         unread: [Scope::Info, Scope::All, Scope::Pods].into(),
         silence: None,
         lookups: Lookups::new(MOST_LOOKUPS),
         is_changed: false,
-        are_apps_read: false,
-        are_pods_read: false,
+        is_read: false,
+        failures: BTreeMap::new(),
+        deadlines: std::array::from_fn(|_| Deadline::new(resync)),
         rests_until: Instant::now(),
         is_published: false,
         began: Instant::now(),
     };
-    let mut reading: Option<Reading> = None;
+    let mut readings = FuturesUnordered::new();
     let mut batch = Vec::new();
     loop {
-        let mut idle_until = Instant::now();
-        if reading.is_none() {
-            match follower.plan.next(idle_until) {
-                Ok(scope) => reading = Some(follower.begin(scope)),
-                Err(next) => idle_until = next,
+        let idle_until = loop {
+            match follower.plan.next(Instant::now()) {
+                Ok(scope) => readings.push(follower.begin(scope)),
+                Err(next) => break next,
             }
-        }
+        };
         follower.look_up();
         let publish_at = follower.rests_until;
         tokio::select! {
             () = &mut stream => unreachable!("the stream is followed while news are received"),
             _ = news.recv_many(&mut batch, MOST_NEWS) => follower.apply(batch.drain(..)),
-            result = finish(&mut reading), if reading.is_some() => {
-                let done = reading.take().expect("it has just ended");
-                follower.finish(done, result);
-            }
+            Some(reading) = readings.next() => follower.finish(reading),
             Some((name, addresses)) = follower.lookups.next() => {
                 follower.resolved(&name, addresses);
             }
             () = sleep_until(publish_at), if follower.is_changed => follower.publish(),
-            () = sleep_until(idle_until), if reading.is_none() => {}
+            () = sleep_until(idle_until) => {}
         }
     }
 }
 
-async fn finish(reading: &mut Option<Reading>) -> Result<Found, Complaint> {
-    match reading {
-        Some(reading) => (&mut reading.result).await,
-        None => std::future::pending().await,
-    }
-}
-
 impl Follower {
-    fn begin(&mut self, scope: Scope) -> Reading {
-        self.known.begin_read();
-        let result = Box::pin(read(self.upstream.clone(), scope.clone()));
-        Reading { scope, began: Instant::now(), result }
+    fn begin(&mut self, scope: Scope) -> BoxFuture<'static, Reading> {
+        self.known.begin_read(&scope);
+        self.plan.is_busy[scope.lane()] = true;
+        let (began, deadline) = (Instant::now(), self.deadlines[scope.lane()].clone());
+        let result =
+            read(self.upstream.clone(), scope.clone(), self.known.expected(&scope), deadline);
+        Box::pin(async move { Reading { scope, began, result: result.await } })
     }
 
     /// Takes over the result of a read.
-    fn finish(&mut self, reading: Reading, result: Result<Found, Complaint>) {
-        let Reading { scope, began, .. } = reading;
+    fn finish(&mut self, Reading { scope, began, result }: Reading) {
+        self.plan.is_busy[scope.lane()] = false;
         let now = Instant::now();
         let apps = match result {
             Ok(Found::Apps(apps)) => apps,
@@ -135,22 +140,28 @@ impl Follower {
                 Apps::default()
             }
             Err(complaint) => {
-                if !scope.is_single() {
+                if scope == Scope::All {
                     self.publisher.fail(complaint);
+                } else if !scope.is_single() && !self.unread.contains(&Scope::All) {
+                    self.failures.insert(scope.clone(), complaint);
+                    self.is_changed = true;
                 }
                 self.plan.failed(scope, now);
                 return;
             }
         };
-        // Whatever failed before can be read again.
-        self.publisher.keep_current();
+        let ids: Vec<Text> = apps.apps.iter().map(|app| app.id.clone()).collect();
         let lost = self.known.replace(&scope, apps, now);
         self.plan.succeeded(&scope, began, now, lost);
+        for awaited in self.known.awaited(ids.iter(), self.silence.is_none()) {
+            self.plan.want(awaited, now + SOON);
+        }
+        self.failures.remove(&scope);
         self.unread.remove(&scope);
         self.is_changed = true;
-        self.are_apps_read |= scope == Scope::All;
-        self.are_pods_read |= scope == Scope::Pods;
-        if self.are_apps_read && self.are_pods_read {
+        if scope == Scope::All {
+            self.is_read = true;
+            self.known.forget(self.began, now);
             self.known.forget_hosts();
             self.publish();
         }
@@ -183,20 +194,26 @@ impl Follower {
     /// Publishes what is known. Only a full read confirms that instances are gone.
     fn publish(&mut self) {
         self.is_changed = false;
-        if !self.unread.is_empty() {
+        if self.unread.iter().any(|scope| !self.failures.contains_key(scope)) {
             return;
         }
         let began = Instant::now();
-        self.known.forget(began);
+
         let mut set = self.known.set();
         let patient_until = self.began + PATIENCE;
         if !self.is_published && self.known.is_resolving() && began < patient_until {
             (self.is_changed, self.rests_until) = (true, patient_until);
             return;
         }
-        set.complaints.extend(self.silence.clone());
-        if self.are_apps_read && self.are_pods_read {
-            (self.are_apps_read, self.are_pods_read) = (false, false);
+        set.notes.extend(self.silence.iter().chain(self.failures.values()).cloned());
+        if let Some(failure) = self.failures.get(&Scope::Pods) {
+            let unread = self
+                .unread
+                .contains(&Scope::Pods)
+                .then(|| Unread::new([], |_, row| row.app().is_none()));
+            set.parts.insert("pods".into(), Part { error: Some(failure.detail.clone()), unread });
+        }
+        if std::mem::take(&mut self.is_read) {
             self.publisher.publish(set);
         } else {
             self.publisher.change(set);

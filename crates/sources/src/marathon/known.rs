@@ -7,17 +7,19 @@
 //! app has as many tasks as it should have. The loss guard does not hold those. Their ids are remembered for a while,
 //! also because Marathon may still list a task that has just ended.
 
+mod earlier;
 mod listing;
 mod service_ports;
 
-use super::app::{App, Apps, Health, State, Task, addresses, host_ports, one};
+use super::app::{App, Apps, Health, Readiness, State, Task, addresses, host_ports, one};
 use super::definition::{Definition, reversed};
 use super::events::{Action, Status};
 use super::shapes::text;
 use crate::hosts::Hosts;
 use crate::task::container;
+use listing::instance_id;
 use model::Text;
-use seams::{Complaint, Listed};
+use seams::{Complaint, Listed, Set};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +34,11 @@ const MEMORY: Duration = Duration::from_secs(300);
 /// The most ids that are remembered.
 const MOST_ENDED: usize = 100_000;
 
+/// How long Marathon may still list a task that has ended.
+const LAG: Duration = Duration::from_secs(5);
+/// The number of reads that are independent of each other; see [`Scope::lane`].
+pub const LANES: usize = 3;
+
 /// All apps, pods and tasks.
 #[derive(Debug, Default)]
 pub struct Known {
@@ -41,14 +48,42 @@ pub struct Known {
     hosts: Hosts,
     /// What the last read of all apps, and that of all pods, could not read.
     complaints: BTreeMap<Scope, Vec<Complaint>>,
-    /// The apps and tasks that events changed since a read began.
-    changed: BTreeSet<Text>,
+    changed: Changed,
+    /// The tasks from before the start by app, until that is read, each with whether it was in use.
+    earlier: BTreeMap<Text, BTreeMap<Text, bool>>,
+    /// The apps whose instances are made again for the next set.
+    outdated: BTreeSet<Text>,
+    /// The apps with a service port of another; `None` if they must be found again.
+    shared_ports: Option<Vec<Complaint>>,
+    /// The apps and pods that the last list had in a form that cannot be read, by its lane.
+    unread: [BTreeSet<Text>; LANES],
+    set: Set,
+}
+
+/// The apps and tasks that events changed since the read of each lane began.
+#[derive(Debug, Default)]
+struct Changed {
+    by_lane: [Option<BTreeSet<Text>>; LANES],
+    /// Those for the read that is being applied.
+    applied: BTreeSet<Text>,
+}
+
+impl Changed {
+    fn insert(&mut self, id: Text) {
+        self.by_lane.iter_mut().flatten().for_each(|ids| _ = ids.insert(id.clone()));
+    }
+
+    fn contains(&self, id: &Text) -> bool {
+        self.applied.contains(id)
+    }
 }
 
 #[derive(Debug, Default)]
 struct KnownApp {
     definition: Arc<Definition>,
     is_pod: bool,
+    /// Whether it has tasks that cannot be read.
+    is_partial: bool,
     tasks: BTreeMap<Text, KnownTask>,
     complaints: Vec<Complaint>,
 }
@@ -62,11 +97,25 @@ struct KnownTask {
     listed: Option<Option<Listed>>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Ended {
     at: Instant,
     /// Whether its state was terminal, so that it cannot come back.
     is_final: bool,
+    /// When it had started, if that is known.
+    started: Text,
+}
+
+impl Ended {
+    /// Whether a task that is listed under its id runs: it has come back, or was started again.
+    fn admits(&self, task: &Task, now: Instant) -> bool {
+        let is_other = if self.started.is_empty() {
+            self.at + LAG <= now
+        } else {
+            self.started != task.started
+        };
+        !self.is_final || is_other && !task.started.is_empty()
+    }
 }
 
 /// What a read covers, in the order in which several are requested.
@@ -85,6 +134,15 @@ pub enum Scope {
 }
 
 impl Scope {
+    /// Which reads it must not overtake: those of apps, of pods, or of the name.
+    pub fn lane(&self) -> usize {
+        match self {
+            Scope::Info => 0,
+            Scope::Pods => 1,
+            _ => 2,
+        }
+    }
+
     /// Whether it covers only some apps.
     pub fn is_single(&self) -> bool {
         matches!(self, Scope::App(_) | Scope::Group(_))
@@ -112,18 +170,39 @@ impl Known {
         if self.framework.as_str() != name {
             self.framework = Text::new(name);
             self.apps.values_mut().for_each(KnownApp::list_again);
+            self.outdated.extend(self.apps.keys().cloned());
         }
     }
 
     /// Must be called before a read is requested.
-    pub fn begin_read(&mut self) {
-        self.changed.clear();
+    pub fn begin_read(&mut self, scope: &Scope) {
+        self.changed.by_lane[scope.lane()] = Some(BTreeSet::new());
+    }
+
+    /// The reads that show the state which tasks of these apps wait for. With events, that is only their readiness.
+    pub fn awaited<'a>(
+        &self,
+        apps: impl Iterator<Item = &'a Text>,
+        has_events: bool,
+    ) -> Vec<Scope> {
+        let waits = |KnownTask { task, definition, .. }: &KnownTask| match task.state {
+            State::Running if task.readiness != Readiness::Ready => true,
+            State::Running => {
+                !has_events
+                    && task.health.iter().flat_map(|it| it.is_alive).count() < definition.checks
+            }
+            state => !has_events && state == State::Staging && !task.host.is_empty(),
+        };
+        apps.filter(|id| self.apps.get(*id).is_some_and(|app| app.tasks.values().any(waits)))
+            .map(|id| self.scope_of(id))
+            .collect()
     }
 
     /// Takes over a complete response, and returns how many tasks are missing from it without a reason.
     pub fn replace(&mut self, scope: &Scope, read: Apps, now: Instant) -> usize {
         let mut lost = 0;
-        let mut listed: BTreeSet<Text> = read.unread;
+        self.changed.applied = self.changed.by_lane[scope.lane()].take().unwrap_or_default();
+        let mut listed: BTreeSet<Text> = read.unread.clone();
         for app in read.apps {
             listed.insert(app.id.clone());
             // One that was removed while it was being read stays removed.
@@ -138,19 +217,28 @@ impl Known {
             let is_new = is_changed(id) || app.tasks.keys().any(is_changed);
             scope.covers(id, app) && !is_listed && !is_new
         };
-        let gone: Vec<(Text, KnownApp)> = self.apps.extract_if(.., is_gone).collect();
-        for (_, app) in gone {
+        let gone: Vec<(Text, KnownApp)> = match scope {
+            Scope::App(id) => self.apps.extract_if(id.clone()..=id.clone(), is_gone).collect(),
+            _ => self.apps.extract_if(.., is_gone).collect(),
+        };
+        for (name, app) in gone {
+            let is_deleted = scope.is_single() || read.deleted.contains(&name);
+            self.outdated.insert(name);
+            self.shared_ports = None;
             for id in app.tasks.into_keys() {
                 // A server that has just become the leader may list nothing yet.
-                if matches!(scope, Scope::All | Scope::Pods) {
-                    lost += 1;
-                } else {
+                if is_deleted {
                     self.end(id, false, now);
+                } else {
+                    lost += 1;
                 }
             }
         }
         if matches!(scope, Scope::All | Scope::Pods) {
             self.complaints.insert(scope.clone(), read.complaints);
+            self.outdated.extend(std::mem::replace(&mut self.unread[scope.lane()], read.unread));
+            self.outdated.extend(self.unread[scope.lane()].iter().cloned());
+            self.end_earlier(scope, &read.deleted);
         }
         lost
     }
@@ -158,13 +246,15 @@ impl Known {
     fn replace_app(&mut self, read: App, is_pod: bool, now: Instant) -> usize {
         let read_id = read.id;
         let known = self.apps.entry(read_id.clone()).or_default();
-        known.is_pod = is_pod;
+        (known.is_pod, known.is_partial) = (is_pod, read.is_partial);
+        self.outdated.insert(read_id.clone());
+        let earlier = self.earlier.remove(&read_id).unwrap_or_default();
         if !self.changed.contains(&read_id) {
-            known.define(read.definition, read.complaints);
+            known.define(read.definition, read.complaints, &mut self.shared_ports);
         }
         let mut before = std::mem::take(&mut known.tasks);
         let mut ended = Vec::new();
-        for task in read.tasks {
+        for mut task in read.tasks {
             let id = task.id.clone();
             let previous = before.remove(&id);
             if self.changed.contains(&id) {
@@ -174,13 +264,29 @@ impl Known {
                 known.tasks.extend(redefined.map(|next| (id, next)));
             } else if task.state == State::Ended {
                 ended.push((id, true));
-            } else if self.ended.get(&id).is_none_or(|ended| !ended.is_final) {
+            } else if self.ended.get(&id).is_none_or(|ended| ended.admits(&task, now)) {
                 self.ended.remove(&id);
+                let is_ready = |it: &KnownTask| {
+                    it.task.readiness == Readiness::Ready && it.task.state != State::Staging
+                };
+                if task.readiness == Readiness::Unknown
+                    && previous.as_ref().map_or(earlier.get(&id) == Some(&true), is_ready)
+                {
+                    task.readiness = Readiness::Ready;
+                }
                 let next = KnownTask::new(task, previous, &known.definition);
                 known.tasks.insert(id, next);
             }
         }
         let is_complete = known.tasks.len() >= read.wanted;
+        if is_complete && !read.is_partial {
+            self.set.ended.extend(
+                earlier
+                    .keys()
+                    .filter(|id| !known.tasks.contains_key(*id))
+                    .map(|id| instance_id(id)),
+            );
+        }
         let mut lost = 0;
         for (id, task) in before {
             if read.is_partial || self.changed.contains(&id) {
@@ -213,13 +319,16 @@ impl Known {
                     return vec![Scope::All];
                 }
                 self.changed.insert(read.id.clone());
+                self.outdated.insert(read.id.clone());
                 let known = self.apps.entry(read.id).or_default();
-                known.define(read.definition, read.complaints);
+                known.define(read.definition, read.complaints, &mut self.shared_ports);
                 vec![app(&definition.id)]
             }
             Action::RemoveApp(id) => {
                 let removed = self.apps.remove(id.as_str()).unwrap_or_default();
                 removed.tasks.into_keys().for_each(|task| self.end(task, true, now));
+                self.outdated.insert(Text::new(&id));
+                self.shared_ports = None;
                 self.changed.insert(Text::from(id));
                 Vec::new()
             }
@@ -230,6 +339,7 @@ impl Known {
                 Vec::new()
             }
             Action::RemoveInstance { app, id } => {
+                self.outdated.insert(Text::new(&app));
                 let known = self.apps.get_mut(app.as_str());
                 let tasks = known.map(|known| &mut known.tasks);
                 let is_same = |task: &Text, _: &mut KnownTask| is_of_instance(task, &id);
@@ -256,15 +366,19 @@ impl Known {
         let state = State::parse(&status.task_status, is_listed);
         let is_pod = container(&id).is_some();
         let scope = if is_pod { Scope::Pods } else { Scope::App(Text::new(&status.app_id)) };
+        self.outdated.insert(Text::new(&status.app_id));
         if state == State::Ended {
-            if let Some(known) = self.apps.get_mut(status.app_id.as_str()) {
-                known.tasks.remove(&id);
+            let known =
+                self.apps.get_mut(status.app_id.as_str()).and_then(|app| app.tasks.remove(&id));
+            self.end(id.clone(), status.task_status != LOST, now);
+            if let Some((ended, known)) = self.ended.get_mut(&id).zip(known) {
+                ended.started = known.task.started;
             }
-            self.end(id, status.task_status != LOST, now);
             return vec![scope];
         }
         if self.ended.get(&id).is_some_and(|ended| ended.is_final) {
-            return Vec::new();
+            // The event is late, or the task was started again.
+            return vec![scope];
         }
         self.changed.insert(id.clone());
         if status.task_status == LOST {
@@ -278,8 +392,11 @@ impl Known {
             let definition = Arc::new(Definition { name, ..Definition::default() });
             KnownApp { definition, is_pod, ..KnownApp::default() }
         });
+        // The checks of a pod's container, and of an app that was not read, are not known either.
+        let may_wait = app.definition.has_readiness || app.definition.app.is_none();
+        let readiness = if may_wait { Readiness::Unknown } else { Readiness::Ready };
         let known = app.tasks.entry(id.clone()).or_insert_with(|| KnownTask {
-            task: Task { id, ..Task::default() },
+            task: Task { id, readiness, ..Task::default() },
             definition: Arc::clone(&app.definition),
             ..KnownTask::default()
         });
@@ -312,6 +429,7 @@ impl Known {
 
     /// Changes the tasks of an instance.
     fn change(&mut self, app: &str, id: &str, mut change: impl FnMut(&mut KnownTask)) {
+        self.outdated.insert(Text::new(app));
         let tasks = self.apps.get_mut(app).into_iter().flat_map(|known| &mut known.tasks);
         for (task, known) in tasks.filter(|(task, _)| is_of_instance(task, id)) {
             self.changed.insert(task.clone());
@@ -323,12 +441,15 @@ impl Known {
     /// Remembers a task that is gone for a reason.
     fn end(&mut self, id: Text, is_final: bool, now: Instant) {
         self.changed.insert(id.clone());
-        let ended = self.ended.entry(id).or_insert(Ended { at: now, is_final });
+        self.set.ended.extend([instance_id(&id)]);
+        let ended =
+            self.ended.entry(id).or_insert(Ended { at: now, is_final, started: Text::EMPTY });
         ended.is_final |= is_final;
     }
 
-    /// Forgets tasks that ended long ago.
-    pub fn forget(&mut self, now: Instant) {
+    /// Forgets tasks that ended long ago. The source has run since `began`.
+    pub fn forget(&mut self, began: Instant, now: Instant) {
+        self.set.ended.expire(now - began);
         self.ended.retain(|_, ended| now.duration_since(ended.at) < MEMORY);
         while self.ended.len() > MOST_ENDED {
             self.ended.pop_first();
@@ -338,8 +459,15 @@ impl Known {
 
 impl KnownApp {
     /// Takes over a definition. An equal one stays, so that all tasks share it.
-    fn define(&mut self, definition: Arc<Definition>, complaints: Vec<Complaint>) {
+    fn define(
+        &mut self,
+        definition: Arc<Definition>,
+        complaints: Vec<Complaint>,
+        shared_ports: &mut Option<Vec<Complaint>>,
+    ) {
         if self.definition != definition {
+            shared_ports
+                .take_if(|shared| !shared.is_empty() || self.definition.ports != definition.ports);
             self.definition = definition;
         }
         self.complaints = complaints;

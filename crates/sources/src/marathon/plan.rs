@@ -1,9 +1,11 @@
 //! Which reads are due. Pure: the caller has the clock.
 //!
-//! One read is under way at a time. An app is read at most once a second, and so are all apps; while that takes long,
+//! Apps, pods and the name are read independently, each with one read at a time.
+//! An app is read at most once a second, and so are all apps; while that takes long,
 //! less often. When many apps changed, all are read instead.
 
-use super::known::Scope;
+use super::known::{LANES, Scope};
+use crate::deadline::RETRY;
 use crate::upstream::Backoff;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +32,9 @@ pub struct Plan {
     resting: BTreeMap<Scope, Instant>,
     /// How many of [`CONFIRMATIONS`] were planned since the last loss.
     confirmations: usize,
-    backoff: Backoff,
+    backoff: [Backoff; LANES],
+    /// Whether a read is under way.
+    pub is_busy: [bool; LANES],
 }
 
 impl Plan {
@@ -42,7 +46,8 @@ impl Plan {
             due: [(Scope::Info, now), (Scope::All, soon), (Scope::Pods, soon)].into(),
             resting: BTreeMap::new(),
             confirmations: CONFIRMATIONS.len(),
-            backoff: Backoff::default(),
+            backoff: Default::default(),
+            is_busy: [false; LANES],
         }
     }
 
@@ -60,7 +65,11 @@ impl Plan {
             self.due.retain(|scope, _| !scope.is_single());
             self.want(Scope::All, now);
         }
-        let next = self.due.iter().min_by_key(|(scope, at)| (**at, *scope));
+        let next = self
+            .due
+            .iter()
+            .filter(|(scope, _)| !self.is_busy[scope.lane()])
+            .min_by_key(|(scope, at)| (**at, *scope));
         let Some((scope, at)) = next else { return Err(now + self.resync) };
         if *at > now {
             return Err(*at);
@@ -72,7 +81,7 @@ impl Plan {
 
     /// Plans what follows a complete read, in which `lost` tasks were missing without a reason.
     pub fn succeeded(&mut self, scope: &Scope, began: Instant, now: Instant, lost: usize) {
-        self.backoff.reset();
+        self.backoff[scope.lane()].reset();
         let rest = REST.max((now - began) * REST_FACTOR);
         self.resting.insert(scope.clone(), began + rest);
         if lost > 0 {
@@ -81,18 +90,24 @@ impl Plan {
         if lost > 0 || *scope == Scope::All {
             let confirmation = CONFIRMATIONS.get(self.confirmations).copied();
             self.confirmations += usize::from(confirmation.is_some());
-            let again = now + confirmation.unwrap_or(self.resync).min(self.resync);
+            let again = (now + confirmation.unwrap_or(self.resync)).min(began + self.resync);
             self.want(Scope::All, again);
             self.want(Scope::Pods, again);
+        } else if *scope == Scope::Pods {
+            self.want(Scope::Pods, began + self.resync);
         }
     }
 
-    /// Plans the repetition of a read that failed, in place of a single app's that of all. Nothing else is read
+    /// Plans the repetition of a read that failed, in place of a single app's that of all. No other app is read
     /// before it, because it would fail, too.
     pub fn failed(&mut self, scope: Scope, now: Instant) {
-        let again = now + self.backoff.next();
+        let lane = scope.lane();
+        let again = now + self.backoff[lane].next().min(RETRY);
         self.due.insert(if scope.is_single() { Scope::All } else { scope }, again);
-        self.due.values_mut().for_each(|due| *due = (*due).max(again));
+        self.due
+            .iter_mut()
+            .filter(|(scope, _)| scope.lane() == lane)
+            .for_each(|(_, due)| *due = (*due).max(again));
     }
 }
 
@@ -167,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_everything_waits() {
+    fn a_read_that_failed_is_repeated_soon() {
         let start = Instant::now();
         let mut plan = Plan::new(SECOND * 60, start);
         assert_eq!(plan.next(start), Ok(Scope::Info));

@@ -133,8 +133,8 @@ fn one(pod: &Pod) -> App {
     App {
         id: Text::new(&pod.id),
         definition: Arc::new(Definition { name, ..Definition::default() }),
-        // Events report each task that ends.
-        wanted: usize::MAX,
+        // This is its status, as it would be looked up.
+        wanted: 0,
         tasks,
         is_partial: false,
         complaints: wrong.into_iter().map(complaint).collect(),
@@ -177,6 +177,10 @@ fn definition(pod: &Pod, container: &Container, wrong: &mut Vec<String>) -> Defi
         ports: endpoints.collect(),
         labels: of_pod.pairs().iter().chain(own.pairs().iter()).cloned().collect(),
         checks: usize::from(container.health_check.is_some()),
+        has_readiness: false,
+        has_own_address: networks
+            .iter()
+            .any(|it| it.mode.as_deref().is_none_or(|mode| mode == "container")),
         is_in_docker_network: false,
         app: None,
     }

@@ -82,6 +82,7 @@ pub struct App {
     /// From 0.14 to 1.4.
     pub ip_address: Option<IpAddress>,
     pub health_checks: Option<Vec<Part<HealthCheck>>>,
+    pub readiness_checks: Option<Part<Vec<serde::de::IgnoredAny>>>,
     pub readiness_check_results: Option<Vec<Readiness>>,
     pub deployments: Option<Vec<serde::de::IgnoredAny>>,
     pub tasks: Option<Vec<Part<Task>>>,

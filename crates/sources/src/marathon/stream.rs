@@ -12,7 +12,8 @@ use url::Url;
 /// Marathon sends a heartbeat every 10 seconds.
 const SILENCE: Duration = Duration::from_secs(30);
 
-const PATH: &str = "/v2/events";
+/// Up to 1.6, each event of a deployment otherwise has the definitions of all apps twice.
+const PATH: &str = "/v2/events?plan-format=light";
 
 /// What happens on the stream.
 #[derive(Debug)]

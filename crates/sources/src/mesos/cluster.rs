@@ -1,8 +1,8 @@
 //! What is known of a cluster: pure, from whole reads and from the events between them.
 //!
 //! A whole read replaces everything, except that a master which still waits for its agents after a change of the
-//! leader removes nothing: the tasks of those agents run on. An event changes one object. What ended for a reason is
-//! remembered for some minutes, so that the loss guard does not keep it.
+//! leader keeps the tasks of those agents, which run on. An event changes one object. A missing task has ended if the
+//! master lists it as completed.
 
 use super::ids;
 use super::members::{Agent, Framework, HostPort};
@@ -14,11 +14,6 @@ use model::{InstanceId, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How long it is remembered that an instance ended.
-const REMEMBERED: Duration = Duration::from_secs(300);
-/// The most instances of which that is remembered. Of others, only a mass loss is held.
-const MOST_ENDED: usize = 100_000;
 
 /// What is known of a cluster.
 #[derive(Debug, Default)]
@@ -33,10 +28,19 @@ pub struct Cluster {
     pub leader: Option<HostPort>,
     /// Whether the master still waits for agents that it knew before it became the leader.
     pub is_recovering: bool,
+    /// Meanwhile, the ids of the agents and the names of the frameworks that it has.
+    pub returned: Vec<Text>,
     /// What could not be read.
     pub unreadable: Vec<String>,
-    /// The instances that ended, and when.
-    ended: BTreeMap<InstanceId, Duration>,
+    /// The instances that ended, and the ids of the tasks that changed, since the last set.
+    pub ended: Vec<InstanceId>,
+    pub changed: BTreeSet<Text>,
+    /// Whether anything else may have changed since then.
+    pub is_more_changed: bool,
+    /// The instances from before the start, each with the id of its task.
+    pub earlier: Vec<(InstanceId, Text)>,
+    /// When a read last found a new task that waits for its start or its health; `None` if none waits.
+    pub waits_since: Option<Duration>,
     marks: Arc<Marks>,
 }
 
@@ -61,25 +65,22 @@ impl Cluster {
         Arc::clone(&self.marks)
     }
 
-    /// The instances that ended in the last minutes.
-    pub fn ended(&mut self, now: Duration) -> BTreeSet<InstanceId> {
-        self.ended.retain(|_, at| now.saturating_sub(*at) < REMEMBERED);
-        self.ended.keys().cloned().collect()
-    }
-
     /// Takes over a whole read. `now` is the time since the start. One that lacks tasks without a reason is to be
     /// confirmed by another read.
     pub fn replace(&mut self, snapshot: Snapshot, now: Duration) -> Effect {
         let (listed, over): (Vec<_>, Vec<_>) =
             snapshot.tasks.into_iter().partition(|task| task.state.is_listed());
-        let over = over.iter().filter(|task| self.tasks.remove(key(task)));
-        let over: Vec<InstanceId> = over.flat_map(|task| ids::of_task(task)).collect();
-        let mut is_changed = !over.is_empty();
-        self.end(over, now);
         let mut tasks = Tasks::new(listed);
-        let (equal, changed) = tasks.share(&self.tasks);
-        is_changed |= equal < tasks.len();
-        let is_less = equal + changed < self.tasks.len() && !snapshot.is_recovering;
+        let (changed, mut missing) = tasks.share(&self.tasks);
+        self.changed.extend(changed.iter().chain(&missing).map(|task| task.id.clone()));
+        let mut is_changed = !changed.is_empty();
+        is_changed |= self.end_completed(
+            &mut missing,
+            snapshot.completed.iter().chain(over.iter().map(|task| &task.id)),
+        );
+        let waits_since =
+            changed.iter().any(|task| task.is_waiting()).then_some(now).or(self.waits_since);
+        self.waits_since = waits_since.filter(|_| tasks.iter().any(|task| task.is_waiting()));
         let frameworks = snapshot.frameworks.into_iter().map(|framework| self.complete(framework));
         let mut frameworks: BTreeMap<Text, Arc<Framework>> =
             frameworks.map(|framework| (framework.id.clone(), Arc::new(framework))).collect();
@@ -87,13 +88,21 @@ impl Cluster {
         let mut agents: BTreeMap<Text, Arc<Agent>> =
             agents.map(|agent| (agent.id.clone(), Arc::new(agent))).collect();
         if snapshot.is_recovering {
-            tasks.add_missing(&self.tasks);
+            let may_return = |task: &mut Arc<Task>| {
+                !agents.contains_key(&task.agent) || !frameworks.contains_key(&task.framework)
+            };
+            tasks.add(missing.extract_if(.., may_return).collect());
+            self.returned =
+                agents.keys().chain(frameworks.values().map(|it| &it.name)).cloned().collect();
             add_missing(&mut frameworks, &self.frameworks);
             add_missing(&mut agents, &self.agents);
         } else {
             self.keep_former(&mut agents, &tasks);
         }
+        let is_less = !missing.is_empty();
+        self.is_more_changed = true;
         is_changed |= is_less
+            || snapshot.is_recovering
             || agents != self.agents
             || frameworks != self.frameworks
             || snapshot.is_recovering != self.is_recovering
@@ -106,6 +115,30 @@ impl Cluster {
             (self.leader, self.marks) = (leader, Arc::new(marks));
         }
         Effect { is_changed, needs_read: is_less }
+    }
+
+    /// Ends the missing and the earlier tasks that have one of these ids. Returns whether there are any.
+    fn end_completed<'i>(
+        &mut self,
+        missing: &mut Vec<Arc<Task>>,
+        ids: impl Iterator<Item = &'i Text>,
+    ) -> bool {
+        if missing.is_empty() && self.earlier.is_empty() {
+            return false;
+        }
+        let (completed, before): (BTreeSet<&Text>, _) = (ids.collect(), self.ended.len());
+        self.ended.extend(
+            missing
+                .extract_if(.., |task| completed.contains(&task.id))
+                .flat_map(|task| ids::of_task(&task)),
+        );
+        self.ended.extend(
+            std::mem::take(&mut self.earlier)
+                .into_iter()
+                .filter(|(_, task)| completed.contains(task))
+                .map(|(id, _)| id),
+        );
+        self.ended.len() > before
     }
 
     /// Keeps the agents that the master no longer lists, but that have unreachable tasks: those stay on their node.
@@ -121,13 +154,15 @@ impl Cluster {
     }
 
     /// Takes over an event.
-    pub fn apply(&mut self, record: &Record<'_>, now: Duration) -> Effect {
+    pub fn apply(&mut self, record: &Record<'_>) -> Effect {
+        self.is_more_changed |=
+            record.kind.0.starts_with("AGENT_") || record.kind.0.starts_with("FRAMEWORK_");
         match &*record.kind.0 {
             "TASK_ADDED" => {
                 let Some(task) = &record.task_added.0 else { return Effect::NONE };
-                self.put_task(Arc::new(Task::new(task)), now)
+                self.put_task(Arc::new(Task::new(task)))
             }
-            "TASK_UPDATED" => self.update_task(&record.task_updated, now),
+            "TASK_UPDATED" => self.update_task(&record.task_updated),
             "AGENT_ADDED" => {
                 let Some(agent) = record.agent_added.0.as_ref().map(Agent::new) else {
                     return Effect::NONE;
@@ -138,8 +173,8 @@ impl Cluster {
             "AGENT_REMOVED" => {
                 let id = Text::new(&record.agent_removed.agent.0);
                 self.agents.remove(&id);
-                self.end(ids::of_agent(&id), now);
-                self.end_tasks(|task| task.agent == id, now);
+                self.ended.extend(ids::of_agent(&id));
+                self.end_tasks(|task| task.agent == id);
                 Effect::CHANGED
             }
             "FRAMEWORK_ADDED" | "FRAMEWORK_UPDATED" => {
@@ -155,26 +190,28 @@ impl Cluster {
             "FRAMEWORK_REMOVED" => {
                 let id = Framework::new(&record.framework_removed).id;
                 self.frameworks.remove(&id);
-                self.end(ids::of_framework(&id), now);
-                self.end_tasks(|task| task.framework == id, now);
+                self.ended.extend(ids::of_framework(&id));
+                self.end_tasks(|task| task.framework == id);
                 Effect::CHANGED
             }
             _ => Effect::NONE,
         }
     }
 
-    fn put_task(&mut self, task: Arc<Task>, now: Duration) -> Effect {
+    fn put_task(&mut self, task: Arc<Task>) -> Effect {
+        self.changed.insert(task.id.clone());
         if task.state.is_listed() {
             self.tasks.insert(task);
         } else {
             self.tasks.remove(key(&task));
-            self.end(ids::of_task(&task), now);
+            self.ended.extend(ids::of_task(&task));
         }
         Effect::CHANGED
     }
 
-    fn update_task(&mut self, update: &Update<'_>, now: Duration) -> Effect {
+    fn update_task(&mut self, update: &Update<'_>) -> Effect {
         let (id, framework) = (Text::new(&update.status.task.0), Text::new(&update.framework.0));
+        self.changed.insert(id.clone());
         let named = if update.state.0.is_empty() { &update.status.state } else { &update.state };
         let state = match State::parse(&named.0) {
             // The master lists such a task as unreachable until its agent returns.
@@ -183,7 +220,7 @@ impl Cluster {
         };
         if !state.is_listed() {
             let is_changed = self.tasks.remove((&id, &framework));
-            self.end(ids::of_task(&Task { id, framework, ..Task::default() }), now);
+            self.ended.extend(ids::of_task(&Task { id, framework, ..Task::default() }));
             return Effect { is_changed, needs_read: false };
         }
         let Some(task) = self.tasks.get_mut((&id, &framework)) else { return Effect::UNEXPLAINED };
@@ -202,15 +239,10 @@ impl Cluster {
         framework
     }
 
-    fn end_tasks(&mut self, ends: impl Fn(&Task) -> bool, now: Duration) {
+    fn end_tasks(&mut self, ends: impl Fn(&Task) -> bool) {
         let ended = self.tasks.extract(ends);
-        self.end(ended.iter().flat_map(|task| ids::of_task(task)), now);
-    }
-
-    fn end(&mut self, ids: impl IntoIterator<Item = InstanceId>, now: Duration) {
-        if self.ended.len() < MOST_ENDED {
-            self.ended.extend(ids.into_iter().map(|id| (id, now)));
-        }
+        self.changed.extend(ended.iter().map(|task| task.id.clone()));
+        self.ended.extend(ended.iter().flat_map(|task| ids::of_task(task)));
     }
 }
 

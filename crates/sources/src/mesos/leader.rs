@@ -6,6 +6,7 @@
 use super::members::HostPort;
 use super::state::{Marks, ReadError, Reader, STATE, Snapshot, StateOnly};
 use super::zookeeper::{Directory, Found};
+use crate::deadline::Deadline;
 use crate::upstream::{Upstream, UpstreamError};
 use http::StatusCode;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
@@ -20,8 +21,6 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use url::{Host, Url};
 
-/// How long reading the state may take. A busy master needs seconds before it begins to respond.
-const STATE_LIMIT: Duration = Duration::from_secs(300);
 /// How long the event stream may be silent: three heartbeats.
 const SILENCE: Duration = Duration::from_secs(45);
 /// The first path is that of Mesos 0.25 and later.
@@ -35,6 +34,9 @@ pub struct Leaders {
     scheme: String,
     /// The last one that led.
     last: Option<Url>,
+    /// The one that is tried last, because it has failed as the leader.
+    failed: Option<Url>,
+    deadline: Deadline,
     zookeeper: Option<watch::Receiver<Found>>,
     /// The one that led by ZooKeeper when that was last looked at.
     first: Option<HostPort>,
@@ -45,6 +47,7 @@ pub struct Leaders {
 #[derive(Clone)]
 pub struct Leader {
     upstream: Upstream,
+    deadline: Deadline,
     url: Url,
 }
 
@@ -55,6 +58,7 @@ impl Leaders {
         configured: Vec<Url>,
         scheme: String,
         directory: Option<Directory>,
+        resync: Duration,
     ) -> Leaders {
         let followed = directory.map(|directory| {
             let (sender, found) = watch::channel(Found::default());
@@ -66,6 +70,8 @@ impl Leaders {
             configured,
             scheme,
             last: None,
+            failed: None,
+            deadline: Deadline::new(resync),
             zookeeper,
             first: None,
             _following: following,
@@ -96,39 +102,95 @@ impl Leaders {
         let first = found.borrow_and_update().masters.first().cloned();
         let is_other = self.first != first;
         self.first = first;
+        if is_other {
+            self.distrust();
+        }
         is_other
     }
 
-    /// Reads the state of the leading master.
+    /// Waits until ZooKeeper names another leader.
+    pub async fn replaced(&mut self) {
+        while !self.changed().await {}
+    }
+
+    /// Has the last leader tried last.
+    pub fn distrust(&mut self) {
+        self.failed = self.last.take().or(self.failed.take());
+    }
+
+    /// Reads the state of the leading master, and begins again when ZooKeeper names another.
     pub async fn read(&mut self, marks: Arc<Marks>) -> Result<(Leader, Snapshot), Complaint> {
-        let found = self.found();
-        self.first = found.first().cloned();
-        let found = found.iter().filter_map(|at| url(&self.scheme, at));
-        let mut servers: Vec<Url> = found.chain(self.configured.iter().cloned()).collect();
+        loop {
+            let reading = find(
+                self.upstream.clone(),
+                self.servers()?,
+                Arc::clone(&marks),
+                self.deadline.clone(),
+            );
+            tokio::select! {
+                found = reading => return found.inspect(|(leader, _)| self.last = Some(leader.url.clone())),
+                () = self.replaced() => {}
+            }
+        }
+    }
+
+    /// The masters in the order in which they are tried.
+    fn servers(&mut self) -> Result<Vec<Url>, Complaint> {
+        let Found { masters, names, .. } =
+            self.zookeeper.as_ref().map(|found| found.borrow().clone()).unwrap_or_default();
+        let before = std::mem::replace(&mut self.first, masters.first().cloned());
+        self.last.take_if(|_| before != self.first);
+        // A certificate usually has the name of its master, and may have its address instead.
+        let named = |at: &HostPort| {
+            names
+                .get(at)
+                .filter(|_| self.scheme == "https")
+                .map(|name| HostPort { host: name.clone(), port: at.port })
+        };
+        let found = masters
+            .iter()
+            .flat_map(|at| named(at).into_iter().chain([at.clone()]))
+            .filter_map(|at| url(&self.scheme, &at));
+        let mut servers: Vec<Url> = Vec::new();
+        for server in found.chain(self.configured.iter().cloned()) {
+            if !servers.contains(&server) {
+                servers.push(server);
+            }
+        }
         if servers.is_empty() {
             let detail = "ZooKeeper has not listed one yet".to_owned();
             return Err(self.failure().unwrap_or(Complaint { cause: "no master", detail }));
         }
         // The last leader usually still leads.
-        servers.sort_by_key(|server| Some(server) != self.last.as_ref());
-        let upstream = self.upstream.with_servers(&servers);
-        let (leader, snapshot) = read(&upstream, &servers, Arc::clone(&marks)).await?;
-        let (leader, snapshot) = match other_leader(&leader, &snapshot)? {
-            None => (leader, snapshot),
-            // Before Mesos 1.0, a master that does not lead returns its own state instead of a redirect.
-            Some(other) => {
-                let is_known = servers.iter().any(|server| host_port(server) == host_port(&other));
-                let upstream =
-                    if is_known { upstream } else { upstream.without_login(other.clone()) };
-                read(&upstream, &[other], marks).await?
-            }
-        };
-        if other_leader(&leader, &snapshot)?.is_some() {
-            return Err(no_leader(&leader));
-        }
-        self.last = Some(leader.url.clone());
-        Ok((leader, snapshot))
+        servers.sort_by_key(|server| {
+            (Some(server) != self.last.as_ref(), Some(server) == self.failed.as_ref())
+        });
+        Ok(servers)
     }
+}
+
+/// Finds the leader through these masters, and reads its state.
+async fn find(
+    upstream: Upstream,
+    servers: Vec<Url>,
+    marks: Arc<Marks>,
+    deadline: Deadline,
+) -> Result<(Leader, Snapshot), Complaint> {
+    let upstream = upstream.with_servers(&servers);
+    let (leader, snapshot) = read(&upstream, &servers, &marks, &deadline).await?;
+    let (leader, snapshot) = match other_leader(&leader, &snapshot)? {
+        None => (leader, snapshot),
+        // Before Mesos 1.0, a master that does not lead returns its own state instead of a redirect.
+        Some(other) => {
+            let is_known = servers.iter().any(|server| host_port(server) == host_port(&other));
+            let upstream = if is_known { upstream } else { upstream.without_login(other.clone()) };
+            read(&upstream, &[other], &marks, &deadline).await?
+        }
+    };
+    if other_leader(&leader, &snapshot)?.is_some() {
+        return Err(no_leader(&leader));
+    }
+    Ok((leader, snapshot))
 }
 
 impl Leader {
@@ -139,18 +201,27 @@ impl Leader {
 
     /// Reads its state again.
     pub async fn read(self, marks: Arc<Marks>) -> Result<Snapshot, Complaint> {
-        let (_, snapshot) = read(&self.upstream, &[self.url], marks).await?;
+        let (leader, snapshot) =
+            read(&self.upstream, std::slice::from_ref(&self.url), &marks, &self.deadline).await?;
+        if leader.url != self.url || other_leader(&leader, &snapshot)?.is_some() {
+            return Err(Complaint {
+                cause: "leader has changed",
+                detail: format!("{} no longer leads", self.url),
+            });
+        }
         Ok(snapshot)
     }
 
-    /// Subscribes to its events; `None` if it has no operator API.
-    pub async fn subscribe(&self) -> Result<Option<Body>, UpstreamError> {
+    /// Subscribes to its events; `None` if it has no operator API. Gives up when the next read is due.
+    pub async fn subscribe(&self, resync: Duration) -> Result<Option<Body>, UpstreamError> {
         let mut request = Request::post(below(&self.url, "/api/v1"), r#"{"type":"SUBSCRIBE"}"#);
         let json = HeaderValue::from_static("application/json");
         request.headers.insert(CONTENT_TYPE, json.clone());
         request.headers.insert(ACCEPT, json);
         request.limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
-        match self.upstream.send_to(request).await {
+        let (url, limit) = (request.url.to_string(), resync.min(SILENCE));
+        let late = |_| ClientError::Failed { url, why: format!("no response within {limit:?}") };
+        match timeout(limit, self.upstream.send_to(request)).await.map_err(late)? {
             Ok(response) => Ok(Some(response.body)),
             Err(UpstreamError::Status { status, .. }) if is_unsupported(status) => Ok(None),
             Err(error) => Err(error),
@@ -163,69 +234,74 @@ fn is_unsupported(status: StatusCode) -> bool {
     matches!(status.as_u16(), 400 | 404 | 405 | 406 | 415 | 501)
 }
 
-/// Reads the state from the first server that returns it.
+/// Reads the state from the first server that returns all of it in time. If one redirects to an unknown leader and no other
+/// returns it, that leader is requested without credentials.
 async fn read(
     upstream: &Upstream,
     servers: &[Url],
-    marks: Arc<Marks>,
+    marks: &Arc<Marks>,
+    deadline: &Deadline,
 ) -> Result<(Leader, Snapshot), Complaint> {
-    let reading = async {
-        let (upstream, mut response) = request_state(upstream, servers).await?;
-        let unreadable = |error: ReadError| Complaint {
-            cause: "state cannot be read",
-            detail: format!("{}: {error}", response.url),
+    let (mut failures, mut elsewhere, limits) = (Vec::<Complaint>::new(), None, deadline.limits());
+    let leader = |upstream, (url, snapshot)| {
+        (Leader { upstream, deadline: deadline.clone(), url }, snapshot)
+    };
+    for server in servers {
+        let attempt = async {
+            let response = request_state(upstream, server, limits).await;
+            if let Err(UpstreamError::Client(error)) = &response {
+                elsewhere = elsewhere.take().or(error.elsewhere());
+            }
+            receive(response?, marks).await
         };
-        let mut reader = Reader::new(&STATE, marks);
-        while let Some(part) = response.body.next().await.map_err(UpstreamError::from)? {
-            reader.push(&part).map_err(unreadable)?;
+        match deadline.measure(attempt).await {
+            Ok(state) => return Ok(leader(upstream.clone(), state)),
+            Err(failure) => failures.push(failure),
         }
-        let snapshot = reader.state().map_err(unreadable)?;
-        Ok((Leader { upstream, url: base(response.url) }, snapshot))
-    };
-    let late = || {
-        let detail = format!("{}: the state is not complete after {STATE_LIMIT:?}", servers[0]);
-        Err(Complaint { cause: "server cannot be read", detail })
-    };
-    timeout(STATE_LIMIT, reading).await.unwrap_or_else(|_| late())
+    }
+    if let Some(url) = elsewhere {
+        let upstream = upstream.without_login(url.clone());
+        let attempt = async {
+            receive(upstream.send_to(Request { limits, ..Request::get(url) }).await?, marks).await
+        };
+        let state = deadline.measure(attempt).await?;
+        return Ok(leader(upstream, state));
+    }
+    failures.dedup();
+    let all = failures.into_iter().reduce(|one, other| Complaint {
+        detail: format!("{}; {}", one.detail, other.detail),
+        ..one
+    });
+    Err(all.expect("there is a server"))
 }
 
-/// Requests the state from one server after the other. If one redirects to an unknown leader and no other returns
-/// it, that leader is requested without credentials.
+/// The state is not requested in compressed form, because that costs the master and this process more than the network saves.
 async fn request_state(
     upstream: &Upstream,
-    servers: &[Url],
-) -> Result<(Upstream, Response), UpstreamError> {
-    // The state is not requested in compressed form, because that costs the master and this process more than the
-    // network saves.
-    let limits = Limits { silence: STATE_LIMIT, total: None, ..Limits::default() };
-    let request = |url| Request { limits, ..Request::get(url) };
-    let (mut errors, mut elsewhere) = (Vec::new(), None);
-    for server in servers {
-        let mut first = None;
-        for path in STATE_PATHS {
-            match upstream.send_to(request(below(server, path))).await {
-                Ok(response) => return Ok((upstream.clone(), response)),
-                Err(UpstreamError::Client(ClientError::Elsewhere { to, .. })) => {
-                    elsewhere = elsewhere.or(Url::parse(&to).ok());
-                    break;
-                }
-                Err(error) => {
-                    let is_old = error.is_not_found();
-                    first.get_or_insert(error);
-                    if !is_old {
-                        break;
-                    }
-                }
-            }
-        }
-        errors.extend(first);
+    server: &Url,
+    limits: Limits,
+) -> Result<Response, UpstreamError> {
+    let request = |path| upstream.send_to(Request { limits, ..Request::get(below(server, path)) });
+    match request(STATE_PATHS[0]).await {
+        Err(first) if first.is_not_found() => request(STATE_PATHS[1])
+            .await
+            .map_err(|error| if error.is_not_found() { first } else { error }),
+        response => response,
     }
-    if let Some(leader) = elsewhere {
-        let upstream = upstream.without_login(leader.clone());
-        let response = upstream.send_to(request(leader)).await?;
-        return Ok((upstream, response));
+}
+
+/// Returns the URL of the master with its state.
+async fn receive(mut response: Response, marks: &Arc<Marks>) -> Result<(Url, Snapshot), Complaint> {
+    let unreadable = |error: ReadError| Complaint {
+        cause: "state cannot be read",
+        detail: format!("{}: {error}", response.url),
+    };
+    let mut reader = Reader::new(&STATE, Arc::clone(marks));
+    while let Some(part) = response.body.next().await.map_err(UpstreamError::from)? {
+        reader.push(&part).map_err(unreadable)?;
     }
-    Err(UpstreamError::of_each(errors))
+    let snapshot = reader.state().map_err(unreadable)?;
+    Ok((base(response.url), snapshot))
 }
 
 /// The leader that a state names, if another master returned it; an error if there is no leader.

@@ -7,15 +7,14 @@ use super::ids;
 use super::masters::Masters;
 use super::members::{Agent, Framework};
 use super::task::{State, Task};
-use super::tasks::key;
 use crate::hosts::Hosts;
 use crate::task::{Health, ListedTask};
 use model::{
     Check, CheckId, Instance, InstanceId, Mesos, MesosAgent, MesosFramework, MesosTask,
     Registration, Status, Text,
 };
-use seams::{Complaint, Listed, Set};
-use std::collections::BTreeMap;
+use seams::{Complaint, Item, Listed, Part, Set, Unread};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,11 +22,19 @@ use std::time::Duration;
 /// The most agents, tasks and hosts that complaints name.
 const MOST_NAMED: usize = 20;
 
+/// The key of the item with the agents, frameworks and masters, after those of all tasks.
+const MEMBERS: &str = "\u{10ffff}";
+
 /// The tasks as they were last published.
 #[derive(Debug, Default)]
 pub struct Listing {
-    places: BTreeMap<Text, Arc<Place>>,
-    tasks: Vec<Known>,
+    places: BTreeMap<Text, Place>,
+    /// The names of the frameworks by id.
+    frameworks: BTreeMap<Text, Text>,
+    /// The agent of each task whose agent or framework is not listed.
+    waiting: BTreeMap<Text, Text>,
+    masters: Masters,
+    set: Set,
 }
 
 /// What a task takes over from its agent.
@@ -36,18 +43,6 @@ struct Place {
     host: Text,
     addresses: Vec<IpAddr>,
     is_draining: bool,
-}
-
-/// A task and what was made of it.
-#[derive(Debug)]
-struct Known {
-    task: Arc<Task>,
-    place: Arc<Place>,
-    framework: Text,
-    /// Whether another framework has a task with the same id before it.
-    is_second: bool,
-    /// `None` if it cannot have a service's name.
-    listed: Option<Listed>,
 }
 
 impl Listing {
@@ -59,16 +54,38 @@ impl Listing {
         hosts: &mut Hosts,
         now: Duration,
     ) -> Set {
-        self.place(cluster, hosts);
-        let mut complaints = self.list(cluster);
-        let mut instances: Vec<Listed> =
-            self.tasks.iter().filter_map(|known| known.listed.clone()).collect();
+        self.set.ended.expire(now);
+        self.set.ended.extend(cluster.ended.drain(..));
+        if std::mem::take(&mut cluster.is_more_changed) || self.masters != *masters {
+            self.masters = masters.clone();
+            self.place(cluster, hosts);
+            self.list_members(cluster, hosts);
+        }
+        for id in std::mem::take(&mut cluster.changed) {
+            let item = self.item(cluster, &id);
+            self.set.put(&id, item);
+        }
+        let mut waiting: BTreeMap<&Text, (usize, &Text)> = BTreeMap::new();
+        self.waiting
+            .iter()
+            .for_each(|(task, agent)| waiting.entry(agent).or_insert((0, task)).0 += 1);
+        let waiting =
+            waiting.into_iter().take(MOST_NAMED).map(|(agent, (count, first))| Complaint {
+                cause: "agent or framework is not listed",
+                detail: format!("{agent}: {count} of its tasks wait for it, such as {first}"),
+            });
+        self.set.notes = waiting.collect();
+        self.set.clone()
+    }
+
+    fn list_members(&mut self, cluster: &Cluster, hosts: &mut Hosts) {
+        let (mut instances, mut complaints) = (Vec::new(), Vec::new());
         // A node has the address of the first instance on it: that of its agent, if it has one.
         let agents = cluster.agents.values().filter(|agent| !agent.is_gone);
         instances.extend(agents.map(|is| agent(is, hosts.addresses(&is.reached_at))));
         let frameworks = cluster.frameworks.values();
         instances.extend(frameworks.map(|is| framework(is, framework_addresses(is, hosts))));
-        instances.extend(masters.list(hosts).into_iter().map(|(at, is)| master(&at.host, is)));
+        instances.extend(self.masters.list(hosts).into_iter().map(|(at, is)| master(&at.host, is)));
         complaints.extend(unresolved(cluster, hosts));
         complaints.extend(
             cluster
@@ -77,113 +94,100 @@ impl Listing {
                 .map(|what| Complaint { cause: "object cannot be read", detail: what.clone() }),
         );
         hosts.forget_unused();
-        let (is_partial, ended) = (cluster.is_recovering, cluster.ended(now));
-        Set { instances, complaints, is_partial, ended, ..Set::default() }
+        self.set.put(&MEMBERS.into(), Item { instances, complaints, ..Item::default() });
+        let may_return = |returned: &BTreeSet<Text>, row: &Instance| !matches!(row.mesos.as_deref(), Some(Mesos::Task(task)) if returned.contains(&task.agent) && returned.contains(&task.framework));
+        let part = cluster.is_recovering.then(|| Part {
+            error: None,
+            unread: Some(Unread::new(cluster.returned.clone(), may_return)),
+        });
+        self.set.parts =
+            part.map(|part| ("agents that have not returned".into(), part)).into_iter().collect();
     }
 
-    /// Finds out where the tasks of each agent run.
-    fn place(&mut self, cluster: &Cluster, hosts: &mut Hosts) {
-        let mut former = std::mem::take(&mut self.places);
+    /// Finds out where the tasks of each agent run, and which tasks have another place or framework now.
+    fn place(&mut self, cluster: &mut Cluster, hosts: &mut Hosts) {
         let place = |(id, agent): (&Text, &Arc<Agent>)| {
             let addresses = hosts.addresses(&agent.reached_at);
-            let is_draining = agent.is_draining;
-            let place = Place { host: agent.host.clone(), addresses, is_draining };
-            let known = former.remove(id).filter(|known| **known == place);
-            (id.clone(), known.unwrap_or_else(|| Arc::new(place)))
+            (
+                id.clone(),
+                Place { host: agent.host.clone(), addresses, is_draining: agent.is_draining },
+            )
         };
-        self.places = cluster.agents.iter().map(place).collect();
+        let places =
+            std::mem::replace(&mut self.places, cluster.agents.iter().map(place).collect());
+        let names =
+            cluster.frameworks.iter().map(|(id, it)| (id.clone(), it.name.clone())).collect();
+        let names = std::mem::replace(&mut self.frameworks, names);
+        if places != self.places || names != self.frameworks {
+            let moved = cluster.tasks.iter().filter(|it| {
+                places.get(&it.agent) != self.places.get(&it.agent)
+                    || names.get(&it.framework) != self.frameworks.get(&it.framework)
+            });
+            cluster.changed.extend(moved.map(|task| task.id.clone()));
+        }
     }
 
-    /// Lists the tasks whose agent and framework are known; the complaints are about the others.
-    fn list(&mut self, cluster: &Cluster) -> Vec<Complaint> {
-        let mut former = std::mem::take(&mut self.tasks).into_iter().peekable();
-        let mut last: Option<&Text> = None;
-        let mut waiting: BTreeMap<&Text, (usize, &Text)> = BTreeMap::new();
-        let mut complaints = Vec::new();
-        self.tasks.reserve(cluster.tasks.len());
-        for task in cluster.tasks.iter() {
-            let framework = cluster.frameworks.get(&task.framework);
-            let (Some(place), Some(framework)) = (self.places.get(&task.agent), framework) else {
+    /// The tasks with an id whose agent and framework are known.
+    fn item(&mut self, cluster: &Cluster, id: &Text) -> Item {
+        let (mut item, mut is_second) = (Item::default(), false);
+        self.waiting.remove(id);
+        for task in cluster.tasks.with_id(id) {
+            let Some((place, framework)) =
+                self.places.get(&task.agent).zip(self.frameworks.get(&task.framework))
+            else {
                 // An unreachable task of an agent that left before the start has no known host.
                 if task.state != State::Unreachable {
-                    waiting.entry(&task.agent).or_insert((0, &task.id)).0 += 1;
+                    self.waiting.insert(id.clone(), task.agent.clone());
                 }
                 continue;
             };
-            let is_second = last.replace(&task.id) == Some(&task.id);
-            while former.next_if(|known| key(&known.task) < key(task)).is_some() {}
-            let known = former.next_if(|known| key(&known.task) == key(task));
-            let known = known.filter(|known| {
-                Arc::ptr_eq(&known.task, task)
-                    && Arc::ptr_eq(&known.place, place)
-                    && known.framework == framework.name
-                    && known.is_second == is_second
-            });
-            let known =
-                known.unwrap_or_else(|| Known::new(task, place, &framework.name, is_second));
-            if known.listed.is_none() {
-                complaints.push(Complaint {
+            match listed(task, place, framework, std::mem::replace(&mut is_second, true)) {
+                Some(listed) => item.instances.push(listed),
+                None => item.complaints.push(Complaint {
                     cause: "task has no usable name",
-                    detail: format!(
-                        "{:?} of {}: it needs a letter or digit",
-                        task.known_as(),
-                        task.id
-                    ),
-                });
+                    detail: format!("{:?} of {id}: it needs a letter or digit", task.known_as()),
+                }),
             }
-            let room = MOST_NAMED.saturating_sub(complaints.len());
-            complaints.extend(task.wrong_ports.iter().take(room).map(|why| Complaint {
+            item.complaints.extend(task.wrong_ports.iter().take(MOST_NAMED).map(|why| Complaint {
                 cause: "port cannot be read",
-                detail: format!("task {}: {why}", task.id.escape_debug()),
+                detail: format!("task {}: {why}", id.escape_debug()),
             }));
-            self.tasks.push(known);
         }
-        complaints.truncate(MOST_NAMED);
-        let waiting = waiting.into_iter().take(MOST_NAMED);
-        complaints.extend(waiting.map(|(agent, (count, first))| Complaint {
-            cause: "agent or framework is not listed",
-            detail: format!("{agent}: {count} of its tasks wait for it, such as {first}"),
-        }));
-        complaints
+        item.instances.shrink_to_fit();
+        item
     }
 }
 
-impl Known {
-    fn new(task: &Arc<Task>, place: &Arc<Place>, framework: &Text, is_second: bool) -> Known {
-        let [first, second] = ids::of_task(task);
-        let health = task.is_checked().then(|| Health {
-            name: "health".into(),
-            is_healthy: task.running.healthy,
-            output: Text::EMPTY,
-        });
-        let facts = MesosTask {
-            id: task.id.clone(),
-            name: task.name.clone(),
-            discovery_name: task.discovery_name.clone(),
-            framework: framework.clone(),
-            agent: task.agent.clone(),
-            host_addresses: place.addresses.clone(),
-            addresses: task.running.addresses.clone(),
-            host_ports: task.host_ports.clone(),
-            ports: task.ports.clone(),
-            app: None,
-        };
-        let listed = ListedTask {
-            id: if is_second { second } else { first },
-            host: place.host.clone(),
-            task: facts,
-            phase: task.phase(place.is_draining),
-            labels: task.labels.clone(),
-            health: health.into_iter().collect(),
-        };
-        Known {
-            task: Arc::clone(task),
-            place: Arc::clone(place),
-            framework: framework.clone(),
-            is_second,
-            listed: listed.listed(),
-        }
-    }
+/// A task as an instance; `None` if it cannot have a service's name. With `is_second`, another framework has its id too.
+fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> Option<Listed> {
+    let [first, second] = ids::of_task(task);
+    let health = task.is_checked().then(|| Health {
+        name: "health".into(),
+        is_healthy: task.running.healthy,
+        output: Text::EMPTY,
+    });
+    let facts = MesosTask {
+        id: task.id.clone(),
+        name: task.name.clone(),
+        discovery_name: task.discovery_name.clone(),
+        framework: framework.clone(),
+        agent: task.agent.clone(),
+        host_addresses: place.addresses.clone(),
+        addresses: task.running.addresses.clone(),
+        host_ports: task.host_ports.clone(),
+        ports: task.ports.clone(),
+        app: None,
+    };
+    let listed = ListedTask {
+        id: if is_second { second } else { first },
+        host: place.host.clone(),
+        task: facts,
+        has_own_address: task.has_own_address,
+        phase: task.phase(place.is_draining),
+        labels: task.labels.clone(),
+        health: health.into_iter().collect(),
+    };
+    listed.listed()
 }
 
 /// The hosts without an address, each with a task that has none because of it.

@@ -25,8 +25,17 @@ object! {
 }
 
 object! {
+    /// A task that has ended.
+    Completed {
+        id: Word<'de> = "id" | "task_id",
+    }
+}
+
+object! {
     /// The definition of a task's container, of its Docker part, or of one of its networks.
     Mappings {
+        /// The name of a network, or Docker's mode.
+        name: Word<'de> = "name" | "network",
         own: Vec<Mapping<'de>> = "port_mappings",
         docker: Option<Box<Mappings<'de>>> = "docker",
         networks: Vec<Mappings<'de>> = "network_infos",
@@ -65,6 +74,7 @@ object! {
 object! {
     /// A network of a container.
     Network {
+        name: Word<'de> = "name",
         /// Before Mesos 0.26.
         address: Word<'de> = "ip_address",
         addresses: Vec<Address<'de>> = "ip_addresses",

@@ -1,6 +1,6 @@
 //! Follows one leading master after the other: its whole state first, then its events.
 //!
-//! The stream is trusted for changes, the state for everything else: it is read again now and then, when an event is
+//! The stream is trusted for changes, the state for everything else: it is read at each interval, when an event is
 //! about something unknown, and when tasks are missing without a reason. Events that arrive meanwhile are applied to
 //! the new state again, in their order, so that none is lost.
 
@@ -9,6 +9,7 @@ use super::leader::{Leader, Leaders};
 use super::records::{Received, Records};
 use super::state::Snapshot;
 use super::tracker::Tracker;
+use crate::deadline::RETRY;
 use crate::upstream::{Backoff, UpstreamError};
 use net::client::Body;
 use seams::{BoxFuture, Complaint};
@@ -16,8 +17,10 @@ use std::future::pending;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Beside the events, the state is read so many times less often.
-const BESIDE_EVENTS: u32 = 10;
+/// Without events, the state is read sooner for so long after a task began to wait. Between two such reads, the master gets a
+/// second, and so many times as long as one takes.
+const WAITING: Duration = Duration::from_secs(300);
+const REST: u32 = 10;
 /// When the state is read again because an event or a loss needs an explanation. The time doubles while reads do not
 /// end that need, because a master may not permit to read what it reports.
 const SOON: Duration = Duration::from_secs(5);
@@ -33,8 +36,9 @@ pub async fn follow(mut leaders: Leaders, mut tracker: Tracker, resync: Duration
     let mut backoff = Backoff::default();
     loop {
         if let Err(failure) = session(&mut leaders, &mut tracker, resync, &mut backoff).await {
+            leaders.distrust();
             tracker.fail(failure);
-            wait(backoff.next(), &mut leaders, &mut tracker).await;
+            wait(backoff.next().min(RETRY), &mut leaders, &mut tracker).await;
         }
     }
 }
@@ -46,38 +50,41 @@ async fn session(
     resync: Duration,
     backoff: &mut Backoff,
 ) -> Result<(), Complaint> {
-    let marks = tracker.marks();
+    let (marks, began) = (tracker.marks(), Instant::now());
     let (leader, snapshot) = tracker.during(leaders.read(marks)).await?;
     tracker.masters.leader_read_at = leader.at();
     tracker.masters.found = leaders.found();
-    tracker.notes = leaders.failure().into_iter().collect();
+    let took = began.elapsed();
+    tracker.notes.retain(|note| note.cause == NO_EVENTS);
+    tracker.notes.extend(leaders.failure());
     let effect = tracker.replace(snapshot, &[]);
-    let stream = match tracker.during(leader.subscribe()).await {
-        Ok(stream) => stream,
-        Err(error @ UpstreamError::Status { .. }) => {
-            tracker.notes.push(Complaint {
-                cause: NO_EVENTS,
-                detail: format!("{error}; the state is read every {resync:?} instead"),
-            });
-            tracker.changed();
-            None
-        }
-        Err(error) => return Err(error.into()),
-    };
     backoff.reset();
-    let Some(stream) = stream else {
-        wait(next_read(tracker, effect, SOON, resync), leaders, tracker).await;
+    let stream = tokio::select! {
+        stream = tracker.during(leader.subscribe(resync)) => stream,
+        () = leaders.replaced() => return Ok(()),
+    };
+    tracker.notes = Vec::from_iter(stream.as_ref().err().map(|error| Complaint {
+        cause: NO_EVENTS,
+        detail: format!("{error}; the state is read every {resync:?} instead"),
+    }));
+    note(leaders, tracker);
+    let Ok(Some(stream)) = stream else {
+        let soon = tracker
+            .waiting()
+            .filter(|since| *since < WAITING)
+            .map(|since| (Duration::from_secs(1) + took * REST).max(since / REST));
+        let next = next_read(tracker, effect, SOON, resync).min(soon.unwrap_or(resync));
+        wait(next.saturating_sub(began.elapsed()).max(took), leaders, tracker).await;
         return Ok(());
     };
-    let interval = resync * BESIDE_EVENTS;
     let following = Following {
         leader,
         stream,
         records: Records::default(),
         reading: None,
         last_read: Instant::now(),
-        next_read: Instant::now() + next_read(tracker, effect, SOON, interval),
-        interval,
+        next_read: Instant::now() + next_read(tracker, effect, SOON, resync),
+        interval: resync,
         soon: SOON,
     };
     following.run(leaders, tracker).await
@@ -136,7 +143,7 @@ impl Following {
                     let Some(part) = part else { return Err(ended("the master ended the stream")) };
                     self.receive(&part, tracker)?;
                 }
-                read = read(&mut self.reading) => self.finish(read, tracker),
+                read = read(&mut self.reading) => self.finish(read?, tracker),
                 () = sleep_until(self.next_read), if self.reading.is_none() => self.read(tracker),
                 is_other = leaders.changed() => match is_other {
                     true => return Ok(()),
@@ -182,9 +189,8 @@ impl Following {
         if all.is_changed {
             tracker.changed();
         }
-        match unreadable {
-            Some(complaint) => tracker.fail(complaint),
-            None => tracker.keep_current(),
+        if let Some(complaint) = unreadable {
+            tracker.fail(complaint);
         }
         self.plan(all, tracker);
         Ok(())
@@ -203,19 +209,11 @@ impl Following {
     }
 
     /// Takes over a state with the events since.
-    fn finish(&mut self, read: Result<Snapshot, Complaint>, tracker: &mut Tracker) {
+    fn finish(&mut self, snapshot: Snapshot, tracker: &mut Tracker) {
         let events = self.reading.take().map(|reading| reading.events).unwrap_or_default();
-        self.next_read = Instant::now() + self.interval;
-        match read {
-            Ok(snapshot) => {
-                let effect = tracker.replace(snapshot, &events);
-                self.plan(effect, tracker);
-            }
-            Err(failure) => {
-                self.next_read = Instant::now() + RECOVERY.min(self.interval);
-                tracker.fail(failure);
-            }
-        }
+        self.next_read = self.last_read + self.interval.max(self.last_read.elapsed() * 2);
+        let effect = tracker.replace(snapshot, &events);
+        self.plan(effect, tracker);
     }
 
     fn plan(&mut self, effect: Effect, tracker: &Tracker) {

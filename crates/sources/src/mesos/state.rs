@@ -21,6 +21,9 @@ const MOST_UNREADABLE: usize = 20;
 /// How many bytes of the JSON they show.
 const SHOWN: usize = 100;
 
+/// The most completed tasks whose ids are read. A master keeps 1,000 for each framework.
+const MOST_COMPLETED: usize = 500_000;
+
 /// What a piece of the JSON is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
@@ -32,13 +35,15 @@ pub enum Kind {
     Task,
     /// A task of an agent that the master cannot reach.
     UnreachableTask,
+    /// A task that has ended, of which only the id is read.
+    CompletedTask,
 }
 
-/// The state as `/master/state` returns it. What is skipped is most of it on a busy cluster.
+/// The state as `/master/state` returns it. Completed tasks are most of it on a busy cluster.
 pub const STATE: Plan<Kind> = Plan::Object(&[
     ("slaves", Plan::Array(&Plan::Deliver(Kind::Agent))),
     ("frameworks", Plan::Array(&Plan::Object(FRAMEWORK))),
-    ("completed_frameworks", Plan::Skip),
+    ("completed_frameworks", Plan::Array(&Plan::Object(COMPLETED_FRAMEWORK))),
     ("orphan_tasks", Plan::Skip),
     ("flags", Plan::Skip),
 ]);
@@ -46,10 +51,18 @@ pub const STATE: Plan<Kind> = Plan::Object(&[
 const FRAMEWORK: &[(&str, Plan<Kind>)] = &[
     ("tasks", Plan::Array(&Plan::Deliver(Kind::Task))),
     ("unreachable_tasks", Plan::Array(&Plan::Deliver(Kind::UnreachableTask))),
-    ("completed_tasks", Plan::Skip),
+    ("completed_tasks", Plan::Array(&Plan::Deliver(Kind::CompletedTask))),
     ("executors", Plan::Skip),
     ("completed_executors", Plan::Skip),
     ("offers", Plan::Skip),
+];
+
+const COMPLETED_FRAMEWORK: &[(&str, Plan<Kind>)] = &[
+    ("tasks", Plan::Skip),
+    ("unreachable_tasks", Plan::Skip),
+    ("completed_tasks", Plan::Array(&Plan::Deliver(Kind::CompletedTask))),
+    ("executors", Plan::Skip),
+    ("completed_executors", Plan::Skip),
 ];
 
 /// A record of the operator API. Only the first one has parts of its own.
@@ -62,7 +75,7 @@ const GET_STATE: &[(&str, Plan<Kind>)] = &[
         Plan::Object(&[
             ("tasks", Plan::Array(&Plan::Deliver(Kind::Task))),
             ("unreachable_tasks", Plan::Array(&Plan::Deliver(Kind::UnreachableTask))),
-            ("completed_tasks", Plan::Skip),
+            ("completed_tasks", Plan::Array(&Plan::Deliver(Kind::CompletedTask))),
             ("orphan_tasks", Plan::Skip),
         ]),
     ),
@@ -86,6 +99,8 @@ pub type Marks = HashMap<(u64, usize), Arc<Task>, RandomState>;
 pub struct Snapshot {
     /// All tasks that are not completed.
     pub tasks: Vec<Arc<Task>>,
+    /// The ids of the tasks that have ended recently.
+    pub completed: Vec<Text>,
     /// The registered agents.
     pub agents: Vec<Agent>,
     /// The frameworks.
@@ -136,6 +151,7 @@ struct Parts {
     marks: Marks,
     /// Each task with the position of its framework.
     tasks: Vec<(usize, Arc<Task>)>,
+    completed: Vec<Text>,
     agents: Vec<Agent>,
     frameworks: Vec<Framework>,
     unreadable: Vec<String>,
@@ -192,14 +208,19 @@ impl Reader {
 
 impl Parts {
     fn snapshot(self, is_recovering: bool) -> Snapshot {
-        let Parts { tasks, agents, frameworks, unreadable, .. } = self;
+        let Parts { tasks, completed, agents, frameworks, unreadable, .. } = self;
         let tasks = tasks.into_iter().map(|(_, task)| task).collect();
-        Snapshot { tasks, agents, frameworks, is_recovering, unreadable, state: None }
+        Snapshot { tasks, completed, agents, frameworks, is_recovering, unreadable, state: None }
     }
 
     /// Adds what a piece describes; one that cannot be read costs no more than itself.
     fn add(&mut self, piece: Piece<'_, Kind>) {
         let Piece { kind, parent, json } = piece;
+        if kind == Kind::CompletedTask {
+            return self
+                .completed
+                .extend(json.filter(|_| self.completed.len() < MOST_COMPLETED).and_then(id_of));
+        }
         let Some(json) = json else { return self.complain(kind, "it is too large", b"") };
         let text = || text(json);
         let added = match kind {
@@ -208,7 +229,9 @@ impl Parts {
                 let framework = |framework| self.frameworks.push(Framework::new(&framework));
                 loose::parse(&text()).map(framework)
             }
-            Kind::Task | Kind::UnreachableTask => self.add_task(parent, json, kind),
+            Kind::Task | Kind::UnreachableTask | Kind::CompletedTask => {
+                self.add_task(parent, json, kind)
+            }
         };
         if let Err(error) = added {
             self.complain(kind, &error.to_string(), json);
@@ -240,6 +263,18 @@ impl Parts {
     }
 }
 
+/// The id of a task. A master writes it first, which saves parsing the rest.
+fn id_of(json: &[u8]) -> Option<Text> {
+    let first =
+        json.strip_prefix(br#"{"id":""#).and_then(|rest| rest.split(|byte| *byte == b'"').next());
+    match first.filter(|id| !id.contains(&b'\\')) {
+        Some(id) => Some(Text::new(text(id))),
+        None => {
+            loose::parse(&text(json)).ok().map(|task: objects::Completed<'_>| Text::new(&task.id.0))
+        }
+    }
+}
+
 /// The bytes as text. Valid text, which is the rule, is checked much faster than invalid text is corrected.
 fn text(json: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(json).map_or_else(|_| String::from_utf8_lossy(json), Cow::Borrowed)
@@ -250,7 +285,7 @@ impl Kind {
         match self {
             Kind::Agent => "an agent",
             Kind::Framework => "a framework",
-            Kind::Task | Kind::UnreachableTask => "a task",
+            Kind::Task | Kind::UnreachableTask | Kind::CompletedTask => "a task",
         }
     }
 }

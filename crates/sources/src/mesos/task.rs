@@ -34,6 +34,8 @@ pub struct Task {
     pub host_ports: Vec<u16>,
     /// Its labels.
     pub labels: TextMap,
+    /// Whether it is in a network in which each task has an address.
+    pub has_own_address: bool,
     /// Whether the agent checks its health.
     pub has_health_check: bool,
     /// The newest status that says that it runs.
@@ -112,6 +114,12 @@ impl Task {
             host_ports: host_ports(&task.resources.0),
             labels: labels(&task.labels),
             has_health_check: task.health_check.0,
+            has_own_address: task
+                .container
+                .networks
+                .iter()
+                .chain(task.container.docker.as_deref())
+                .any(|it| is_routed(&it.name.0)),
             running: Running::default(),
         };
         for status in &task.statuses {
@@ -124,6 +132,9 @@ impl Task {
     pub fn note(&mut self, status: &objects::Status<'_>) {
         let timestamp = status.timestamp.0.unwrap_or_default();
         if State::parse(&status.state.0) == State::Running && timestamp >= self.running.timestamp {
+            // The containers of a pod have their network only in their status.
+            self.has_own_address |=
+                status.container.networks.iter().any(|it| is_routed(&it.name.0));
             let addresses = addresses(status);
             self.running = Running { timestamp, healthy: status.healthy.0, addresses };
         }
@@ -139,6 +150,14 @@ impl Task {
         self.has_health_check || self.running.healthy.is_some()
     }
 
+    /// Whether it has yet to start, or to get its first result.
+    pub fn is_waiting(&self) -> bool {
+        self.state == State::Staging
+            || self.state == State::Running
+                && self.has_health_check
+                && self.running.healthy.is_none()
+    }
+
     /// The phase, on an agent that is being drained or not.
     pub fn phase(&self, is_draining: bool) -> Phase {
         match self.state {
@@ -152,6 +171,13 @@ impl Task {
             _ => Phase::Staging,
         }
     }
+}
+
+/// Whether other hosts reach the addresses in a network. `mesos-bridge` is the name of Marathon's bridge.
+fn is_routed(network: &str) -> bool {
+    !["", "host", "none", "bridge", "mesos-bridge"]
+        .iter()
+        .any(|it| it.eq_ignore_ascii_case(network))
 }
 
 /// A port that a task announces, or why it is none.

@@ -38,9 +38,11 @@ impl Tasks {
         self.0.iter()
     }
 
-    /// How many there are.
-    pub fn len(&self) -> usize {
-        self.0.len()
+    /// The tasks with an id, one for each framework.
+    pub fn with_id(&self, id: &Text) -> impl Iterator<Item = &Arc<Task>> {
+        self.0[self.0.partition_point(|task| task.id < *id)..]
+            .iter()
+            .take_while(move |task| task.id == *id)
     }
 
     /// The task with a key.
@@ -69,28 +71,29 @@ impl Tasks {
     }
 
     /// Takes over the tasks of `former` that are equal, so that nothing that was made of them is made again. Returns
-    /// how many these are, and how many others have a key of `former`.
-    pub fn share(&mut self, former: &Tasks) -> (usize, usize) {
-        let (mut equal, mut changed) = (0, 0);
+    /// the tasks that are new or changed, and those of `former` that are missing.
+    pub fn share(&mut self, former: &Tasks) -> (Vec<Arc<Task>>, Vec<Arc<Task>>) {
+        let (mut changed, mut missing) = (Vec::new(), Vec::new());
         let mut former = former.iter().peekable();
         for task in &mut self.0 {
-            while former.next_if(|known| key(known) < key(task)).is_some() {}
-            let Some(known) = former.next_if(|known| key(known) == key(task)) else { continue };
-            if Arc::ptr_eq(known, task) || known == task {
-                *task = Arc::clone(known);
-                equal += 1;
-            } else {
-                changed += 1;
+            missing.extend(
+                std::iter::from_fn(|| former.next_if(|known| key(known) < key(task))).cloned(),
+            );
+            match former.next_if(|known| key(known) == key(task)) {
+                Some(known) if Arc::ptr_eq(known, task) || known == task => {
+                    *task = Arc::clone(known)
+                }
+                _ => changed.push(Arc::clone(task)),
             }
         }
-        (equal, changed)
+        missing.extend(former.cloned());
+        (changed, missing)
     }
 
-    /// Adds the tasks of `former` whose keys are missing.
-    pub fn add_missing(&mut self, former: &Tasks) {
-        let missing = former.iter().filter(|known| self.find(key(known)).is_err()).cloned();
-        let missing: Vec<Arc<Task>> = missing.collect();
-        *self = Tasks::new(std::mem::take(&mut self.0).into_iter().chain(missing).collect());
+    /// Adds tasks with other keys.
+    pub fn add(&mut self, mut more: Vec<Arc<Task>>) {
+        more.append(&mut self.0);
+        *self = Tasks::new(more);
     }
 
     fn find(&self, wanted: Key<'_>) -> Result<usize, usize> {
@@ -136,9 +139,10 @@ mod tests {
             Tasks::new(vec![task("a", "f", "x"), task("b", "f", "x"), task("d", "f", "x")]);
         let mut tasks =
             Tasks::new(vec![task("b", "f", "x"), task("c", "f", "x"), task("d", "f", "y")]);
-        assert_eq!(tasks.share(&former), (1, 1));
+        let (changed, missing) = tasks.share(&former);
+        assert_eq!(changed, tasks.0[1..]);
         assert!(Arc::ptr_eq(&tasks.0[0], &former.0[1]));
-        tasks.add_missing(&former);
+        tasks.add(missing);
         assert_eq!(names(&tasks), ["x", "x", "x", "y"]);
     }
 }

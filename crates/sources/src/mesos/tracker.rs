@@ -10,6 +10,7 @@ use super::masters::Masters;
 use super::state::{Marks, Snapshot};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
+use model::Mesos;
 use seams::{Complaint, Publisher};
 use std::pin::pin;
 use std::sync::Arc;
@@ -51,8 +52,14 @@ impl Tracker {
     /// Nothing is known yet.
     pub fn new(publisher: Publisher, masters: Masters) -> Tracker {
         let now = Instant::now();
+        let mut cluster = Cluster::default();
+        for row in publisher.take_earlier() {
+            if let Some(Mesos::Task(task)) = row.mesos.as_deref() {
+                cluster.earlier.push((row.id.clone(), task.id.clone()));
+            }
+        }
         Tracker {
-            cluster: Cluster::default(),
+            cluster,
             listing: Listing::default(),
             hosts: Hosts::default(),
             masters,
@@ -103,14 +110,14 @@ impl Tracker {
     pub fn apply(&mut self, event: &[u8]) -> Effect {
         let text = String::from_utf8_lossy(event);
         match loose::parse(&text) {
-            Ok(record) => self.cluster.apply(&record, self.began.elapsed()),
+            Ok(record) => self.cluster.apply(&record),
             Err(_) => Effect { is_changed: false, needs_read: true },
         }
     }
 
-    /// Reports that the last set is still current.
-    pub fn keep_current(&self) {
-        self.publisher.keep_current();
+    /// For how long a task has been waiting for its start or its health, if any does.
+    pub fn waiting(&self) -> Option<Duration> {
+        self.cluster.waits_since.map(|since| self.began.elapsed() - since)
     }
 
     /// Reports that the source cannot be read.
@@ -148,6 +155,7 @@ impl Tracker {
         tokio::select! {
             Some((name, found)) = self.lookups.next() => {
                 if self.hosts.found(&name, found, self.began.elapsed()) {
+                    self.cluster.is_more_changed = true;
                     // The first set only waits for this.
                     self.due = self.due.filter(|_| self.is_published);
                     self.changed();
@@ -169,7 +177,7 @@ impl Tracker {
             self.due = Some(patient_until);
             return;
         }
-        set.complaints.extend(self.notes.iter().cloned());
+        set.notes.extend(self.notes.iter().cloned());
         match std::mem::take(&mut self.is_read) {
             true => self.publisher.publish(set),
             false => self.publisher.change(set),

@@ -10,6 +10,7 @@ use super::members::HostPort;
 use model::Text;
 use protocol::{Body, CHANGED, Operation, ProtocolError};
 use seams::Complaint;
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
@@ -36,6 +37,8 @@ const MOST_MASTERS: usize = 100;
 pub struct Directory {
     servers: Vec<HostPort>,
     path: String,
+    /// `user:password`.
+    login: Option<String>,
 }
 
 /// What ZooKeeper says about the masters.
@@ -43,6 +46,8 @@ pub struct Directory {
 pub struct Found {
     /// The masters, the leading one first. They stay while ZooKeeper cannot be reached.
     pub masters: Vec<HostPort>,
+    /// The host name of each master that has one.
+    pub names: BTreeMap<HostPort, Text>,
     /// Why there is no newer list.
     pub failure: Option<Complaint>,
 }
@@ -59,17 +64,18 @@ enum SessionError {
 }
 
 impl Directory {
-    /// Parses `zk://host1:2181,host2:2181/path`; the error says what is wrong.
+    /// Parses `zk://user:password@host1:2181,host2:2181/path`; the error says what is wrong.
     pub fn parse(text: &str) -> Result<Directory, String> {
         const PORT: u16 = 2181;
+        // The password is not shown.
+        let shown = text.rsplit_once('@').map_or(text.to_owned(), |(_, rest)| format!("…@{rest}"));
         let wrong =
-            || format!("{text:?} is not written like \"zk://10.0.0.1:2181,10.0.0.2:2181/mesos\"");
+            || format!("{shown:?} is not written like \"zk://10.0.0.1:2181,10.0.0.2:2181/mesos\"");
         let (servers, path) =
             text.strip_prefix("zk://").and_then(|rest| rest.split_once('/')).ok_or_else(wrong)?;
-        if servers.contains('@') {
-            // Not shown, because the password is part of it.
-            return Err("it must not have a password: everybody may read the masters".to_owned());
-        }
+        let (login, servers) = servers
+            .rsplit_once('@')
+            .map_or((None, servers), |(login, rest)| (Some(login.to_owned()), rest));
         let server = |server: &str| {
             let (host, port) = match server.rsplit_once(':') {
                 Some((host, port)) if !host.ends_with(':') => (host, port.parse().ok()?),
@@ -83,7 +89,7 @@ impl Directory {
         if path.is_empty() {
             return Err(wrong());
         }
-        Ok(Directory { servers: servers.ok_or_else(wrong)?, path: format!("/{path}") })
+        Ok(Directory { servers: servers.ok_or_else(wrong)?, path: format!("/{path}"), login })
     }
 
     /// Follows the masters for ever.
@@ -103,6 +109,9 @@ impl Directory {
         found: &watch::Sender<Found>,
     ) -> Result<Infallible, SessionError> {
         let mut session = Session::open(server).await?;
+        if let Some(login) = &self.login {
+            session.stream.write_all(&protocol::login(login)).await?;
+        }
         loop {
             let children = match session.read(Operation::Children, &self.path).await {
                 Ok(children) => children,
@@ -114,13 +123,16 @@ impl Directory {
                 }
                 Err(error) => return Err(error),
             };
-            let names = Body::new(&children).names()?;
-            let mut masters = Vec::new();
-            for name in contenders::contenders(names).into_iter().take(MOST_MASTERS) {
+            let children = Body::new(&children).names()?;
+            let (mut masters, mut names) = (Vec::new(), BTreeMap::new());
+            for name in contenders::contenders(children).into_iter().take(MOST_MASTERS) {
                 let path = format!("{}/{name}", self.path);
                 match session.read(Operation::Data, &path).await {
                     Ok(data) => {
-                        masters.extend(contenders::master(&name, Body::new(&data).buffer()?));
+                        let data = Body::new(&data).buffer()?;
+                        let master = contenders::master(&name, data);
+                        names.extend(master.clone().zip(contenders::host_name(&name, data)));
+                        masters.extend(master);
                     }
                     // It has just resigned; the watch reports that.
                     Err(SessionError::Protocol(ProtocolError::NoNode)) => {}
@@ -128,7 +140,7 @@ impl Directory {
                 }
             }
             found.send_if_modified(|found| {
-                let new = Found { masters, failure: None };
+                let new = Found { masters, names, failure: None };
                 let is_new = *found != new;
                 *found = new;
                 is_new

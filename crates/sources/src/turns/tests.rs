@@ -20,8 +20,7 @@ impl Source for Slow {
         Box::pin(async move {
             loop {
                 sleep(READ).await;
-                let instances = self.0.clone().map(listed).collect();
-                publisher.publish(Set { instances, ..Set::default() });
+                publisher.publish(self.0.clone().map(listed).collect());
             }
         })
     }

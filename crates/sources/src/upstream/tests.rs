@@ -85,14 +85,15 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
     let servers = [electing.url.clone(), leader.url.clone(), denying.url.clone()];
     let upstream = Upstream::new(&settings(&block), &servers);
     for _ in 0..2 {
-        let mut response = upstream.get("/ping").await.unwrap();
+        let mut response = upstream.send("/ping", Request::get).await.unwrap();
         assert_eq!(response.body.read(100).await.unwrap(), b"{\"message\": \"no\n leader\"}");
     }
     let basic = "Basic bWU6cGFzcyB3b3Jk".to_owned();
     let expected = ["electing", "leader", "leader"].map(|name| (name, basic.clone()));
     assert_eq!(*seen.lock().unwrap(), expected);
 
-    let error = upstream.with_servers(&servers[..1]).get("/ping").await.err().unwrap();
+    let error =
+        upstream.with_servers(&servers[..1]).send("/ping", Request::get).await.err().unwrap();
     let url = &electing.url;
     assert_eq!(
         error.to_string(),
@@ -102,11 +103,13 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
 
     let starting = start("starting", "502 Bad Gateway").await;
     let both = [electing.url.clone(), starting.url.clone(), electing.url.clone()];
-    let error = upstream.with_servers(&both).get("/ping").await.err().unwrap().to_string();
+    let error =
+        upstream.with_servers(&both).send("/ping", Request::get).await.err().unwrap().to_string();
     let named = [format!("{url}ping: 503"), format!("; {}ping: 502", starting.url)];
     assert!(named.iter().all(|server| error.matches(server).count() == 1), "{error}");
 
-    let missing = upstream.with_servers(&servers[2..]).get("/ping").await.err().unwrap();
+    let missing =
+        upstream.with_servers(&servers[2..]).send("/ping", Request::get).await.err().unwrap();
     assert!(missing.is_not_found());
 }
 
@@ -114,7 +117,7 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
 async fn a_missing_file_of_authorities_is_no_failed_login() {
     let server = Url::parse("https://127.0.0.1:1").unwrap();
     let upstream = Upstream::new(&settings("ca_file = \"missing.pem\""), &[server]);
-    let complaint = Complaint::from(upstream.get("/ping").await.err().unwrap());
+    let complaint = Complaint::from(upstream.send("/ping", Request::get).await.err().unwrap());
     assert_eq!(complaint.cause, "authorities cannot be read");
     assert!(complaint.detail.starts_with("ca_file: missing.pem: "), "{}", complaint.detail);
 }
@@ -175,16 +178,16 @@ async fn a_rejected_token_of_dcos_is_renewed_once() {
     fs::write(&file, account.to_string()).unwrap();
     let block = settings(&format!("dcos_credentials_file = {file:?}"));
     let upstream = Upstream::new(&block, std::slice::from_ref(&server.url));
-    upstream.get("/v2/info").await.unwrap();
-    upstream.get("/v2/info").await.unwrap();
+    upstream.send("/v2/info", Request::get).await.unwrap();
+    upstream.send("/v2/info", Request::get).await.unwrap();
     assert_eq!(*logins.lock().unwrap(), 2);
-    let denied = upstream.get("/v2/apps").await.err().unwrap();
+    let denied = upstream.send("/v2/apps", Request::get).await.err().unwrap();
     assert_eq!(*logins.lock().unwrap(), 3);
     assert_eq!(Complaint::from(denied).cause, "server denies access");
 
     fs::write(&file, "{\"uid\": \"rutter\",\n\"private_key\": 17}").unwrap();
     let broken = Upstream::new(&block, std::slice::from_ref(&server.url));
-    let complaint = Complaint::from(broken.get("/v2/info").await.err().unwrap());
+    let complaint = Complaint::from(broken.send("/v2/info", Request::get).await.err().unwrap());
     let expected = format!(
         "{}:2: this is no JSON object with uid, private_key and login_endpoint",
         file.display()

@@ -181,10 +181,14 @@ fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
     );
     ensure!(instance["ServiceMeta"]["EC2_INSTANCE_ID"] == "i-1", "{instance}");
     more_calls(&ecs, "ListTasks", 3)?;
-    let calls = ["DescribeTaskDefinition", "DescribeContainerInstances", "DescribeInstances"];
-    let calls = calls.map(|operation| ecs.account().calls_of(operation));
-    ensure!(calls == [7, 1, 1], "definitions and hosts are read once: {calls:?}");
-    Ok(())
+    let calls =
+        ["DescribeTaskDefinition", "DescribeInstances"].map(|it| ecs.account().calls_of(it));
+    ensure!(calls == [7, 1], "definitions and machines are read once: {calls:?}");
+    ecs.account().host("h1", "i-1")["status"] = json!("DRAINING");
+    wait("the host's new status", || {
+        ensure!(server.client().get("/v1/rutter/why/host")?.text().contains("draining"));
+        Ok(())
+    })
 }
 
 #[test]
@@ -230,4 +234,36 @@ fn a_task_with_a_health_check_is_served_after_its_first_result() -> Result<()> {
     ecs.account().tasks.entry("t2".into()).or_default()["containers"][0]["healthStatus"] =
         json!("HEALTHY");
     web_has(&server, &[1, 2])
+}
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
+fn a_target_counts_in_the_alternate_group_and_from_its_first_result() -> Result<()> {
+    let ecs = web(3)?;
+    ecs.account().service("web", "awsvpc")["loadBalancers"] = json!([{
+        "targetGroupArn": "tg/empty", "containerName": "app", "containerPort": 80,
+        "advancedConfiguration": { "alternateTargetGroupArn": "tg/green" },
+    }]);
+    ecs.account().targets =
+        vec![("10.0.0.2".into(), 80, "initial"), ("10.0.0.3".into(), 80, "unhealthy")];
+    let server = start(&ecs, r#"target_health = true interval = "1h""#)?;
+    web_has(&server, &[1])?;
+    ecs.account().targets[0].2 = "healthy";
+    web_has(&server, &[1, 2])
+}
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
+fn a_registry_of_another_account_is_found_by_its_arn() -> Result<()> {
+    let (ecs, owner) = (web(1)?, "210987654321");
+    let arn = format!("arn:aws:servicediscovery:us-east-1:{owner}:service/srv-1");
+    ecs.account().service("web", "awsvpc")["serviceRegistries"] = json!([{ "registryArn": arn }]);
+    let records = json!({ "DnsRecords": [{ "Type": "A", "TTL": 5 }] });
+    let service = json!({ "Name": "api", "ResourceOwner": owner, "NamespaceId": "ns-1", "DnsConfig": records });
+    ecs.account().cloud_map = [
+        ("srv-1".into(), service),
+        ("ns-1".into(), json!({ "Name": "shared", "ResourceOwner": owner })),
+    ]
+    .into();
+    resolves(&start(&ecs, "read_cloud_map = true")?, "api.shared A", &["10.0.0.1"])
 }

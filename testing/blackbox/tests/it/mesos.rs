@@ -212,8 +212,15 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
         becomes(&server, "broker-0", &[])?;
         for (name, expected) in &mut names {
             expected.sort_unstable();
-            let dug = server.dig(name)?;
-            ensure!(dug.data() == *expected, "seed {seed}: {name} is {dug:?}, not {expected:?}");
+            // The end of a service's last task waits a moment for its successor.
+            until("the recorded name", SOON, || {
+                let dug = server.dig(name)?;
+                ensure!(
+                    dug.data() == *expected,
+                    "seed {seed}: {name} is {dug:?}, not {expected:?}"
+                );
+                Ok(())
+            })?;
         }
         let gone = server.dig("redis-tutorial.marathon.mesos")?;
         ensure!(gone.status == "NXDOMAIN", "seed {seed}: {gone:?}");

@@ -14,7 +14,7 @@ pub fn arn(resource: &str) -> String {
     format!("arn:aws:ecs:{REGION}:123456789012:{resource}")
 }
 
-/// An account with one cluster, `prod`. Documents are found by the last segment of their ARN.
+/// An account with the cluster `prod`, and those that its services name. Documents are found by the last segment of their ARN.
 #[derive(Debug, Default)]
 pub struct Account {
     /// The tasks, also those that are being stopped.
@@ -29,9 +29,9 @@ pub struct Account {
     pub hosts: BTreeMap<String, Value>,
     /// The private address of each EC2 instance.
     pub machines: BTreeMap<String, String>,
-    /// The targets of all target groups: the id, the port and the state.
+    /// The targets of all target groups but `empty`: the id, the port and the state.
     pub targets: Vec<(String, u16, &'static str)>,
-    /// The services and namespaces of Cloud Map.
+    /// The services and namespaces of Cloud Map. One with a `ResourceOwner` is shared, and found only by its ARN.
     pub cloud_map: BTreeMap<String, Value>,
     /// The messages in the queue, by their receipt, each with how often it was received.
     pub queue: BTreeMap<usize, (String, u32)>,
@@ -157,6 +157,16 @@ impl Account {
         }
         detail["createdAt"] = json!("2026-11-20T16:53:13.2Z");
         detail.as_object_mut().expect("a task is an object").remove("tags");
+        // Health has no events, and is not in those about other changes.
+        detail.as_object_mut().expect("a task is an object").remove("healthStatus");
+        for container in detail["containers"]
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_object_mut)
+        {
+            container.remove("healthStatus");
+        }
         json!({
             "version": "0", "id": "b2b7", "detail-type": "ECS Task State Change", "source": "aws.ecs",
             "account": "123456789012", "region": REGION, "resources": [detail["taskArn"]], "detail": detail,

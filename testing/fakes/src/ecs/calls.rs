@@ -10,7 +10,8 @@ use super::{Account, Refusal, arn};
 pub(super) fn answer(account: &Account, operation: &str, input: &Value) -> Result<Value, Refusal> {
     let has_cluster =
         !matches!(operation, "ListClusters" | "DescribeClusters" | "DescribeTaskDefinition");
-    if has_cluster && name(&input["cluster"]) != "prod" {
+    let is_here = |it: &Value| name(&it["clusterArn"]) == name(&input["cluster"]);
+    if has_cluster && name(&input["cluster"]) != "prod" && !account.services.values().any(is_here) {
         return Err(("ClusterNotFoundException", "Cluster not found.".to_owned()));
     }
     match operation {
@@ -18,8 +19,10 @@ pub(super) fn answer(account: &Account, operation: &str, input: &Value) -> Resul
             page(account, input, "clusterArns", 100, [("prod", &json!(arn("cluster/prod")))])
         }
         "ListServices" => {
-            let active =
-                account.services.iter().filter(|(_, service)| service["status"] == "ACTIVE");
+            let active = account
+                .services
+                .iter()
+                .filter(|(_, service)| service["status"] == "ACTIVE" && is_here(service));
             page(
                 account,
                 input,
@@ -30,7 +33,10 @@ pub(super) fn answer(account: &Account, operation: &str, input: &Value) -> Resul
         }
         "ListTasks" => {
             let desired = input["desiredStatus"].as_str().unwrap_or("RUNNING");
-            let tasks = account.tasks.iter().filter(|(_, task)| task["desiredStatus"] == desired);
+            let tasks = account
+                .tasks
+                .range(input["nextToken"].as_str().unwrap_or_default().to_owned()..)
+                .filter(|(_, task)| task["desiredStatus"] == desired && is_here(task));
             let tasks = tasks.filter(|(id, _)| !account.unlisted.contains(*id));
             page(
                 account,

@@ -37,7 +37,7 @@ pub(super) fn xml(account: &Account, operation: &str, form: &Value) -> Result<St
             format!("<reservationSet>{}</reservationSet>", items.collect::<String>())
         }
         "DescribeTargetHealth" if form["TargetGroupArn"].is_string() => {
-            let members = account.targets.iter().map(|(id, port, state)| {
+            let members = account.targets.iter().filter(|_| name(&form["TargetGroupArn"]) != "empty").map(|(id, port, state)| {
                 let target = format!("<Target><Id>{id}</Id><Port>{port}</Port></Target>");
                 format!(
                     "<member>{target}<TargetHealth><State>{state}</State></TargetHealth></member>"
@@ -67,7 +67,9 @@ pub(super) fn json(
     operation: &str,
     input: &Value,
 ) -> Result<Value, Refusal> {
-    let found = |member: &str, code| match account.cloud_map.get(name(&input["Id"])) {
+    let found = |member: &str, code| match account.cloud_map.get(name(&input["Id"])).filter(|it| {
+        it["ResourceOwner"].as_str().is_none_or(|owner| input["Id"].to_string().contains(owner))
+    }) {
         Some(object) => Ok(json!({ member: object })),
         None => Err((code, input["Id"].to_string())),
     };

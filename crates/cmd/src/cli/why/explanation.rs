@@ -57,6 +57,9 @@ impl Display for Explanation<'_> {
             let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
             writeln!(f, "  withheld: {whose} lacks {}{reason}", text(denied, "Right"))?;
         }
+        for warning in list(self.response, "Warnings") {
+            writeln!(f, "  warning: {}", escaped(warning.as_str().unwrap_or_default()))?;
+        }
         if self.response["MayHide"] == true && self.response["Absence"].is_null() {
             writeln!(f, "  ACLs may hide other services or nodes")?;
         }

@@ -59,7 +59,9 @@ fn master(sources: &[Configured]) -> api::Config {
     let secret = if user.is_empty() { "" } else { MASKED_SECRET };
     api::Config {
         masters: urls.iter().map(|url| host(url).to_owned()).collect(),
-        zk: text("zk"),
+        zk: text("zk")
+            .rsplit_once('@')
+            .map_or_else(|| text("zk"), |(_, rest)| format!("zk://{MASKED_SECRET}@{rest}")),
         mesos_https_on: urls.iter().any(|url| url.starts_with("https:")),
         ca_cert_file: text("ca_file"),
         mesos_credentials: Credentials { principal: user, secret: secret.to_owned() },

@@ -67,6 +67,9 @@ pub struct Explanation {
     /// The rights that tokens lack for its instances.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub denied: Vec<super::denied::DeniedShape>,
+    /// What is wrong with the names and addresses that sources have given to its instances.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     #[serde(rename = "Doors")]
     pub protocols: Vec<ProtocolShape>,
     pub instances: Vec<Box<RawValue>>,

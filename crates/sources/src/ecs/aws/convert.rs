@@ -73,7 +73,9 @@ pub fn definition(definition: &types::TaskDefinition) -> Definition {
     };
     let container = |one: &types::ContainerDefinition| ContainerDefinition {
         name: text(one.name()),
-        has_health_check: one.health_check().is_some_and(|check| check.command() != ["NONE"]),
+        is_optional: one.essential() == Some(false),
+        has_health_check: one.essential() != Some(false)
+            && one.health_check().is_some_and(|check| check.command() != ["NONE"]),
         labels: one
             .docker_labels()
             .into_iter()
@@ -105,14 +107,14 @@ pub fn service(service: &types::Service) -> Service {
         id: text(one.id()),
         external_id: text(one.external_id()),
         registry: one.service_registries().first().map(registry),
-        balancers: one.load_balancers().iter().map(balancer).collect(),
+        balancers: one.load_balancers().iter().flat_map(balancers).collect(),
         connect: None,
     });
     Service {
         name: text(service.service_name()),
         is_active: !matches!(service.status(), Some("DRAINING" | "INACTIVE")),
         registry: service.service_registries().first().map(registry),
-        balancers: service.load_balancers().iter().map(balancer).collect(),
+        balancers: service.load_balancers().iter().flat_map(balancers).collect(),
         deployments: deployments.chain(task_sets).collect(),
     }
 }
@@ -126,19 +128,30 @@ fn registry(registry: &types::ServiceRegistry) -> Registry {
     }
 }
 
-fn balancer(balancer: &types::LoadBalancer) -> Balancer {
-    Balancer {
-        target_group: text(balancer.target_group_arn()),
-        container_name: text(balancer.container_name()),
-        container_port: port(balancer.container_port()),
-    }
+/// In a blue/green deployment, the tasks of every other revision are in the alternate target group.
+fn balancers(balancer: &types::LoadBalancer) -> impl Iterator<Item = Balancer> {
+    let alternate =
+        balancer.advanced_configuration().and_then(|it| it.alternate_target_group_arn());
+    [balancer.target_group_arn().unwrap_or_default()].into_iter().chain(alternate).map(|group| {
+        Balancer {
+            target_group: group.into(),
+            container_name: text(balancer.container_name()),
+            container_port: port(balancer.container_port()),
+        }
+    })
 }
 
 fn connect(connect: &types::ServiceConnectConfiguration) -> Connect {
     let names = |one: &types::ServiceConnectService| {
         (one.port_name().into(), one.discovery_name().unwrap_or(one.port_name()).into())
     };
+    let aliases = connect.services().iter().flat_map(|one| {
+        one.client_aliases()
+            .iter()
+            .filter_map(|it| Some((one.port_name().into(), it.dns_name()?.into())))
+    });
     Connect {
+        aliases: aliases.collect(),
         namespace: text(connect.namespace()),
         services: connect.services().iter().map(names).collect(),
     }

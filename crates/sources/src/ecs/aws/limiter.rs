@@ -3,12 +3,13 @@
 //! AWS counts the calls of a whole account, so deployments and other tools need the rest. Its buckets of ECS hold at least
 //! 50 calls and get 20 a second; by default ours hold 50 and get 10.
 
+use crate::deadline::Deadline;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-/// The most calls that are under way at once.
+/// The most calls of a bucket that are under way at once.
 const MOST_PARALLEL: usize = 20;
 /// A bucket holds the calls of this time.
 const BURST: Duration = Duration::from_secs(5);
@@ -26,28 +27,43 @@ pub enum Bucket {
     Balancers,
 }
 
+const BUCKETS: usize = Bucket::Balancers as usize + 1;
+
 /// The buckets of one source.
 #[derive(Debug)]
 pub struct Limiter {
     /// The time in which a bucket gets one token.
     step: Duration,
     /// For each bucket, when it is full again.
-    full_at: Mutex<[Instant; Bucket::Balancers as usize + 1]>,
-    parallel: Semaphore,
+    full_at: Mutex<[Instant; BUCKETS]>,
+    parallel: [Semaphore; BUCKETS],
+    deadlines: [Deadline; BUCKETS],
 }
 
 impl Limiter {
-    /// Full buckets.
-    pub fn new(calls_per_second: u32) -> Limiter {
+    /// Full buckets, for polls at this interval.
+    pub fn new(calls_per_second: u32, interval: Duration) -> Limiter {
         Limiter {
             step: Duration::from_secs(1) / calls_per_second,
             full_at: Mutex::new([Instant::now(); _]),
-            parallel: Semaphore::new(MOST_PARALLEL),
+            parallel: std::array::from_fn(|_| Semaphore::new(MOST_PARALLEL)),
+            deadlines: std::array::from_fn(|_| Deadline::new(interval)),
         }
     }
 
+    /// Makes a call when it may be made. The error is the time limit that it has exceeded.
+    pub async fn run<T>(
+        &self,
+        bucket: Bucket,
+        call: impl Future<Output = T>,
+    ) -> Result<T, Duration> {
+        let (_permit, deadline) = (self.admit(bucket).await, &self.deadlines[bucket as usize]);
+        let limit = deadline.limit();
+        deadline.measure(tokio::time::timeout(limit, call)).await.map_err(|_| limit)
+    }
+
     /// Waits until a call may be made. The permit must be held until it has ended.
-    pub async fn admit(&self, bucket: Bucket) -> SemaphorePermit<'_> {
+    async fn admit(&self, bucket: Bucket) -> SemaphorePermit<'_> {
         let now = Instant::now();
         let wait = {
             let mut all = self.full_at.lock().unwrap_or_else(PoisonError::into_inner);
@@ -58,7 +74,7 @@ impl Limiter {
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
-        self.parallel.acquire().await.expect("the semaphore is never closed")
+        self.parallel[bucket as usize].acquire().await.expect("the semaphore is never closed")
     }
 }
 
@@ -69,7 +85,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     #[ignore = "full tier: the AWS SDK"]
     async fn after_a_burst_calls_wait_for_their_own_bucket() {
-        let (limiter, began) = (Limiter::new(10), Instant::now());
+        let (limiter, began) = (Limiter::new(10, BURST), Instant::now());
         for (bucket, calls, seconds) in
             [(Bucket::Resources, 50, 0), (Bucket::Services, 50, 0), (Bucket::Resources, 50, 5)]
         {

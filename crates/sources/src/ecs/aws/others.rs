@@ -38,7 +38,7 @@ const SQS: Api = Api {
     bucket: None,
 };
 
-/// The states of a target that its load balancer does not use. `initial` is not one: ECS waits for it itself.
+/// The states of a target that its load balancer does not use. One that is `initial` has no result yet.
 const UNHEALTHY: &[&str] = &["unhealthy", "unhealthy.draining", "unavailable", "draining"];
 
 /// A message of a queue.
@@ -75,7 +75,11 @@ impl Aws {
     }
 
     /// The targets of a target group that its load balancer does not use.
-    pub async fn unhealthy_targets(&self, group: &str) -> Result<BTreeSet<Target>, AwsError> {
+    pub async fn unhealthy_targets(
+        &self,
+        group: &str,
+        is_unknown_healthy: bool,
+    ) -> Result<BTreeSet<Target>, AwsError> {
         const CALL: &str = "DescribeTargetHealth";
         let parameters = json!({ "TargetGroupArn": group });
         let body =
@@ -83,7 +87,9 @@ impl Aws {
         let root = xml(CALL, &body, "DescribeTargetHealthResult")?;
         let all =
             root.all("DescribeTargetHealthResult/TargetHealthDescriptions/member").into_iter();
-        let unhealthy = all.filter(|one| UNHEALTHY.contains(&one.text("TargetHealth/State")));
+        let fails =
+            |state: &str| UNHEALTHY.contains(&state) || state == "initial" && !is_unknown_healthy;
+        let unhealthy = all.filter(|one| fails(one.text("TargetHealth/State")));
         let targets = unhealthy.filter_map(|one| {
             let id = one.text("Target/Id");
             let id = id.parse::<IpAddr>().map_or(id.into(), |ip| ip.to_string().into());
@@ -98,7 +104,14 @@ impl Aws {
             return Ok(None);
         };
         let id = service["NamespaceId"].as_str().or(service["DnsConfig"]["NamespaceId"].as_str());
-        let Some((namespace, kind)) = self.namespace(id.unwrap_or_default()).await? else {
+        // The ARN of a service has the account that owns its namespace.
+        let owner = arn
+            .rsplit_once("service/")
+            .map(|(owner, _)| format!("{owner}namespace/"))
+            .unwrap_or_default();
+        let Some((namespace, kind)) =
+            self.namespace(&(owner + last_segment(id.unwrap_or_default()))).await?
+        else {
             return Ok(None);
         };
         let records = service["DnsConfig"]["DnsRecords"].as_array().into_iter().flatten();
@@ -142,12 +155,22 @@ impl Aws {
         member: &str,
         arn: &str,
     ) -> Result<Option<Value>, AwsError> {
-        let parameters = json!({ "Id": last_segment(arn) });
-        let body = match self
-            .call(Call::new(CLOUD_MAP, call, self.endpoint(CLOUD_MAP), &parameters))
-            .await
-        {
-            Err(error) if error.has_code(&["ServiceNotFound", "NamespaceNotFound"]) => {
+        const NOT_FOUND: &[&str] = &["ServiceNotFound", "NamespaceNotFound"];
+        let get = |id: &str| {
+            self.call(Call::new(CLOUD_MAP, call, self.endpoint(CLOUD_MAP), &json!({ "Id": id })))
+        };
+        // What another account shares is found only by its ARN, which older implementations do not accept.
+        let found = match get(last_segment(arn)).await {
+            Err(error)
+                if arn.starts_with("arn:")
+                    && (error.has_code(NOT_FOUND) || error.has_code(super::DENIED)) =>
+            {
+                get(arn).await
+            }
+            other => other,
+        };
+        let body = match found {
+            Err(error) if error.has_code(NOT_FOUND) => {
                 return Ok(None);
             }
             other => other?,
@@ -194,8 +217,14 @@ impl Aws {
         queue: &Url,
         parameters: &Value,
     ) -> Result<Value, AwsError> {
-        let url =
-            self.configured_endpoint(SQS).unwrap_or_else(|| queue.origin().ascii_serialization());
+        let is_regional =
+            queue.host_str().is_some_and(|host| host.starts_with(&format!("sqs.{}.", self.region)));
+        let url = match is_regional && self.endpoints.is_variant {
+            true => self.endpoint(SQS),
+            false => self
+                .configured_endpoint(SQS)
+                .unwrap_or_else(|| queue.origin().ascii_serialization()),
+        };
         object(call, &self.call(Call::new(SQS, call, url, parameters)).await?)
     }
 }

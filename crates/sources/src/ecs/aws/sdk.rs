@@ -180,9 +180,12 @@ impl Aws {
                 .await
                 .map_err(|why| AwsError::new(call, Failure::Credentials, why))?;
         }
-        let _permit = self.limiter.admit(bucket).await;
+
         // The SDK's futures have many kilobytes.
-        Box::pin(request).await.map_err(|error| self.noticed(failure(call, &error)))
+        let result = self.limiter.run(bucket, Box::pin(request)).await;
+        result
+            .map_err(|limit| AwsError::late(call, limit))?
+            .map_err(|error| self.noticed(failure(call, &error)))
     }
 }
 

@@ -145,20 +145,22 @@ impl Aws {
 
     /// The URL of a service.
     pub(super) fn endpoint(&self, api: Api) -> String {
-        let suffix = if self.region.starts_with("cn-") { ".cn" } else { "" };
-        let default = || format!("https://{}.{}.amazonaws.com{suffix}/", api.name, self.region);
-        self.configured_endpoint(api).unwrap_or_else(default)
+        self.configured_endpoint(api).unwrap_or_else(|| self.endpoints.url(api.name))
     }
 
     /// Sends a call, and returns the body of its response.
     pub(super) async fn call(&self, call: Call) -> Result<Bytes, AwsError> {
-        let _permit = match call.api.bucket {
-            Some(bucket) => Some(self.limiter.admit(bucket).await),
-            None => None,
-        };
+        let Some(bucket) = call.api.bucket else { return self.attempts(&call).await };
+        self.limiter
+            .run(bucket, self.attempts(&call))
+            .await
+            .map_err(|limit| AwsError::late(call.name, limit))?
+    }
+
+    async fn attempts(&self, call: &Call) -> Result<Bytes, AwsError> {
         let mut longest = FIRST_BACKOFF;
         for _ in 1..ATTEMPTS {
-            match self.attempt(&call).await {
+            match self.attempt(call).await {
                 Err(error) if error.is_transient() => {}
                 other => return other,
             }
@@ -167,7 +169,7 @@ impl Aws {
             tokio::time::sleep(longest.mul_f64(share)).await;
             longest *= 2;
         }
-        self.attempt(&call).await
+        self.attempt(call).await
     }
 
     async fn attempt(&self, call: &Call) -> Result<Bytes, AwsError> {
@@ -188,9 +190,7 @@ impl Aws {
             Ok(Ok((status, body))) if status.is_success() => Ok(body),
             Ok(Ok((status, body))) => Err(self.noticed(call.error(status.as_u16(), &body))),
             Ok(Err(error)) => Err(failed(Failure::Transport, chain(&*error))),
-            Err(_) => {
-                Err(failed(Failure::Transport, format!("no response within {ATTEMPT_LIMIT:?}")))
-            }
+            Err(_) => Err(AwsError::late(call.name, ATTEMPT_LIMIT)),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::ecs::documents::{
     Registry, Service,
 };
 use crate::ecs::settings::tests::read;
-use seams::Complaint;
+use seams::{CloudMapInstance, Complaint, ServiceRef};
 use serde_json::json;
 
 const NOW: Duration = Duration::from_secs(1);
@@ -64,18 +64,19 @@ impl Case {
     /// What is known after a poll, before any lookup.
     fn polled(&self, block: &str) -> Known {
         let mut known = Known::new(read(block).0.rules, "r".into());
-        known.set_clusters(&["Prod".into()]);
+        known.set_clusters(&["Prod".into()], NOW);
         let described = Descriptions { tasks: vec![self.task.clone()], missing: Vec::new() };
-        let (services, listed) =
-            (Some(vec![self.service.clone()]), vec![self.task.task_arn.clone()]);
-        known.apply_poll("Prod", Polled { services, listed, described }, NOW);
+        let (services, listed) = (Ok(vec![self.service.clone()]), vec![self.task.task_arn.clone()]);
+        known.apply_services("Prod", services);
+        known.apply_poll("Prod", Ok(Polled { listed, described }), [NOW; 2]);
         known
     }
 
     /// The set after all lookups, of which those fail that `fails` selects.
     fn complete(&self, known: &mut Known, fails: fn(&Lookup) -> bool) -> Set {
         loop {
-            let Listing { set, due } = known.listing(&|id| id == "srv-local");
+            let (set, due) =
+                (known.set(&|id| id == "srv-local", NOW), std::mem::take(&mut known.due));
             if due.is_empty() {
                 return set;
             }
@@ -91,7 +92,7 @@ impl Case {
                     Lookup::Namespace(_) => Ok(Found::Namespace("mesh".into())),
                     _ => Ok(Found::Nothing),
                 };
-                known.lookups.record(lookup, found, NOW);
+                known.record(&lookup, found, NOW);
             }
         }
     }
@@ -103,7 +104,8 @@ impl Case {
 
 /// The instances and the complaints of a set, such as `web.prod [A] 10.0.0.1:80 Running`.
 fn shown(set: &Set) -> String {
-    let services = &set.cloud_map.as_ref().unwrap().services;
+    let mut services: Vec<_> = set.items().flat_map(|item| &item.services).collect();
+    services.sort_by_key(|it| it.service.key());
     let instances = services.iter().flat_map(|ServiceInstances { service, instances }| {
         let service = match service {
             ServiceRef::Id(id) => id.to_string(),
@@ -119,7 +121,7 @@ fn shown(set: &Set) -> String {
         })
     });
     instances
-        .chain(set.complaints.iter().map(|one| one.cause.to_owned()))
+        .chain(set.complaints().iter().map(|one| one.cause.to_owned()))
         .collect::<Vec<_>>()
         .join("; ")
 }
@@ -172,7 +174,7 @@ fn a_registry_is_found_in_the_table_or_in_the_catalog_or_the_next_mode_applies()
     let far = || awsvpc().registered("service/srv-far", 0, 0);
     check("", far(), "web-1.prod.local [A, Srv] 10.0.0.1:80 Running; registry is unknown");
     let set = far().set(r#"map = ["registry"]"#);
-    assert_eq!((shown(&set).as_str(), set.ended.len()), ("registry is unknown", 1));
+    assert_eq!((shown(&set).as_str(), set.ended.iter().count()), ("registry is unknown", 1));
 }
 
 #[test]
@@ -213,8 +215,11 @@ fn a_task_without_a_service_is_listed_only_in_the_mode_family() {
 fn the_names_of_service_connect_are_added() {
     let with = |namespace: &str, port: &str| {
         let mut case = case(Network::Awsvpc, &[80, 81]);
-        let connect =
-            Connect { namespace: namespace.into(), services: vec![(port.into(), "admin".into())] };
+        let connect = Connect {
+            namespace: namespace.into(),
+            services: vec![(port.into(), "admin".into())],
+            aliases: Vec::new(),
+        };
         case.service.deployments =
             vec![Deployment { connect: Some(connect), ..Deployment::default() }];
         case
@@ -240,8 +245,8 @@ fn an_instance_has_the_attributes_of_ecs_and_the_registry_of_its_task_set() {
     case.service.deployments =
         vec![Deployment { id, external_id, registry, ..Deployment::default() }];
     case.task.availability_zone = "r-a".into();
-    let ServiceInstances { service, instances } =
-        &case.set("named_ports = true").cloud_map.unwrap().services[0];
+    let set = case.set("named_ports = true");
+    let ServiceInstances { service, instances } = &set.items().next().unwrap().services[0];
     assert_eq!(*service, ServiceRef::Id("srv-local".into()));
     let attributes: Vec<_> =
         instances[0].attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
@@ -256,7 +261,7 @@ fn a_failed_lookup_makes_the_set_partial_or_leaves_the_earlier_rows() {
     let case = case(Network::Bridge, &[]);
     let mut known = case.polled("prune_services = true");
     let set = case.complete(&mut known, |lookup| matches!(lookup, Lookup::Machine(_)));
-    assert_eq!((shown(&set).as_str(), set.is_partial), ("failed", true));
+    assert_eq!((shown(&set).as_str(), set.is_partial()), ("failed", true));
     assert_eq!(set.cloud_map.unwrap().origins, None, "nothing is pruned");
 
     let mut known = case.polled("");
@@ -285,8 +290,12 @@ fn the_tasks_of_a_cluster_that_is_not_read_become_unhealthy_only_if_that_is_conf
     ] {
         let mut known = case.polled(block);
         case.complete(&mut known, |_| false);
-        known.attempted_at = Duration::from_secs(seconds);
-        let set = known.listing(&|_| false).set;
+        known.apply_poll(
+            "Prod",
+            Err(Complaint { cause: "", detail: String::new() }),
+            [Duration::from_secs(seconds); 2],
+        );
+        let set = known.set(&|_| false, NOW);
         assert!(shown(&set).ends_with(phase), "{block} after {seconds} s: {}", shown(&set));
     }
 }
@@ -305,5 +314,38 @@ fn events_of_other_clusters_and_regions_are_ignored() {
                 .apply_event(Task { cluster_arn: arn.into(), ..case.task.clone() }, NOW),
             "{arn}"
         );
+    }
+}
+
+#[test]
+fn an_alias_of_service_connect_is_served_within_its_namespace() {
+    for (alias, expected) in
+        [("Orders", "Orders.ns"), ("a.b.ns", "a.b.ns"), ("a.example.com", "a.example.com.ns")]
+    {
+        let mut case = case(Network::Awsvpc, &[80]);
+        let connect = Connect {
+            namespace: "ns".into(),
+            services: Vec::new(),
+            aliases: vec![("p80".into(), alias.into())],
+        };
+        case.service.deployments =
+            vec![Deployment { connect: Some(connect), ..Deployment::default() }];
+        let complaint =
+            if alias.ends_with(".com") { "; name of Service Connect differs" } else { "" };
+        check(
+            "map = [] service_connect = true",
+            case,
+            &format!("{expected} [A, Srv] 10.0.0.1:80 Running{complaint}"),
+        );
+    }
+}
+
+#[test]
+fn a_container_that_is_not_essential_decides_no_health() {
+    for (is_optional, phase) in [(true, "Running"), (false, "Unhealthy")] {
+        let mut case = case(Network::Awsvpc, &[]);
+        case.definition.containers[0].is_optional = is_optional;
+        case.task.containers[0].health_status = "UNHEALTHY".into();
+        check("", case, &format!("web-1.prod.local [A] 10.0.0.1: {phase}"));
     }
 }

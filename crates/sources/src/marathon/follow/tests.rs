@@ -23,6 +23,9 @@ struct Marathon {
     events: broadcast::Sender<String>,
     /// Whether responses with apps end too early.
     is_cut: AtomicBool,
+    /// Whether the list has another app instead, and whether the app is not found by itself either.
+    is_unlisted: AtomicBool,
+    is_deleted: AtomicBool,
     /// The paths of all requests.
     paths: Mutex<Vec<String>>,
     /// The leader, if this server only forwards streams.
@@ -37,6 +40,8 @@ impl Marathon {
             tasks: Mutex::new(tasks.to_vec()),
             events: broadcast::channel(16).0,
             is_cut: AtomicBool::new(false),
+            is_unlisted: AtomicBool::new(false),
+            is_deleted: AtomicBool::new(false),
             paths: Mutex::default(),
             leader: Mutex::default(),
             redirects: AtomicBool::new(false),
@@ -53,8 +58,9 @@ impl Marathon {
         self.paths.lock().unwrap().push(path.clone());
         let body = match path.as_str() {
             "/v2/info" => json!({"marathon_config": {"framework_name": "marathon"}}),
+            "/v2/apps" if self.is_unlisted.load(SeqCst) => json!({"apps": [{"id": "/other"}]}),
             "/v2/apps" => json!({"apps": [self.app()]}),
-            "/v2/apps/web" => json!({"app": self.app()}),
+            "/v2/apps/web" if !self.is_deleted.load(SeqCst) => json!({"app": self.app()}),
             "/v2/events" => return self.stream(exchange).await,
             _ => return exchange.respond("404 Not Found", "", "").await,
         };
@@ -69,12 +75,13 @@ impl Marathon {
 
     async fn stream(&self, mut exchange: Exchange) {
         assert_eq!(exchange.header("accept"), "text/event-stream");
+        assert!(exchange.path.ends_with("?plan-format=light"));
         let leader = self.leader.lock().unwrap().clone();
         let leader = leader.map(|leader| leader.origin().ascii_serialization());
         let mut headers = String::new();
         if let Some(leader) = leader {
             if self.redirects.load(SeqCst) {
-                let location = format!("Location: {leader}/v2/events\r\n");
+                let location = format!("Location: {leader}{}\r\n", exchange.path);
                 return exchange.respond("302 Found", &location, "").await;
             }
             headers = format!("X-Marathon-Via: 1.1 x:1\r\nX-Marathon-Leader: {leader}\r\n");
@@ -138,7 +145,7 @@ impl Running {
     async fn lists(&mut self, expected: &[&str]) {
         let ids = |published: &Published| {
             let set = published.set.as_ref();
-            let all = set.into_iter().flat_map(|set| &set.instances);
+            let all = set.into_iter().flat_map(|set| set.instances());
             let ids = all.map(|one| one.registration.instance.id.as_str().to_owned());
             ids.collect::<Vec<_>>()
         };
@@ -250,4 +257,21 @@ async fn a_burst_of_events_leads_to_few_reads() {
     };
     timeout(LIMIT, has_read).await.expect("the app is read");
     assert!(reads() <= 2, "{} reads", reads());
+}
+
+#[tokio::test]
+async fn a_missing_app_is_looked_up() {
+    let marathon = Marathon::new(&["a"]);
+    let server = marathon.start().await;
+    let mut running = Running::start(&[&server], Duration::from_secs(1));
+    running.lists(&["a"]).await;
+    marathon.is_unlisted.store(true, SeqCst);
+    marathon.tasks.lock().unwrap().push("b");
+    running.lists(&["a", "b"]).await;
+    marathon.is_deleted.store(true, SeqCst);
+    running
+        .until(|it| {
+            it.set.as_ref().is_some_and(|set| set.listed() == 0 && set.ended.iter().count() == 2)
+        })
+        .await;
 }

@@ -1,52 +1,66 @@
 //! The set that is published, from what is known.
 
-use super::{Known, KnownTask};
+use super::{Known, KnownTask, Scope};
 use crate::hosts::Hosts;
-use crate::marathon::app::{State, Task};
+use crate::marathon::app::{Readiness, State, Task};
 use crate::marathon::definition::Definition;
 use crate::marathon::ports;
 use crate::task::{Health, ListedTask};
-use model::{AddressSource, InstanceId, MesosTask, TaskAddress, Text};
-use seams::{Complaint, Listed, Set};
-use std::collections::{BTreeMap, BTreeSet};
+use model::{AddressSource, Instance, InstanceId, MesosTask, TaskAddress, Text};
+use seams::{Complaint, Item, Listed, Part, Set, Unread};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 impl Known {
     /// The instances of all tasks, with what is wrong with the others.
     pub fn set(&mut self) -> Set {
-        let mut complaints: Vec<Complaint> = self.complaints.values().flatten().cloned().collect();
-        let mut instances = Vec::new();
-        complaints.extend(self.apps.values().flat_map(|app| &app.complaints).cloned());
-        complaints.extend(self.shared_service_ports());
-        let Known { apps, hosts, framework, .. } = self;
-        for known in apps.values_mut().flat_map(|app| app.tasks.values_mut()) {
-            let KnownTask { task, definition, listed } = known;
-            let make = || list(task, definition, framework, hosts);
-            instances.extend(listed.get_or_insert_with(make).clone());
+        for id in std::mem::take(&mut self.outdated) {
+            let (item, name) = (self.item(&id), Text::from(format!("app {}", id.escape_debug())));
+            self.set.put(&id, item);
+            self.set.parts.remove(&name);
+            self.set.parts.extend(self.part(&id).map(|part| (name, part)));
         }
-        let ended = self.ended.keys().map(|id| instance_id(id)).collect();
-        complaints.extend(self.unknown_hosts());
-        Set { instances, complaints, ended, ..Set::default() }
+        let shared = self.shared_ports.take().unwrap_or_else(|| self.shared_service_ports());
+        self.set.notes = self.complaints.values().flatten().chain(&shared).cloned().collect();
+        self.shared_ports = Some(shared);
+        self.set.clone()
     }
 
-    /// The hosts whose names cannot be resolved, with their apps.
-    fn unknown_hosts(&self) -> Vec<Complaint> {
-        let unknown: BTreeMap<&Text, &str> = self.hosts.unresolved().collect();
-        if unknown.is_empty() {
-            return Vec::new();
+    /// The instances of an app, with its hosts whose names cannot be resolved.
+    fn item(&mut self, id: &Text) -> Item {
+        let Some(app) = self.apps.get_mut(id) else { return Item::default() };
+        let mut item = Item { complaints: app.complaints.clone(), ..Item::default() };
+        for KnownTask { task, definition, listed } in app.tasks.values_mut() {
+            let make = || list(task, definition, &self.framework, &mut self.hosts);
+            item.instances.extend(listed.get_or_insert_with(make).clone());
+            item.complaints.extend(self.hosts.error(&task.host).map(|why| {
+                let detail =
+                    format!("app {}: host {}: {why}", id.escape_debug(), task.host.escape_debug());
+                Complaint { cause: "host name cannot be resolved", detail }
+            }));
         }
-        let mut complaints = Vec::new();
-        for (id, app) in &self.apps {
-            let hosts: BTreeSet<&Text> = app.tasks.values().map(|known| &known.task.host).collect();
-            for host in hosts {
-                let Some(why) = unknown.get(host) else { continue };
-                let (id, host) = (id.escape_debug(), host.escape_debug());
-                let detail = format!("app {id}: host {host}: {why}");
-                complaints.push(Complaint { cause: "host name cannot be resolved", detail });
-            }
-        }
-        complaints
+        item
+    }
+
+    /// The state of an app that cannot be read completely. An empty id stands for any app or pod.
+    fn part(&self, id: &Text) -> Option<Part> {
+        let (app, is_unread) =
+            (self.apps.get(id), |scope: Scope| self.unread[scope.lane()].contains(id));
+        let is_of = |apps: &BTreeSet<Text>, row: &Instance| {
+            row.app().is_some_and(|app| apps.contains(&app.id))
+        };
+        let unread = match (is_unread(Scope::All), is_unread(Scope::Pods)) {
+            (true, _) if id.is_empty() => Some(Unread::any()),
+            (_, true) => Some(Unread::new([], |_, row| row.app().is_none())),
+            _ if app.is_some_and(|app| app.is_partial) => Some(Unread::new([id.clone()], is_of)),
+            (true, _) => app.is_none().then(|| Unread::new([id.clone()], is_of)),
+            (false, false) => return None,
+        };
+        Some(Part {
+            error: Some("Marathon returns it in a form that cannot be read".to_owned()),
+            unread,
+        })
     }
 
     /// The host names that are to be looked up now.
@@ -67,9 +81,11 @@ impl Known {
         now: Duration,
     ) -> bool {
         let is_new = self.hosts.found(name, found, now);
-        if is_new {
-            let tasks = self.apps.values_mut().flat_map(|app| app.tasks.values_mut());
-            tasks.filter(|known| known.task.host == *name).for_each(|known| known.listed = None);
+        for (id, app) in self.apps.iter_mut().take_while(|_| is_new) {
+            for known in app.tasks.values_mut().filter(|known| known.task.host == *name) {
+                known.listed = None;
+                self.outdated.insert(id.clone());
+            }
         }
         is_new
     }
@@ -113,6 +129,7 @@ fn list(
         id: instance_id(&task.id),
         host: task.host.clone(),
         task: mesos,
+        has_own_address: definition.has_own_address,
         phase: task.phase(definition.checks),
         labels: definition.labels.clone(),
         health: health(task, definition),
@@ -120,7 +137,7 @@ fn list(
     listed.listed()
 }
 
-fn instance_id(task: &str) -> InstanceId {
+pub(super) fn instance_id(task: &str) -> InstanceId {
     InstanceId::new(format!("marathon:{task}"))
 }
 
@@ -146,8 +163,11 @@ fn health(task: &Task, definition: &Definition) -> Vec<Health> {
     };
     let count = definition.checks.max(task.health.len());
     let mut health: Vec<Health> = (0..count).map(result).collect();
-    if task.is_not_ready && task.state == State::Running {
-        let output = Text::from("the readiness check has not succeeded yet");
+    if task.readiness != Readiness::Ready && task.state == State::Running {
+        let output = Text::from(match definition.app {
+            Some(_) => "the readiness check has not succeeded yet",
+            None => "its definition has not been read yet",
+        });
         health.push(Health { name: "readiness".into(), is_healthy: Some(false), output });
     }
     health

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::net::IpAddr;
 
 mod balancing;
+mod deployments;
 
 fn fixture(name: &str) -> Vec<u8> {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/fixtures");
@@ -25,7 +26,7 @@ fn known(apps: &[u8]) -> Known {
 
 /// Reads all apps, and returns how many tasks are missing without a reason.
 fn read(known: &mut Known, apps: &[u8]) -> usize {
-    known.begin_read();
+    known.begin_read(&Scope::All);
     known.replace(&Scope::All, app::many(apps).unwrap(), Instant::now())
 }
 
@@ -81,14 +82,14 @@ fn lines(set: &Set) -> Vec<String> {
         );
         line.trim_end().to_owned()
     };
-    set.instances.iter().map(line).collect()
+    set.instances().map(line).collect()
 }
 
 /// The ids of the instances, and of those that ended for a reason.
 fn ids(known: &mut Known) -> (Vec<String>, Vec<String>) {
     let set = known.set();
     let short = |id: &model::InstanceId| id.as_str().trim_start_matches("marathon:").to_owned();
-    let listed = set.instances.iter().map(|listed| short(&listed.registration.instance.id));
+    let listed = set.instances().map(|listed| short(&listed.registration.instance.id));
     (listed.collect(), set.ended.iter().map(short).collect())
 }
 
@@ -109,7 +110,7 @@ fn each_task_becomes_an_instance_in_its_phase() {
         "redis-tutorial app.1 10.0.1.95 :24936 Running",
     ];
     assert_eq!(lines(&set), expected);
-    assert_eq!(set.complaints, []);
+    assert_eq!(set.complaints(), []);
 }
 
 #[test]
@@ -122,7 +123,7 @@ fn the_apps_of_old_versions_are_read() {
         "oldest 00001 192.168.59.2 :31600 Running",
     ];
     assert_eq!(lines(&set), expected);
-    assert_eq!(set.complaints, []);
+    assert_eq!(set.complaints(), []);
 }
 
 /// Row M8: both sources know the same of a task.
@@ -132,7 +133,7 @@ fn a_task_has_the_facts_that_mesos_has_of_it() {
     let tasks = state["frameworks"][0]["tasks"].as_array().unwrap();
     let set = known(&fixture("marathon/apps.json")).set();
     let mut compared = 0;
-    for listed in &set.instances {
+    for listed in set.instances() {
         let task = task_of(listed);
         let Some(expected) = tasks.iter().find(|expected| expected["id"] == *task.id) else {
             continue;
@@ -188,7 +189,7 @@ fn running_tasks_have_the_ports_of_the_text_form() {
                         && format!("{}:{}", listed.host, port.number) == **place
                 })
             };
-            assert!(set.instances.iter().any(|listed| has_port(&listed)), "{line}");
+            assert!(set.instances().any(|listed| has_port(&listed)), "{line}");
             compared += 1;
         }
     }
@@ -236,7 +237,7 @@ fn a_task_that_ended_stays_away_and_one_that_was_lost_may_return() {
     assert_eq!(status(&mut known, "a", "TASK_KILLED"), [Scope::App("/web".into())]);
     status(&mut known, "b", "TASK_LOST");
     let all = |ids: &[&str]| ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
-    assert_eq!(ids(&mut known), (all(&["b", "c"]), all(&["a", "b"])));
+    assert_eq!(ids(&mut known), (all(&["b", "c"]), all(&["a"])));
     assert_eq!(lines(&known.set())[0], "web b 10.0.0.1 :31000 Unreachable Task");
     // A late event, and a response that is older than the events.
     status(&mut known, "a", "TASK_RUNNING");
@@ -246,14 +247,16 @@ fn a_task_that_ended_stays_away_and_one_that_was_lost_may_return() {
     status(&mut known, "b", "TASK_LOST");
     assert_eq!(read(&mut known, &web(&["c"], json!({"instances": 3}))), 0);
     assert_eq!(ids(&mut known), (all(&["c"]), all(&["a", "b"])));
-    known.forget(Instant::now() + MEMORY);
+    let now = Instant::now();
+    known.forget(now, now + MEMORY);
+    known.forget(now, now + MEMORY * 2);
     assert_eq!(ids(&mut known).1, [""; 0]);
 }
 
 #[test]
 fn a_response_does_not_undo_events_that_came_after_the_request() {
     let mut known = known(&web(&["a", "b"], json!({})));
-    known.begin_read();
+    known.begin_read(&Scope::All);
     status(&mut known, "a", "TASK_FAILED");
     status(&mut known, "c", "TASK_RUNNING");
     event(&mut known, "api_post_event", json!({"appDefinition": {"id": "/new"}}));
@@ -293,7 +296,7 @@ fn tasks_that_are_missing_without_a_reason_are_counted() {
     event(&mut known, "app_terminated_event", json!({"appId": "/web"}));
     assert_eq!(ids(&mut known).1.len(), 3);
     let mut known = self::known(&full);
-    known.begin_read();
+    known.begin_read(&Scope::All);
     let gone = known.replace(&Scope::App("/web".into()), Apps::default(), Instant::now());
     assert_eq!((gone, ids(&mut known).1.len()), (0, 3));
 }
@@ -313,7 +316,7 @@ fn what_cannot_be_read_costs_only_itself() {
     assert_eq!(read(&mut known, apps.to_string().as_bytes()), 0);
     assert_eq!(ids(&mut known), (vec!["f".into(), "a".into(), "b".into()], vec![]));
     let set = known.set();
-    let details: Vec<&str> = set.complaints.iter().map(|one| one.detail.as_str()).collect();
+    let details: Vec<String> = set.complaints().into_iter().map(|one| one.detail).collect();
     let expected = [
         "app /broken: invalid type: list, expected an object",
         "app /fine: task f: 70000 is no port",
@@ -323,7 +326,7 @@ fn what_cannot_be_read_costs_only_itself() {
         "app /web: a task cannot be read: invalid type: integer `17`, expected a string",
     ];
     assert_eq!(details, expected);
-    let instance = &set.instances[1].registration.instance;
+    let instance = &set.instances().nth(1).unwrap().registration.instance;
     assert_eq!(instance.meta.as_ref().unwrap().len(), 1);
     assert_eq!(instance.port, 31000);
 }
@@ -332,19 +335,19 @@ fn what_cannot_be_read_costs_only_itself() {
 fn a_host_name_that_cannot_be_resolved_is_reported_with_its_app() {
     let mut known =
         known(&web(&["a"], json!({"tasks": [{"id": "a", "host": "db1", "ports": [1]}]})));
-    assert_eq!(known.set().complaints, []);
+    assert_eq!(known.set().complaints(), []);
     assert_eq!(known.hosts_due(Duration::ZERO), ["db1"]);
     assert!(known.set_host(&"db1".into(), Err("no such host".to_owned()), Duration::ZERO));
     let set = known.set();
-    assert_eq!(set.complaints[0].detail, "app /web: host db1: no such host");
-    assert_eq!(task_of(&set.instances[0]).host_addresses, [] as [IpAddr; 0]);
+    assert_eq!(set.complaints()[0].detail, "app /web: host db1: no such host");
+    assert_eq!(task_of(set.instances().next().unwrap()).host_addresses, [] as [IpAddr; 0]);
     let later = known.hosts_due(Duration::from_secs(60));
     assert_eq!(later, ["db1"]);
     let found = vec!["10.0.0.7".parse().unwrap()];
     assert!(known.set_host(&"db1".into(), Ok(found.clone()), Duration::from_secs(60)));
     let set = known.set();
     assert_eq!(
-        (task_of(&set.instances[0]).host_addresses.clone(), set.complaints),
+        (task_of(set.instances().next().unwrap()).host_addresses.clone(), set.complaints()),
         (found, vec![])
     );
 }
@@ -362,7 +365,7 @@ fn a_service_port_of_two_apps_is_reported_without_an_owner() {
     let ports = |known: &mut Known| {
         let set = known.set();
         let port = |listed: &Listed| task_of(listed).ports[0].service_port;
-        (set.instances.iter().map(port).collect::<Vec<_>>(), set.complaints)
+        (set.instances().map(port).collect::<Vec<_>>(), set.complaints())
     };
     let (given, complaints) = ports(&mut known);
     assert_eq!(given, [10000, 10000], "a load balancer decides who gets it");
@@ -393,7 +396,7 @@ fn tasks_keep_the_definition_with_which_they_started() {
     status(&mut known, "b", "TASK_RUNNING");
     let numbers = |known: &mut Known| {
         let set = known.set();
-        set.instances.iter().map(|listed| task_of(listed).ports[0].number).collect::<Vec<_>>()
+        set.instances().map(|listed| task_of(listed).ports[0].number).collect::<Vec<_>>()
     };
     assert_eq!(numbers(&mut known), [80, 90]);
     let mut apps: Value = serde_json::from_slice(&web(&["a", "b"], container(90))).unwrap();
@@ -405,7 +408,8 @@ fn tasks_keep_the_definition_with_which_they_started() {
 
 #[test]
 fn the_health_of_a_task_follows_events() {
-    let phase = |known: &mut Known| known.set().instances[0].registration.instance.phase;
+    let phase =
+        |known: &mut Known| known.set().instances().next().unwrap().registration.instance.phase;
     let instance = "web.marathon-3369d035-9740-11e9-a1b2-70b3d5800001";
     let task = "web.3369d035-9740-11e9-a1b2-70b3d5800001";
     for checks in [1, 2] {
@@ -452,7 +456,7 @@ fn a_pod_that_cannot_be_read_is_reported_until_it_can() {
     let mut causes = |status: &[u8]| {
         known.replace(&Scope::Pods, pods::many(status).unwrap(), Instant::now());
         read(&mut known, &web(&["a"], json!({})));
-        known.set().complaints.iter().map(|complaint| complaint.cause).collect::<Vec<_>>()
+        known.set().complaints().iter().map(|complaint| complaint.cause).collect::<Vec<_>>()
     };
     assert_eq!(causes(br#"[{"id": "/pod", "instances": 1}]"#), ["pod cannot be read"]);
     assert_eq!(causes(br#"[{"id": "/pod", "instances": []}]"#), [""; 0]);
@@ -487,13 +491,15 @@ fn the_containers_of_a_pod_are_tasks() {
     }]);
     let mut known = known(b"{\"apps\": []}");
     let read = pods::many(status.to_string().as_bytes()).unwrap();
-    known.begin_read();
+    known.begin_read(&Scope::All);
     known.replace(&Scope::Pods, read, Instant::now());
     let set = known.set();
-    let expected =
-        ["side-pod-group .side 10.0.0.1 :0 Staging Task", "pod-group t1 10.0.0.1 :31080 Running"];
+    let expected = [
+        "side-pod-group .side 10.0.0.1 9.0.0.7:0 Staging Task",
+        "pod-group t1 10.0.0.1 :31080 Running",
+    ];
     assert_eq!(lines(&set), expected);
-    let web = set.instances.iter().find(|one| task_of(one).name == "web").unwrap();
+    let web = set.instances().find(|one| task_of(one).name == "web").unwrap();
     assert_eq!(task_of(web).discovery_name, "pod.group");
     let ports = task_of(web).ports.iter();
     let ports: Vec<_> = ports.map(|port| format!("{} {}", port.number, port.protocol)).collect();
@@ -503,7 +509,7 @@ fn the_containers_of_a_pod_are_tasks() {
     let changed = json!({"runSpecId": "/group/pod"});
     assert_eq!(event(&mut known, "instance_changed_event", changed), [Scope::Pods]);
     assert_eq!(self::read(&mut known, b"{\"apps\": []}"), 0);
-    assert_eq!(known.set().instances.len(), 2);
+    assert_eq!(known.set().listed(), 2);
 }
 
 #[test]
@@ -540,11 +546,11 @@ fn a_task_that_changes_while_its_app_is_read_gets_its_definition() {
     status(&mut known, "web.1", "TASK_RUNNING");
     let ports = |known: &mut Known| {
         let set = known.set();
-        let task = task_of(&set.instances[0]);
+        let task = task_of(set.instances().next().unwrap());
         task.ports.iter().map(|port| port.name.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(ports(&mut known), [""; 0]);
-    known.begin_read();
+    known.begin_read(&Scope::All);
     let healthy = json!({"appId": "/web", "taskId": "web.1", "alive": true});
     assert_eq!(event(&mut known, "health_status_changed_event", healthy), []);
     let scope = Scope::App("/web".into());

@@ -9,7 +9,7 @@ const STREAM: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/fixtures/mesos/operator-stream.recordio");
 
 fn apply(cluster: &mut Cluster, event: &str) -> Effect {
-    cluster.apply(&loose::parse(event).expect(event), Duration::ZERO)
+    cluster.apply(&loose::parse(event).expect(event))
 }
 
 fn state(json: &str) -> Snapshot {
@@ -75,7 +75,7 @@ fn the_cluster_follows_the_stream() {
     let agents: Vec<&str> = cluster.agents.values().map(|agent| agent.host.as_str()).collect();
     assert_eq!(agents, ["192.168.59.2", "192.168.59.3", "10.9.9.9"]);
     assert_eq!(cluster.frameworks.len(), 1);
-    let ended = cluster.ended(Duration::ZERO);
+    let ended = &cluster.ended;
     for id in [
         "mesos:batch_report.instance-3b60b606-9770-11e9-a1b2-70b3d5800001._app.1",
         "mesos:redis-tutorial.instance-8b8663fa-9770-11e9-a1b2-70b3d5800001._app.1",
@@ -85,7 +85,6 @@ fn the_cluster_follows_the_stream() {
     ] {
         assert!(ended.contains(&InstanceId::from(id)), "{id}");
     }
-    assert!(cluster.ended(REMEMBERED).is_empty());
 }
 
 #[test]
@@ -113,7 +112,7 @@ fn a_task_that_is_lost_with_its_agent_is_unreachable() {
     assert_eq!(tasks(&cluster), [("t", State::Unreachable)]);
     let removed = r#"{"type":"AGENT_REMOVED","agent_removed":{"agent_id":{"value":"a"}}}"#;
     apply(&mut cluster, removed);
-    assert!(cluster.tasks.len() == 0 && cluster.agents.is_empty());
+    assert!(cluster.tasks.iter().len() == 0 && cluster.agents.is_empty());
 }
 
 #[test]
@@ -124,9 +123,9 @@ fn a_master_that_still_recovers_its_agents_removes_nothing() {
         {"id":"f","tasks":[{"id":"v","slave_id":"b","state":"TASK_RUNNING"}]}]}"#;
     assert!(cluster.replace(state(recovering), Duration::ZERO).is_changed);
     assert!(cluster.is_recovering);
-    assert_eq!((cluster.tasks.len(), cluster.agents.len()), (3, 1));
+    assert_eq!((cluster.tasks.iter().len(), cluster.agents.len()), (3, 1));
     cluster.replace(with_tasks(&[("t", "RUNNING")]), Duration::ZERO);
-    assert_eq!((cluster.tasks.len(), cluster.is_recovering), (1, false));
+    assert_eq!((cluster.tasks.iter().len(), cluster.is_recovering), (1, false));
 }
 
 #[test]
@@ -173,4 +172,20 @@ fn the_operator_api_does_not_remove_the_address_of_a_scheduler() {
     let added = updated.replace("\"f\"", "\"g\"").replace("UPDATED", "ADDED");
     let added = added.replace("framework_updated", "framework_added");
     assert!(apply(&mut cluster, &added).needs_read);
+}
+
+#[test]
+fn a_task_that_is_listed_as_completed_has_ended() {
+    let mut cluster = Cluster::default();
+    cluster.replace(
+        with_tasks(&[("t", "RUNNING"), ("u", "RUNNING"), ("v", "RUNNING")]),
+        Duration::ZERO,
+    );
+    let json = r#"{"slaves":[],"frameworks":[{"id":"f","completed_tasks":[{"id":"t"}]}],
+        "completed_frameworks":[{"completed_tasks":[{"name":"x", "id": "u"}]}]}"#;
+    assert!(cluster.replace(state(json), Duration::ZERO).needs_read);
+    assert_eq!(
+        ["mesos:t", "mesos:u", "mesos:v"].map(|id| cluster.ended.contains(&id.into())),
+        [true, true, false]
+    );
 }

@@ -52,7 +52,7 @@ fn set(listing: &mut Listing, cluster: &mut Cluster) -> Set {
 #[test]
 fn a_cluster_is_listed_with_its_tasks_frameworks_agents_and_masters() {
     let set = set(&mut Listing::default(), &mut fixture());
-    let mut lines: Vec<String> = set.instances.iter().map(line).collect();
+    let mut lines: Vec<String> = set.instances().map(line).collect();
     lines.sort();
     let expected = r#"
 99-canary-release-for-checkout 10.0.1.95 "":31050 Running marathon
@@ -75,8 +75,8 @@ redis 192.168.59.3 "":31379 Running marathon [passing: ]
 redis-tutorial 10.0.1.95 "":24936 Running marathon
 report-batch 192.168.59.2 "":31990 Killing marathon [critical: the task is being killed]"#;
     assert_eq!(lines.join("\n"), expected.trim_start());
-    assert!(!set.is_partial);
-    let complaints: Vec<&str> = set.complaints.iter().map(|is| is.detail.as_str()).collect();
+    assert!(!set.is_partial());
+    let complaints: Vec<String> = set.complaints().into_iter().map(|is| is.detail).collect();
     assert_eq!(
         complaints,
         ["d34d0b5b-c3b1-4020-9bb2-bb8582252bf3-S9: 1 of its tasks wait for it, such as \
@@ -90,10 +90,11 @@ fn an_unchanged_task_is_not_made_again() {
     let first = set(&mut listing, &mut cluster);
     let task = cluster.tasks.iter().next().expect("there are tasks");
     let changed = Task { state: State::Killing, ..Task::clone(task) };
+    cluster.changed.insert(changed.id.clone());
     cluster.tasks.insert(Arc::new(changed));
     let second = set(&mut listing, &mut cluster);
     let facts = |listed: &Listed| listed.registration.instance.mesos.clone().expect("of Mesos");
-    let made = first.instances.iter().zip(&second.instances).filter(|(one, other)| {
+    let made = first.instances().zip(second.instances()).filter(|(one, other)| {
         matches!(&*facts(one), Mesos::Task(_)) && !Arc::ptr_eq(&facts(one), &facts(other))
     });
     assert_eq!(made.count(), 1);
@@ -107,7 +108,7 @@ fn frameworks_may_have_tasks_with_the_same_id() {
     let mut cluster = cluster(json.as_bytes());
     let set = set(&mut Listing::default(), &mut cluster);
     let ids: Vec<String> =
-        set.instances.iter().take(2).map(|is| is.registration.instance.id.to_string()).collect();
+        set.instances().take(2).map(|is| is.registration.instance.id.to_string()).collect();
     assert_eq!(ids, ["mesos:0", "mesos:0@f2"]);
 }
 
@@ -124,16 +125,17 @@ fn a_host_that_cannot_be_resolved_has_no_addresses_and_is_reported() {
     for name in hosts.due(Duration::ZERO) {
         hosts.found(&name, Err("no such host".to_owned()), Duration::ZERO);
     }
+    cluster.is_more_changed = true;
     let set = listing.set(&mut cluster, &masters, &mut hosts, Duration::ZERO);
     let addresses =
-        set.instances.iter().filter_map(|is| match &**is.registration.instance.mesos.as_ref()? {
+        set.instances().filter_map(|is| match &**is.registration.instance.mesos.as_ref()? {
             Mesos::Task(task) => Some(task.host_addresses.len()),
             _ => None,
         });
     assert_eq!(addresses.collect::<Vec<_>>(), [0, 1]);
-    assert_eq!(set.complaints.len(), 1);
+    assert_eq!(set.complaints().len(), 1);
     assert_eq!(
-        set.complaints[0].detail,
+        set.complaints()[0].detail,
         "nowhere: no such host; its tasks, such as 0, have no addresses"
     );
 }
@@ -146,8 +148,8 @@ fn a_port_that_is_none_is_left_out_and_reported() {
     let (mut listing, mut cluster) = (Listing::default(), cluster(json.as_bytes()));
     for _ in 0..2 {
         let set = set(&mut listing, &mut cluster);
-        assert_eq!(set.instances[0].registration.instance.port, 80);
-        let complaints: Vec<&str> = set.complaints.iter().map(|is| is.detail.as_str()).collect();
+        assert_eq!(set.instances().next().unwrap().registration.instance.port, 80);
+        let complaints: Vec<String> = set.complaints().into_iter().map(|is| is.detail).collect();
         let expected = [
             "task 0: port \"http\": 70000 is no port",
             "task 0: port \"b\" has no number",
@@ -163,7 +165,7 @@ fn the_name_that_cannot_be_used_is_reported() {
         {"id":"0","name":"*","slave_id":"a"},
         {"id":"1","name":"fine","slave_id":"a","discovery":{"name":"…"}}]}]}"#;
     let set = set(&mut Listing::default(), &mut cluster(json.as_bytes()));
-    let complaints: Vec<&str> = set.complaints.iter().map(|is| is.detail.as_str()).collect();
+    let complaints: Vec<String> = set.complaints().into_iter().map(|is| is.detail).collect();
     let expected =
         [r#""*" of 0: it needs a letter or digit"#, r#""…" of 1: it needs a letter or digit"#];
     assert_eq!(complaints, expected);
@@ -176,5 +178,5 @@ fn an_inactive_framework_is_critical() {
     let set = set(&mut Listing::default(), &mut cluster(json.as_bytes()));
     let expected =
         r#"mesos-framework 10.0.0.1 "":0 Running m [critical: the framework is not active]"#;
-    assert_eq!(line(&set.instances[0]), expected);
+    assert_eq!(line(set.instances().next().unwrap()), expected);
 }

@@ -42,7 +42,7 @@ fn start_with(
     let settings = Settings::read("b", block, PLUG.keys).expect("a valid block");
     let (publisher, published) = publishing();
     let upstream = Upstream::new(&settings, &masters);
-    let leaders = Leaders::new(upstream, masters, "http".to_owned(), zookeeper);
+    let leaders = Leaders::new(upstream, masters, "http".to_owned(), zookeeper, resync);
     let tracker = Tracker::new(publisher, Masters::default());
     let task = tokio::spawn(follow(leaders, tracker, resync));
     Running { published, _task: AbortOnDropHandle::new(task) }
@@ -79,7 +79,7 @@ impl Running {
 
 /// The ids of the tasks in a set.
 fn tasks(set: &Set) -> Vec<&str> {
-    let instances = set.instances.iter().map(|listed| &listed.registration.instance);
+    let instances = set.instances().map(|listed| &listed.registration.instance);
     let tasks = instances.filter_map(|instance| match instance.mesos.as_deref()? {
         Mesos::Task(task) => Some(task.id.as_str()),
         _ => None,
@@ -161,7 +161,7 @@ async fn an_event_changes_what_is_published() {
     let published = source.published.borrow().clone();
     let set = published.set.expect("it was published");
     assert!(set.ended.contains(&model::InstanceId::from("mesos:t")));
-    assert!(!set.is_partial && published.failure.is_none());
+    assert!(!set.is_partial() && published.failure.is_none());
 }
 
 #[tokio::test]
@@ -215,9 +215,10 @@ async fn a_master_without_the_operator_api_is_polled() {
     .await;
     let mut source = start(&[&master.url], "", Duration::from_millis(20));
     source.until_tasks(&["t", "u", "v"]).await;
-    *present.lock().unwrap() = state(&["v"], r#","recovered_slaves":[{"id":"b"}]"#);
+    *present.lock().unwrap() =
+        state(&[], "").replace(r#""slaves":"#, r#""slaves":[],"recovered_slaves":"#);
     source
-        .until("partial", |published| published.set.as_ref().is_some_and(|set| set.is_partial))
+        .until("partial", |published| published.set.as_ref().is_some_and(|set| set.is_partial()))
         .await;
     assert_eq!(tasks(source.published.borrow().set.as_ref().unwrap()), ["t", "u", "v"]);
     *present.lock().unwrap() = state(&["t"], r#","recovered_slaves":[]"#);

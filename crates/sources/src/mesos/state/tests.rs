@@ -37,7 +37,7 @@ fn both_apis_describe_the_same_cluster() {
         Records::default().push(&fixture("operator-stream.recordio")).expect("valid");
     let Received::Snapshot(snapshot) = received.remove(0) else { panic!("{:?}", received[0]) };
     stream.replace(*snapshot, Duration::ZERO);
-    assert_eq!(state.tasks.len(), 14);
+    assert_eq!(state.tasks.iter().len(), 14);
     assert_eq!(state.tasks, stream.tasks);
     assert_eq!((state.agents.len(), &state.agents), (3, &stream.agents));
     let names = |cluster: &Cluster| {

@@ -5,8 +5,8 @@
 //!
 //! Source: Apache Mesos, `src/master/detector/zookeeper.cpp`, `MasterInfo` in `include/mesos/mesos.proto`.
 
-use crate::mesos::loose::{self, Loose, Number, Word, key, object, value};
-use crate::mesos::members::HostPort;
+use super::super::loose::{self, Loose, Number, Word, key, object, value};
+use super::super::members::HostPort;
 use model::Text;
 use prost::Message;
 use std::net::Ipv4Addr;
@@ -36,10 +36,34 @@ pub fn master(name: &str, data: &[u8]) -> Option<HostPort> {
     at.or_else(|| HostPort::of_pid(&info.pid.0))
 }
 
+/// The host name of a master, as its node says.
+pub fn host_name(name: &str, data: &[u8]) -> Option<Text> {
+    let found = if name.starts_with("json.") {
+        let text = String::from_utf8_lossy(data);
+        let info: JsonInfo<'_> = loose::parse(&text).ok()?;
+        Text::new(
+            &info
+                .address
+                .as_ref()
+                .map(|it| &it.hostname)
+                .filter(|it| !it.0.is_empty())
+                .unwrap_or(&info.hostname)
+                .0,
+        )
+    } else {
+        MasterInfo::decode(data).ok()?.hostname.into()
+    };
+    Some(found).filter(|name| {
+        !name.is_empty()
+            && name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it))
+    })
+}
+
 object! {
     /// A master in JSON.
     JsonInfo {
         pid: Word<'de> = "pid",
+        hostname: Word<'de> = "hostname",
         address: Option<Box<JsonAddress<'de>>> = "address",
     }
 }
@@ -48,6 +72,7 @@ object! {
     /// Its address.
     JsonAddress {
         ip: Word<'de> = "ip",
+        hostname: Word<'de> = "hostname",
         port: Number = "port",
     }
 }
@@ -61,6 +86,8 @@ struct MasterInfo {
     port: u32,
     #[prost(string, tag = "4")]
     pid: String,
+    #[prost(string, tag = "5")]
+    hostname: String,
 }
 
 impl MasterInfo {
@@ -94,8 +121,9 @@ mod tests {
 
     #[test]
     fn a_master_is_known_by_its_address() {
-        let old =
-            |ip, port, pid: &str| MasterInfo { ip, port, pid: pid.to_owned() }.encode_to_vec();
+        let old = |ip, port, pid: &str| {
+            MasterInfo { ip, port, pid: pid.to_owned(), ..MasterInfo::default() }.encode_to_vec()
+        };
         let little = u32::from_le_bytes([10, 0, 0, 1]);
         for (name, data, expected) in [
             (

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | connect | version 0, last transaction 0, timeout in ms, session 0, password, read-only |
 //! | connected | version, timeout in ms, session, password |
+//! | login | number -4, operation, type 0, scheme, `user:password` |
 //! | request | number, operation, path, whether to watch |
 //! | response | number, transaction, error, result |
 //!
@@ -40,6 +41,9 @@ pub enum ProtocolError {
     /// There is no such node.
     #[error("the path does not exist")]
     NoNode,
+    /// The session lacks the right to read the node.
+    #[error("the server denies access; write the directory as zk://USER:PASSWORD@HOST/PATH")]
+    Denied,
     /// The server responded with this error.
     #[error("the server responded with error {0}")]
     Refused(i32),
@@ -80,6 +84,16 @@ pub fn request(number: i32, operation: Operation, path: &str, is_watched: bool) 
     message(&body)
 }
 
+/// Adds the rights of a user to the session.
+pub fn login(credentials: &str) -> Vec<u8> {
+    const NUMBER: i32 = -4;
+    const OPERATION: i32 = 100;
+    let mut body = [NUMBER, OPERATION, 0].map(i32::to_be_bytes).concat();
+    put(&mut body, b"digest");
+    put(&mut body, credentials.as_bytes());
+    message(&body)
+}
+
 /// Keeps the session open.
 pub fn ping() -> Vec<u8> {
     const OPERATION: i32 = 11;
@@ -89,6 +103,7 @@ pub fn ping() -> Vec<u8> {
 /// The number of a response and its result.
 pub fn response(body: &[u8]) -> Result<(i32, Result<Body<'_>, ProtocolError>), ProtocolError> {
     const NO_NODE: i32 = -101;
+    const NO_AUTH: i32 = -102;
     const SESSION_EXPIRED: i32 = -112;
     let mut body = Body(body);
     let number = body.number()?;
@@ -96,6 +111,7 @@ pub fn response(body: &[u8]) -> Result<(i32, Result<Body<'_>, ProtocolError>), P
     let result = match body.number()? {
         0 => Ok(body),
         NO_NODE => Err(ProtocolError::NoNode),
+        NO_AUTH => Err(ProtocolError::Denied),
         SESSION_EXPIRED => Err(ProtocolError::NoSession),
         error => Err(ProtocolError::Refused(error)),
     };
@@ -194,7 +210,7 @@ mod tests {
         for (error, result, expected) in [
             (-101, &b""[..], ProtocolError::NoNode),
             (-112, b"", ProtocolError::NoSession),
-            (-102, b"", ProtocolError::Refused(-102)),
+            (-102, b"", ProtocolError::Denied),
             (0, b"\0\0\0\x01\0\0\0\x09a", ProtocolError::Invalid),
             (0, b"\x7f\xff\xff\xff", ProtocolError::Invalid),
             (0, b"\0\0\0\x01\xff\xff\xff\0", ProtocolError::Invalid),

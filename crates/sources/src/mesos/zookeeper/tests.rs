@@ -153,9 +153,14 @@ fn a_directory_has_servers_and_a_path() {
         ("zk:///mesos", None),
         ("h1:2181/mesos", None),
     ] {
-        let expected = expected.map(|(servers, path)| Directory { servers, path: path.to_owned() });
+        let expected = expected.map(|(servers, path)| Directory {
+            servers,
+            path: path.to_owned(),
+            login: None,
+        });
         assert_eq!(Directory::parse(text).ok(), expected, "{text}");
     }
-    let secret = Directory::parse("zk://me:secret@h1/mesos").unwrap_err();
+    assert_eq!(Directory::parse("zk://me:a@b@h1/mesos").unwrap().login.as_deref(), Some("me:a@b"));
+    let secret = Directory::parse("zk://me:secret@h1").unwrap_err();
     assert!(!secret.contains("secret"), "{secret}");
 }

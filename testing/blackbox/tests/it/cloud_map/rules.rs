@@ -259,3 +259,22 @@ fn a_delayed_operation_blocks_its_target_until_it_ends() -> Result<()> {
     ensure!(((updated - created) * 1000.0).round() == 300.0, "{ended}");
     Ok(())
 }
+
+#[test]
+fn one_creator_request_id_creates_several_services_each_once() -> Result<()> {
+    let (_server, mut api) = start("")?;
+    let namespace = api.namespace("Http", "api")?;
+    for name in ["web", "db"] {
+        let mut input =
+            json!({ "NamespaceId": namespace, "Name": name, "CreatorRequestId": "controller" });
+        let created = api.call("CreateService", input.clone())?;
+        ensure!(created["Service"]["CreatorRequestId"] == "controller", "{created}");
+        ensure!(api.call("CreateService", input.clone())? == created);
+        input["Description"] = json!("another");
+        ensure!(
+            api.fails("CreateService", input, "ServiceAlreadyExists")?["CreatorRequestId"]
+                == "controller"
+        );
+    }
+    Ok(())
+}

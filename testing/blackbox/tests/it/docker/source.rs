@@ -5,6 +5,7 @@ use blackbox::commands::Cli;
 use blackbox::docker::{Docker, TOOLS, eventually, require_docker};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
+use blackbox::tools::{installed, run};
 use serde_json::Value;
 
 /// A web server on port 80.
@@ -138,7 +139,11 @@ fn a_daemon_that_hangs_or_restarts_loses_nothing_and_touches_no_other_host() -> 
         docker.sh(&format!("kill -STOP {daemon}; kill -KILL {pid}"))?;
         reports(
             &first,
-            &["daemon cannot be read", "unix:///var/run/docker.sock: no response within 2s"],
+            &[
+                "daemon cannot be read",
+                "unix:///var/run/docker.sock",
+                "the response is not complete after 2s",
+            ],
         )?;
         serves(&first, "web", &all)?;
         docker.sh(&format!("kill -KILL {daemon}"))?;
@@ -152,5 +157,51 @@ fn a_daemon_that_hangs_or_restarts_loses_nothing_and_touches_no_other_host() -> 
         run(&docker, "new", 8083)?;
         other.sh("docker kill ends")?;
         serves(&first, "web", &["new on n1 at 192.168.59.1:8083", all[1]]).map(drop)
+    })
+}
+
+/// Prepares the machine for Podman: no images, no control groups, and no files outside of it.
+const PODMAN: &str = r#"
+for directory in /dev/shm /var/lib; do mount -t tmpfs tmpfs $directory; done
+umount --lazy /sys/fs/cgroup
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
+mkdir -p /run/box/bin
+for name in sh sleep; do cp "$0/root/bin/busybox" /run/box/bin/$name; done
+cat > /run/containers.conf <<END
+containers = { cgroups = "disabled", netns = "host", default_ulimits = [], apparmor_profile = "unconfined", log_driver = "none" }
+engine = { cgroup_manager = "cgroupfs", events_logger = "file" }
+network = { network_backend = "cni", network_config_dir = "/run/networks" }
+END
+podman info
+podman system service --time=0 unix:///run/podman.sock > /run/podman.log 2>&1 &"#;
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn instances_follow_the_events_of_podman() -> Result<()> {
+    require_docker();
+    let unpacked = installed("podman").display().to_string();
+    on_own_machine(&[], || {
+        let environment =
+            r#". "$0/environment"; export CONTAINERS_CONF=/run/containers.conf STORAGE_DRIVER=vfs"#;
+        let sh = |line: &str| run(&["sh", "-ec", &format!("{environment}\n{line}"), &unpacked]);
+        let start = |options| {
+            sh(&format!(
+                "podman run -d -e SERVICE_80_NAME=web {options} --rootfs /run/box sleep 600"
+            ))
+        };
+        sh(PODMAN)?;
+        start("--name one")?;
+        let server = agent(r#"host = "unix:///run/podman.sock" interval = "1h""#).start()?;
+        let [one, two] =
+            ["n1:one:80 on n1 at 192.168.59.1:80", "n1:two:80 on n1 at 192.168.59.1:80"];
+        serves(&server, "web", &[one])?;
+        start("--name two --health-cmd 'exit 0' --health-interval=disable")?;
+        eventually("the container", || {
+            server.client().get("/v1/agent/health/service/id/n1:two:80")?.expect_status(503)
+        })?;
+        sh("podman healthcheck run two")?;
+        serves(&server, "web", &[one, two])?;
+        sh("podman kill one")?;
+        serves(&server, "web", &[two]).map(drop)
     })
 }

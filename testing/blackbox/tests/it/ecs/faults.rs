@@ -55,17 +55,18 @@ fn a_cluster_that_cannot_be_read_holds_up_no_other() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t13_a_poll_that_lost_much_is_held_until_later_polls_confirm_it() -> Result<()> {
+fn t13_tasks_that_a_list_has_lost_are_looked_up() -> Result<()> {
     let ecs = web(25)?;
     let server = start(&ecs, r#"interval = "1s" services_interval = "1h""#)?;
     reports(&server, "InCatalog", 25)?;
     ecs.account().unlisted = (1..=10).map(|number| format!("t{number}")).collect();
-    // The log still has this after the hold has ended.
-    wait("the hold", || {
-        server.process.wait_for_output(&["mass loss of a source", "instances=10"])
-    })?;
+    more_calls(&ecs, "ListTasks", 3)?;
+    reports(&server, "Listed", 25)?;
+    let unlisted = ecs.account().unlisted.clone();
+    ecs.account().tasks.retain(|id, _| !unlisted.contains(id));
     reports(&server, "InCatalog", 15)?;
-    reports(&server, "Held", 0)
+    ensure!(!server.process.output().contains("mass loss"));
+    Ok(())
 }
 
 #[test]

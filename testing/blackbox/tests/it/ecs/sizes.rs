@@ -7,10 +7,11 @@ use super::*;
 
 /// The calls of each poll that has ended, for a cluster whose list of tasks has so many pages.
 fn polls(ecs: &Ecs, pages: usize) -> Vec<Vec<String>> {
-    let calls = ecs.account().calls.clone();
+    let mut calls = ecs.account().calls.clone();
+    // Services and definitions are read beside the polls.
+    calls.retain(|call| call.ends_with("Tasks"));
     let lists = calls.iter().enumerate().filter(|(_, call)| *call == "ListTasks");
-    let mut starts: Vec<usize> = lists.map(|(at, _)| at).step_by(pages).collect();
-    starts.iter_mut().take(1).for_each(|first| *first = 0);
+    let starts: Vec<usize> = lists.map(|(at, _)| at).step_by(pages).collect();
     starts.windows(2).map(|two| calls[two[0]..two[1]].to_vec()).collect()
 }
 
@@ -23,7 +24,7 @@ fn count(poll: &[String], operations: &[&str]) -> usize {
 fn t5_many_services_and_tasks_are_read_in_full_pages() -> Result<()> {
     let ecs = Ecs::start(5)?;
     ecs.account().fill(250, 1200);
-    let server = start(&ecs, r#"interval = "1h""#)?;
+    let server = start(&ecs, r#"interval = "1h" services_interval = "1h""#)?;
     reports(&server, "InCatalog", 1200)?;
     let calls = ecs.account().calls.clone();
     ensure!(count(&calls, &["ListTasks", "DescribeTasks"]) == 12 + 12, "{calls:?}");
@@ -49,7 +50,7 @@ fn t12_a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed(
     let ecs = Ecs::start(12)?;
     ecs.account().fill(100, 5000);
     let keys =
-        r#"interval = "1s" push_interval = "1s" services_interval = "1h" calls_per_second = 1000"#;
+        r#"interval = "1s" push_interval = "1h" services_interval = "1h" calls_per_second = 1000"#;
     let server = with_secret(&ecs, keys)?;
     reports(&server, "InCatalog", 5000)?;
     let index = || {
@@ -73,7 +74,9 @@ fn t12_a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed(
         );
         Ok(polls)
     })?;
-    ensure!(count(&polls[0], &["ListServices", "DescribeServices"]) == 11, "{:?}", polls[0]);
+    let calls = ecs.account().calls.clone();
+    ensure!(count(&calls, &["ListServices", "DescribeServices"]) == 11, "{calls:?}");
+    ensure!(count(&calls, &["DescribeTaskDefinition"]) == 100, "{calls:?}");
     ensure!(polls[1].len() == 100 && count(&polls[1], &["DescribeTasks"]) == 50, "{:?}", polls[1]);
     ensure!(index()? == before, "unchanged polls wrote to the log");
     Ok(())

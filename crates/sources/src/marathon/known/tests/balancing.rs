@@ -50,12 +50,12 @@ fn verdicts(known: &mut Known) -> Vec<String> {
         }
         line
     };
-    known.set().instances.into_iter().map(line).collect()
+    known.set().instances().cloned().map(line).collect()
 }
 
 fn apps(known: &mut Known) -> Vec<Arc<App>> {
     let set = known.set();
-    set.instances.iter().map(|one| task_of(one).app.clone().expect("it has an app")).collect()
+    set.instances().map(|one| task_of(one).app.clone().expect("it has an app")).collect()
 }
 
 #[test]

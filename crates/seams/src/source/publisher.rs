@@ -1,0 +1,148 @@
+//! The channel from a source to the loop that follows it: the latest set, and how old each of its parts is.
+
+use super::{Complaint, Inbox, PartReport, Set};
+use model::{Instance, Row, Text};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// How long after its interval a read may end.
+const READ_TIME: Duration = Duration::from_secs(3);
+
+/// The state of a source's publications.
+#[derive(Debug, Clone, Default)]
+pub struct Published {
+    /// The latest set.
+    pub set: Option<Arc<Set>>,
+    /// How many times a set was read, including unchanged ones.
+    pub reads: u64,
+    /// When the latest set was read.
+    pub read_at: Option<Instant>,
+    /// Why the last attempt to read failed; `None` if it succeeded.
+    pub failure: Option<Complaint>,
+    /// Where the source receives events, while it runs here.
+    pub inbox: Option<Arc<dyn Inbox>>,
+    /// When each part of the set was read.
+    parts_read_at: BTreeMap<Text, Option<Instant>>,
+    interval: Option<Duration>,
+    earlier: Vec<Arc<Row<Instance>>>,
+}
+
+/// The sending end, with which a source publishes.
+#[derive(Debug, Clone)]
+pub struct Publisher(watch::Sender<Published>);
+
+/// Creates the channel between a source and the loop that follows it.
+pub fn publishing() -> (Publisher, watch::Receiver<Published>) {
+    let (sender, receiver) = watch::channel(Published::default());
+    (Publisher(sender), receiver)
+}
+
+impl Published {
+    /// The state of each part.
+    pub fn parts(&self) -> Vec<PartReport> {
+        let parts = self.set.iter().flat_map(|set| &set.parts);
+        let reports = parts.map(|(name, part)| {
+            let at = self.parts_read_at.get(name).copied().flatten();
+            PartReport {
+                name: name.clone(),
+                age: at.map(|at| at.elapsed()),
+                error: part.error.clone(),
+                is_stale: self.is_overdue(at),
+                is_complete: part.unread.is_none(),
+            }
+        });
+        reports.collect()
+    }
+
+    /// Whether the read after the one at this time should have ended.
+    pub fn is_overdue(&self, read_at: Option<Instant>) -> bool {
+        read_at.zip(self.interval).is_some_and(|(at, interval)| at.elapsed() > interval + READ_TIME)
+    }
+
+    /// A part that has begun to fail was last read with the whole source.
+    fn replace(&mut self, set: Set) {
+        self.parts_read_at.retain(|name, _| set.parts.contains_key(name));
+        for (name, part) in &set.parts {
+            self.parts_read_at
+                .entry(name.clone())
+                .or_insert(self.read_at.filter(|_| part.unread.is_none()));
+        }
+        self.set = Some(Arc::new(set));
+    }
+
+    fn count_read(&mut self) {
+        (self.reads, self.read_at, self.failure) = (self.reads + 1, Some(Instant::now()), None);
+    }
+}
+
+impl Publisher {
+    /// Publishes the set that was read. An unchanged set must be published, too: it confirms the last one.
+    pub fn publish(&self, set: Set) {
+        self.0.send_modify(|published| {
+            published.replace(set);
+            published.count_read();
+        });
+    }
+
+    /// Publishes a set of which these parts were read, each at its time. The source is as old as the oldest of them.
+    pub fn publish_parts(
+        &self,
+        set: Set,
+        read_at: BTreeMap<Text, Option<Instant>>,
+        failure: Option<Complaint>,
+    ) {
+        self.0.send_modify(|published| {
+            let is_read = |(name, at): (&Text, &Option<Instant>)| {
+                *at > published.parts_read_at.get(name).copied().flatten()
+            };
+            published.reads += u64::from(read_at.iter().any(is_read));
+            published.read_at = read_at.values().flatten().min().copied();
+            (published.parts_read_at, published.failure) = (read_at, failure);
+            published.replace(set);
+        });
+    }
+
+    /// Publishes a set after a change that was reported rather than read. It does not confirm that missing instances are
+    /// gone.
+    pub fn change(&self, set: Set) {
+        self.0.send_modify(|published| published.replace(set));
+    }
+
+    /// Reports that everything was read again and that the last set has not changed.
+    pub fn confirm(&self) {
+        self.0.send_modify(Published::count_read);
+    }
+
+    /// Reports that reading failed; the last set remains valid.
+    pub fn fail(&self, failure: Complaint) {
+        self.0.send_modify(|published| published.failure = Some(failure));
+    }
+
+    /// States the time from one read to the next, after which the source is no longer current.
+    pub fn reads_every(&self, interval: Duration) {
+        self.0.send_if_modified(|published| {
+            published.interval = Some(interval);
+            false
+        });
+    }
+
+    /// Makes the HTTP API pass the events for this source to an inbox.
+    pub fn accept_events(&self, inbox: Arc<dyn Inbox>) {
+        self.0.send_modify(|published| published.inbox = Some(inbox));
+    }
+
+    /// Forgets everything that was published. `earlier` are the source's instances in the catalog, if it starts now.
+    pub fn reset(&self, earlier: Vec<Arc<Row<Instance>>>) {
+        self.0.send_replace(Published { earlier, ..Published::default() });
+    }
+
+    /// Takes the instances that the catalog had when the source started, so that it can look up those that it does not list.
+    pub fn take_earlier(&self) -> Vec<Arc<Row<Instance>>> {
+        let mut earlier = Vec::new();
+        self.0.send_modify(|published| earlier = std::mem::take(&mut published.earlier));
+        earlier
+    }
+}

@@ -1,0 +1,234 @@
+//! Everything that a source lists at one time.
+//!
+//! A set is a persistent map: a source changes its own copy and publishes clones. Both a clone and the difference between
+//! two of them cost only what has changed.
+
+use super::{CloudMapSet, Complaint, Listed, ServiceInstances};
+use imbl::ordmap::DiffItem;
+use imbl::{OrdMap, OrdSet};
+use model::{Instance, InstanceId, Text};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long an end is remembered at least: the catalog may not be writable for a while.
+const REMEMBERED: Duration = Duration::from_secs(300);
+/// The most ends within that time. Beyond it, they are forgotten sooner.
+const MOST_ENDS: usize = 1_000_000;
+
+/// The complete set of a source at one time.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Set {
+    items: OrdMap<Text, Shared>,
+    /// The parts that are read separately, and those that cannot be read, by what they are, such as `cluster prod`.
+    pub parts: BTreeMap<Text, Part>,
+    /// The errors that belong to no item.
+    pub notes: Vec<Complaint>,
+    /// Whether missing instances were removed on purpose, so that the loss guard does not keep them.
+    pub is_withdrawal: bool,
+    /// The instances whose end the system has confirmed. They are removed at once, however many they are.
+    pub ended: Ends,
+    /// The settings for the items that have services of Cloud Map.
+    pub cloud_map: Option<CloudMapSet>,
+}
+
+/// What changes together, such as a task, a container or a file.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Item {
+    /// Its instances, each with its checks.
+    pub instances: Vec<Listed>,
+    /// Its instances in services of Cloud Map.
+    pub services: Vec<ServiceInstances>,
+    /// What was skipped, and why.
+    pub complaints: Vec<Complaint>,
+    /// What is wrong with the name or the address of a service, each with that service.
+    pub faults: Vec<(Text, Complaint)>,
+}
+
+/// What can fail alone.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Part {
+    /// Why the last attempt to read it failed.
+    pub error: Option<String>,
+    /// Its instances, unless the set has all of them. Those in the catalog stay there.
+    pub unread: Option<Unread>,
+}
+
+/// Recognizes the instances of a part in the catalog, where they may be from before the source started.
+#[derive(Debug, Clone)]
+pub struct Unread {
+    keys: Arc<BTreeSet<Text>>,
+    test: fn(&BTreeSet<Text>, &Instance) -> bool,
+}
+
+/// The ids of the instances that have ended in the last minutes.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Ends {
+    recent: OrdSet<InstanceId>,
+    older: OrdSet<InstanceId>,
+    /// When the recent ones began.
+    since: Duration,
+}
+
+#[derive(Debug, Clone)]
+struct Shared(Arc<Item>);
+
+impl Set {
+    /// Replaces the item with this key; an empty one is removed. Its instances no longer count as ended.
+    pub fn put(&mut self, key: &Text, item: Item) {
+        item.ids().for_each(|id| self.ended.remove(&id));
+        match self.item(key) {
+            Some(known) if *known == item => {}
+            None if item == Item::default() => {}
+            Some(_) if item == Item::default() => drop(self.items.remove(key)),
+            _ => drop(self.items.insert(key.clone(), Shared(Arc::new(item)))),
+        }
+    }
+
+    /// The item with this key.
+    pub fn item(&self, key: &Text) -> Option<&Item> {
+        self.items.get(key).map(|item| &*item.0)
+    }
+
+    /// All items, in the order of their keys.
+    pub fn items(&self) -> impl Iterator<Item = &Item> {
+        self.items.values().map(|item| &*item.0)
+    }
+
+    /// The instances outside of Cloud Map.
+    pub fn instances(&self) -> impl Iterator<Item = &Listed> {
+        self.items().flat_map(|item| &item.instances)
+    }
+
+    /// The number of all instances.
+    pub fn listed(&self) -> usize {
+        // Several items may have the same one, as the tasks behind a load balancer do.
+        let services = self.items().flat_map(|item| &item.services);
+        let members =
+            services.flat_map(|of| of.instances.iter().map(|it| (&it.id, of.service.key())));
+        self.instances().count() + members.collect::<BTreeSet<_>>().len()
+    }
+
+    /// All errors, each once.
+    pub fn complaints(&self) -> Vec<Complaint> {
+        let mut seen = BTreeSet::new();
+        self.notes
+            .iter()
+            .chain(self.items().flat_map(Item::all_complaints))
+            .filter(|it| seen.insert(*it))
+            .cloned()
+            .collect()
+    }
+
+    /// Whether the instances of any part are not all known.
+    pub fn is_partial(&self) -> bool {
+        self.parts.values().any(|part| part.unread.is_some())
+    }
+
+    /// Whether an instance may be missing only because its part was not read.
+    pub fn may_lack(&self, instance: &Instance) -> bool {
+        self.parts.values().flat_map(|part| &part.unread).any(|it| (it.test)(&it.keys, instance))
+    }
+
+    /// The items that differ from those of an earlier set: the key, the old item and the new one.
+    pub fn changes<'s>(
+        &'s self,
+        earlier: &'s Set,
+    ) -> impl Iterator<Item = (&'s Text, Option<&'s Item>, Option<&'s Item>)> {
+        earlier.items.diff(&self.items).map(|difference| match difference {
+            DiffItem::Add(key, new) => (key, None, Some(&*new.0)),
+            DiffItem::Update { old: (key, old), new: (_, new) } => {
+                (key, Some(&*old.0), Some(&*new.0))
+            }
+            DiffItem::Remove(key, old) => (key, Some(&*old.0), None),
+        })
+    }
+}
+
+impl FromIterator<Listed> for Set {
+    /// A set with one item.
+    fn from_iter<I: IntoIterator<Item = Listed>>(instances: I) -> Set {
+        let mut set = Set::default();
+        set.put(
+            &Text::EMPTY,
+            Item { instances: instances.into_iter().collect(), ..Item::default() },
+        );
+        set
+    }
+}
+
+impl Item {
+    /// The ids of all its instances.
+    pub fn ids(&self) -> impl Iterator<Item = InstanceId> {
+        let members = self
+            .services
+            .iter()
+            .flat_map(|of| &of.instances)
+            .map(|it| InstanceId::new(it.id.clone()));
+        self.instances.iter().map(|it| it.registration.instance.id.clone()).chain(members)
+    }
+
+    /// Its complaints and its faults.
+    pub fn all_complaints(&self) -> impl Iterator<Item = &Complaint> {
+        self.faults.iter().map(|(_, it)| it).chain(&self.complaints)
+    }
+}
+
+impl Unread {
+    /// The instances for which `test` holds with these keys.
+    pub fn new(
+        keys: impl IntoIterator<Item = Text>,
+        test: fn(&BTreeSet<Text>, &Instance) -> bool,
+    ) -> Unread {
+        Unread { keys: Arc::new(keys.into_iter().collect()), test }
+    }
+
+    /// For a part whose instances cannot be recognized.
+    pub fn any() -> Unread {
+        Unread::new([], |_, _| true)
+    }
+}
+
+impl Ends {
+    /// Whether this instance has ended.
+    pub fn contains(&self, id: &InstanceId) -> bool {
+        self.recent.contains(id) || self.older.contains(id)
+    }
+
+    /// All ids.
+    pub fn iter(&self) -> impl Iterator<Item = &InstanceId> {
+        self.older.iter().chain(&self.recent)
+    }
+
+    /// Forgets the old ones. `now` is the time since the source started.
+    pub fn expire(&mut self, now: Duration) {
+        if now >= self.since + REMEMBERED || self.recent.len() > MOST_ENDS {
+            (self.older, self.since) = (std::mem::take(&mut self.recent), now);
+        }
+    }
+
+    fn remove(&mut self, id: &InstanceId) {
+        if self.contains(id) {
+            self.recent.remove(id);
+            self.older.remove(id);
+        }
+    }
+}
+
+impl Extend<InstanceId> for Ends {
+    fn extend<I: IntoIterator<Item = InstanceId>>(&mut self, ids: I) {
+        self.recent.extend(ids);
+    }
+}
+
+impl PartialEq for Unread {
+    fn eq(&self, other: &Unread) -> bool {
+        self.keys == other.keys
+    }
+}
+
+impl PartialEq for Shared {
+    fn eq(&self, other: &Shared) -> bool {
+        Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
+    }
+}

@@ -1,0 +1,149 @@
+//! The pass between two full ones: it compares only the items that changed, so its cost does not depend on the others.
+//!
+//! It handles what is usual, and leaves to a full pass all that needs the whole set:
+//!
+//! | a change has | for which the full pass has |
+//! |---|---|
+//! | a missing instance whose end is not confirmed, or one that is kept | the loss guard |
+//! | an id that another item has too; a row of another owner; a refused write | the order of items, and the complaints |
+//! | a check that is run here; a token | the lists of all of them |
+//! | a node that has another address, or whose agent has left | all nodes |
+
+use super::{Failure, Follower, HOLD_LIMIT, removed_id, removed_instances};
+use crate::cloud_map::{self, Joined};
+use catalog::{Command, Held, NodeKey, View, Wanted, additions};
+use model::Tenant;
+use seams::{CloudMapSet, Consistency, Item, Listed, Set, evaluate};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::time::Instant;
+use tracing::info;
+
+impl Follower {
+    /// Makes the catalog, which has the `earlier` set, match this one. Unless it returns true, a full pass must follow.
+    pub(super) async fn pass_changes(&mut self, earlier: &Set, set: &Set) -> Result<bool, Failure> {
+        let (began, mut old, mut new) = (Instant::now(), Vec::new(), Vec::new());
+        for (_, before, after) in set.changes(earlier) {
+            old.extend(before);
+            new.extend(after);
+        }
+        let frees_kept = !self.kept.is_empty()
+            && (set.parts != earlier.parts || self.kept.iter().any(|id| set.ended.contains(id)));
+        if frees_kept || set.is_withdrawal || set.cloud_map != earlier.cloud_map {
+            return Ok(false);
+        }
+        if old.is_empty() && new.is_empty() {
+            return Ok(true);
+        }
+        self.matched = None;
+        let mut instances = old.iter().chain(&new).flat_map(|item| &item.instances);
+        if !instances.all(|it| self.is_plain(it)) || !self.count_ids(&old, &new) {
+            return Ok(false);
+        }
+
+        let reader = Arc::clone(&self.access.reader);
+        let mut view = reader.current(Consistency::Default).await?;
+        let services = cloud_map::join(new.iter().copied());
+        let settings = set.cloud_map.clone().map(|it| CloudMapSet { origins: None, ..it });
+        let refused = self.prepare(&mut view, settings.as_ref(), &services).await?;
+        let reconciler = self.reconciler(&view)?;
+        let compare = |view: &View| self.compare_items(view, set, (&old, &new), &services);
+        let Some((wanted, commands)) = evaluate(&*reader, view, HOLD_LIMIT, compare).await? else {
+            return Ok(false);
+        };
+        let count = commands.len();
+        let commands =
+            reconciler.propose(&*self.access.writer, commands, false, |_| {}).await?.commands;
+        if commands > 0 {
+            info!(source = %self.owner, commands, elapsed_s = began.elapsed().as_secs_f64(), "source synced");
+        }
+        self.remember(&wanted, true);
+        Ok(commands == count && refused.is_empty())
+    }
+
+    fn is_plain(&self, Listed { host, registration }: &Listed) -> bool {
+        registration.token.is_none()
+            && registration.checks.iter().all(|check| check.definition.is_none())
+            && (host.is_empty() || self.places.is_some())
+    }
+
+    /// Counts the ids of the new items instead of those of the old ones. Returns whether only these items have them.
+    fn count_ids(&mut self, old: &[&Item], new: &[&Item]) -> bool {
+        for id in old.iter().flat_map(|item| item.ids()) {
+            if let Some((id, count @ 2..)) = self.ids.remove_entry(&id.fold()) {
+                self.ids.insert(id, count - 1);
+            }
+        }
+        let mut all = old.iter().chain(new).flat_map(|item| item.ids());
+        let is_alone = all.all(|id| !self.ids.contains_key(&id.fold()) && !self.kept.contains(&id));
+        new.iter()
+            .flat_map(|item| item.ids())
+            .for_each(|id| *self.ids.entry(id.fold()).or_default() += 1);
+        is_alone
+    }
+
+    /// The rows of the new items, and the commands that replace those of the old ones.
+    fn compare_items(
+        &self,
+        view: &View,
+        set: &Set,
+        (old, new): (&[&Item], &[&Item]),
+        services: &[Joined<'_>],
+    ) -> Held<Option<(Wanted, Vec<Command>)>> {
+        let (before, _) =
+            self.rows(view, set, old.iter().copied(), &cloud_map::join(old.iter().copied()))?;
+        let (wanted, complaints) = self.rows(view, set, new.iter().copied(), services)?;
+        let difference = additions(view, Tenant::DEFAULT, &self.owner, &wanted)?;
+        let removals = self.removals(view, &before, &wanted)?;
+        let changes_node = |command: &Command| {
+            let Command::PutNode(node) = command else { return false };
+            let is_new =
+                matches!(view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.name)), Ok(None));
+            !is_new || node.address.is_empty() && services.is_empty()
+        };
+        let is_usual = complaints.is_empty()
+            && difference.conflicts.is_empty()
+            && !difference.writes.iter().any(changes_node)
+            && removals.iter().filter_map(removed_id).all(|id| self.is_no_loss(set, id));
+        Ok(is_usual.then(|| (wanted, difference.writes.into_iter().chain(removals).collect())))
+    }
+
+    /// The commands that remove the source's rows of `before` that are not wanted, and the nodes that are empty then.
+    fn removals(&self, view: &View, before: &Wanted, wanted: &Wanted) -> Held<Vec<Command>> {
+        let (mut nodes, mut instances, mut checks) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for node in &wanted.nodes {
+            let key = NodeKey::new(Tenant::DEFAULT, &node.name);
+            instances.extend(node.instances.iter().map(|it| key.instance(&it.id)));
+            checks.extend(node.checks.iter().map(|it| key.check(&it.id)));
+            nodes.insert(key);
+        }
+        let mut removals = Vec::new();
+        for node in &before.nodes {
+            let (key, first) = (NodeKey::new(Tenant::DEFAULT, &node.name), removals.len());
+            for old in node.instances.iter().filter(|it| !instances.contains(&key.instance(&it.id)))
+            {
+                let row =
+                    view.instance(&key.instance(&old.id))?.filter(|row| row.owner == self.owner);
+                removals.extend(
+                    row.map(|row| Command::RemoveInstance(row.node.clone(), row.id.clone())),
+                );
+            }
+            let gone = removed_instances(&removals[first..]);
+            for old in node.checks.iter().filter(|it| {
+                !checks.contains(&key.check(&it.id)) && !gone.contains(&key.instance(&it.instance))
+            }) {
+                let row = view.check(&key.check(&old.id))?.filter(|row| row.owner == self.owner);
+                removals
+                    .extend(row.map(|row| Command::RemoveCheck(row.node.clone(), row.id.clone())));
+            }
+            if !nodes.contains(&key)
+                && view.node_row(&key)?.is_some_and(|row| row.owner == self.owner)
+                && !view.owns_more_on(&key, &self.owner, gone.len())?
+            {
+                removals.push(Command::RemoveNode(node.name.clone()));
+            }
+        }
+        Ok(removals)
+    }
+}

@@ -1,0 +1,68 @@
+//! What the loop reports about the rows of a source.
+
+use crate::cloud_map;
+use catalog::{Command, Conflict, Wanted, doctor};
+use seams::{Complaint, Item, Reconciled, Set};
+
+/// The rows that could not be written, with the reason.
+pub fn complaints(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Complaint> {
+    let conflicts = conflicts.iter().map(|conflict| Complaint {
+        cause: "row belongs to another owner",
+        detail: format!(
+            "{} belongs to {}; give one of them another id",
+            conflict.row, conflict.owner
+        ),
+    });
+    let refused = reconciled.refused.iter().map(|(command, refusal)| Complaint {
+        cause: "catalog refuses a row",
+        detail: format!("{}: {refusal}", subject(command)),
+    });
+    let too_large = reconciled.too_large.iter().map(|(command, error)| Complaint {
+        cause: "row is too large",
+        detail: format!("{}: {error}", subject(command)),
+    });
+    let denied = reconciled.denied.iter().map(|(command, why)| Complaint {
+        cause: "permission denied",
+        detail: format!("{}: {why}; set the source's `token`", subject(command)),
+    });
+    conflicts.chain(refused).chain(too_large).chain(denied).collect()
+}
+
+/// What a command is about.
+pub fn subject(command: &Command) -> String {
+    match command {
+        Command::PutInstance(instance) => format!("instance {} on {}", instance.id, instance.node),
+        Command::PutCheck(check) => format!("check {} on {}", check.id, check.node),
+        Command::PutNode(node) => format!("node {}", node.name),
+        Command::RemoveInstance(node, id) | Command::HoldInstance(node, id) => {
+            format!("instance {id} on {node}")
+        }
+        Command::CloudMap(request) => cloud_map::subject(&request.change),
+        other => format!("{other:?}"),
+    }
+}
+
+/// The names that several things have got, and the addresses at which nothing can listen.
+pub fn of_rows(wanted: &Wanted) -> Vec<Complaint> {
+    let rows = || wanted.nodes.iter().flat_map(|node| &node.instances);
+    let merged = doctor::merges(rows()).into_iter().map(|it| Complaint {
+        cause: "several things have one name",
+        detail: format!("service {}: {}; {}", it.service, it.text, it.advice),
+    });
+    let dead = rows().filter_map(|row| {
+        let why = doctor::dead_address(row.address.parse().ok()?)?;
+        Some(Complaint {
+            cause: "address cannot be used",
+            detail: format!("instance {} of {}: {why}", row.id, row.service),
+        })
+    });
+    merged.chain(dead).collect()
+}
+
+/// Whether two sets may have different complaints.
+pub fn differ(earlier: &Set, set: &Set) -> bool {
+    fn of(item: Option<&Item>) -> impl Iterator<Item = &Complaint> {
+        item.into_iter().flat_map(Item::all_complaints)
+    }
+    earlier.notes != set.notes || set.changes(earlier).any(|(_, old, new)| of(old).ne(of(new)))
+}

@@ -1,0 +1,95 @@
+//! A master whose tasks have a health check. Those that have ended are listed as completed.
+
+use super::{APART, State, System, Task};
+use crate::mesos::operator;
+use crate::{Fault, Mesos};
+use anyhow::Result;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub struct Master {
+    fake: Mesos,
+    tasks: BTreeMap<u32, Task>,
+    is_recovering: bool,
+}
+
+impl Master {
+    pub fn start() -> Result<Master> {
+        let mut master =
+            Master { fake: Mesos::recorded(1)?, tasks: BTreeMap::new(), is_recovering: false };
+        master.apply(&[]);
+        Ok(master)
+    }
+}
+
+fn fields(task: &Task) -> Value {
+    let state = if task.state == State::Stopped { "TASK_KILLED" } else { "TASK_RUNNING" };
+    let mut status = json!({ "state": state, "timestamp": 1 });
+    if task.state == State::Ready {
+        status["healthy"] = json!(true);
+    }
+    json!({
+        "id": task.id(), "name": task.service, "framework_id": "F0", "slave_id": task.host(), "state": state,
+        "resources": { "ports": format!("[{0}-{0}]", task.port()) }, "health_check": { "type": "TCP" }, "statuses": [status],
+    })
+}
+
+impl System for Master {
+    fn keys(&self, interval_s: u32) -> String {
+        format!(r#"masters = [{:?}] resync = "{}s""#, self.fake.url(), interval_s.max(5))
+    }
+
+    fn apply(&mut self, tasks: &[Task]) {
+        self.tasks.extend(tasks.iter().map(|it| (it.number, it.clone())));
+        let (away, here): (Vec<_>, Vec<_>) =
+            self.tasks.values().partition(|it| self.is_recovering && it.service == APART);
+        // The next agent has no tasks yet.
+        let next = here.last().map(|it| Task { number: it.number + 20, ..Task::clone(it) });
+        let agents = |tasks: &[&Task], more: Option<Task>| -> Value {
+            let hosts: BTreeSet<_> = tasks.iter().copied().chain(&more).map(Task::host).collect();
+            hosts.iter().map(|host| json!({ "id": host, "hostname": host, "pid": format!("slave(1)@{host}:5051") })).collect()
+        };
+        let listed = |has_ended| {
+            Value::from_iter(
+                here.iter()
+                    .filter(|it| (it.state == State::Stopped) == has_ended)
+                    .map(|it| fields(it)),
+            )
+        };
+        self.fake.edit(|state| {
+            (state["slaves"], state["recovered_slaves"]) =
+                (agents(&here, next), agents(&away, None));
+            state["frameworks"] =
+                json!([{ "id": "F0", "name": "marathon", "hostname": "10.0.0.1", "active": true }]);
+            (state["frameworks"][0]["tasks"], state["frameworks"][0]["completed_tasks"]) =
+                (listed(false), listed(true));
+        });
+    }
+
+    fn announce(&self, task: &Task) {
+        let event = if task.state == State::Starting { operator::added } else { operator::updated };
+        self.fake.send(&event(&fields(task)));
+    }
+
+    fn is_followed(&self) -> bool {
+        self.fake.events().subscribers() > 0
+    }
+
+    fn refuse_events(&self) {
+        self.fake.http.fault("/api/v1", Fault::Status(403));
+    }
+
+    /// Its agent has not registered with a new leader yet.
+    fn break_part(&mut self) {
+        self.is_recovering = true;
+        self.apply(&[]);
+    }
+
+    fn hang(&self, hangs: bool) {
+        super::hang(&self.fake.http, "/master/state", hangs);
+    }
+
+    fn alike(&self) -> Option<[&'static str; 3]> {
+        Some(["api.shop", "api-shop", "api-shop"])
+    }
+}

@@ -35,6 +35,7 @@ mod pages;
 mod process;
 mod queries;
 mod register;
+mod rollouts;
 mod shared;
 mod sources;
 mod storm;
@@ -85,6 +86,8 @@ const BENCHES: &[Bench] = &[
     Bench { name: "checks", run: checks::run, seconds: 60, needs: &[] },
     Bench { name: "storm", run: storm::run, seconds: 60, needs: &[] },
     Bench { name: "sources", run: sources::run, seconds: 150, needs: &[] },
+    Bench { name: "source-changes", run: rollouts::changes, seconds: 150, needs: &[] },
+    Bench { name: "rollouts", run: rollouts::run, seconds: 30, needs: &[] },
     Bench { name: "mesos", run: mesos::run, seconds: 60, needs: &[] },
     Bench { name: "mesos-dns", run: mesos_dns::run, seconds: 45, needs: &[KNOT] },
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },

@@ -31,6 +31,8 @@ pub fn run() -> Result<()> {
         ensure!(body.windows(7).filter(|part| part == b"passing").count() == COUNT, "not all");
         Ok(())
     })?;
+    // DNS of a new server needs a leader until it has noticed that the catalog is whole.
+    std::thread::sleep(Duration::from_secs(1));
     let (mut gaps, reads) = (Vec::new(), AtomicU64::new(0));
     for kill in 0..KILLS {
         let leader = ours.leader()?;

@@ -113,6 +113,9 @@ pub struct App {
     pub checks: Vec<AppCheck>,
 }
 
+/// The label of a mapped port that is also among the `portDefinitions` of its app, as up to Marathon 1.4.
+pub const ALSO_DEFINED: &str = "port-definition";
+
 /// A health check of an app.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AppCheck {

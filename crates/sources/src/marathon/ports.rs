@@ -97,6 +97,11 @@ pub fn defined(app: &App, wrong: &mut Vec<String>) -> Vec<Port> {
         (Mode::Bridge | Mode::Container, Some(mappings), _) if !mappings.is_empty() => {
             reader.mappings(app, mode, mappings);
             reader.service_ports(app);
+            for port in
+                reader.ports.iter_mut().take(app.port_definitions.as_ref().map_or(0, Vec::len))
+            {
+                port.labels = with(&port.labels, [(model::ALSO_DEFINED, "")]);
+            }
         }
         (Mode::Container, _, Some(discovered)) => reader.discovered(discovered),
         (Mode::Host, ..) => match &app.port_definitions {

@@ -135,8 +135,10 @@ fn app(apps: Vec<Named>, is_merged: bool) -> Value {
             }
             "PortDefinitions" => {
                 let mut known = BTreeSet::new();
-                let all =
-                    definitions.flat_map(ports).filter(|port| port.scope == PortScope::Unknown);
+                let all = definitions.flat_map(ports).filter(|port| {
+                    port.scope == PortScope::Unknown
+                        || port.labels.get(model::ALSO_DEFINED).is_some()
+                });
                 let all = all.filter(|port| known.insert(port.service_port) || !is_merged);
                 Value::appended(all.map(|one| port(&DEFINITION, one)))
             }
@@ -182,7 +184,9 @@ fn port(shape: &'static Shape, port: TaskPort) -> Value {
         "Labels" => {
             let labels = port.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
             // The source adds these, as Marathon does for Mesos.
-            texts(labels.filter(|(name, _)| !matches!(*name, "network-scope" | "network-name")))
+            texts(labels.filter(|(name, _)| {
+                !matches!(*name, "network-scope" | "network-name" | model::ALSO_DEFINED)
+            }))
         }
         "ContainerPort" if port.scope == PortScope::Container => port.number.into(),
         _ => Value::Int(0),

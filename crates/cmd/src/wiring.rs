@@ -287,12 +287,10 @@ fn serve(
     let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits, secrets } =
         core;
     let access = cluster.access().clone();
-    let sinks = start_sinks(
-        config,
-        (&faces.bound.http, &faces.http.templates),
-        &access,
-        (&sources, process.tokens()),
-    )?;
+    let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
+    let ports = (&faces.bound.http[..], &faces.http.templates[..]);
+    let outside = (&datacenters, cluster.certificates());
+    let sinks = start_sinks(config, ports, outside, (&sources, process.tokens()))?;
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
@@ -327,7 +325,7 @@ fn serve(
             ..http_settings(config)
         },
         limits: http_limits,
-        datacenters: Datacenters::only(&config.datacenter, access).with(cluster.wan()),
+        datacenters,
         membership: Some(cluster.membership()),
         certificates: Some(cluster.certificates()),
         backups: Some(cluster.backups()),
@@ -445,10 +443,11 @@ fn start_cloud_map_health(
 fn start_sinks(
     config: &Config,
     (http, apis): (&[SocketAddr], &[(sinks::template::Api, TcpListener)]),
-    access: &CatalogAccess,
+    (datacenters, certificates): (&Datacenters, Arc<dyn seams::Certificates>),
     (sources, tokens): (&Arc<sources::Running>, seams::AgentTokens),
 ) -> std::io::Result<Arc<sinks::Running>> {
     let sources: Arc<dyn seams::Sources> = Arc::<sources::Running>::clone(sources);
+    let access = datacenters.here();
     let apis = apis.iter().map(|(api, socket)| Ok((api.clone(), socket.local_addr()?)));
     let templates = sinks::template::Shared::new(sinks::template::Agent {
         identity: sinks::template::Identity {
@@ -466,6 +465,8 @@ fn start_sinks(
         node: config.node.name.clone(),
         address: Some(config.advertise),
         writer: Some(Arc::clone(&access.writer)),
+        datacenters: Some(datacenters.clone()),
+        certificates: (!config.connect.guards.lacks_authority).then_some(certificates),
         ..sinks::Tools::default()
     };
     Ok(Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools)))

@@ -72,7 +72,7 @@ pub use registrar::{ExistingChecks, RegisterError, Registrar};
 pub use securing::{Progress, Securing};
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
-pub use sink::{Applied, Page, Sink, SinkAccess, SinkReport, Sinks};
+pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
     CloudMapInstance, CloudMapSet, Complaint, Ends, EventError, Inbox, Item, Listed, NamedService,
     Part, PartReport, Published, Publisher, ServiceInstances, ServiceRef, Set, Source,

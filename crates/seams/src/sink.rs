@@ -6,6 +6,7 @@
 use crate::{BoxFuture, Complaint, Position};
 use catalog::{InstanceKey, View, Watch};
 use model::Index;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +60,15 @@ pub trait SinkAccess: Send + Sync {
     /// The number of connections that the outside has open to an instance; `None` if it does not use the instance.
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>>;
 
+    /// What the outside itself says of these instances of the own datacenter, or of the named one. Blocks for a second at most.
+    fn explain(
+        &self,
+        _instances: &BTreeSet<InstanceKey>,
+        _datacenter: Option<&str>,
+    ) -> Vec<(InstanceKey, AtEdge)> {
+        Vec::new()
+    }
+
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>>;
 
@@ -71,6 +81,21 @@ pub trait SinkAccess: Send + Sync {
     fn vips(&self) -> BoxFuture<'_, Option<Result<crate::LocalVips, Complaint>>> {
         Box::pin(std::future::ready(None))
     }
+}
+
+/// The state of an instance in a proxy.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct AtEdge {
+    /// Its name there; empty if it has none.
+    pub server: String,
+    /// Whether it gets new connections.
+    pub is_served: bool,
+    /// The proxy's word for its state, such as `DOWN`.
+    pub state: String,
+    /// The proxy's last check of it; empty if there was none.
+    pub last_check: String,
+    /// What the sink reports about its app.
+    pub complaints: Vec<String>,
 }
 
 /// The answer of a sink to a request.

@@ -7,6 +7,7 @@
 //! | apps and labels → routes | `routes` | yes |
 //! | routes and templates → configuration | `render` | yes |
 //! | configuration → a valid file, a reload | `process` | no |
+//! | the definitions that HAProxy refuses, and their next chance | `refusals` | no |
 //! | configuration → changes of the running HAProxy | `runtime` | no |
 //! | all of it, for each view | `sink` | no |
 //! | the same without a catalog, for the commands that replace Marathon-LB | `standalone` | no |
@@ -18,6 +19,7 @@ mod configuration;
 mod fixtures;
 mod labels;
 mod process;
+mod refusals;
 mod render;
 mod route;
 mod routes;

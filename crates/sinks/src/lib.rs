@@ -9,6 +9,7 @@ mod haproxy;
 mod meters;
 mod mutex;
 mod netlink;
+mod outside;
 mod plug;
 mod rights;
 mod running;
@@ -17,6 +18,7 @@ mod vip;
 
 pub use haproxy::standalone;
 pub use meters::{Meters, Reload, ServerState, Way};
+pub use outside::{Known, Need};
 pub use plug::{Configured, Plug, Tools, conflicts};
 pub use rights::Tokens;
 pub use running::Running;

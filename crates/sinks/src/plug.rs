@@ -34,8 +34,14 @@ pub struct Tools {
     pub address: Option<std::net::IpAddr>,
     /// Writes the catalog.
     pub writer: Option<std::sync::Arc<dyn seams::Writer>>,
+    /// The other datacenters.
+    pub datacenters: Option<seams::Datacenters>,
+    /// The certificate authority, unless another one is configured.
+    pub certificates: Option<std::sync::Arc<dyn seams::Certificates>>,
     /// The agent's tokens.
     pub tokens: crate::Tokens,
+    /// The sink, as `KIND/NAME`.
+    pub label: String,
     /// The metrics of the sink.
     pub meters: Meters,
     /// What the sinks for templates share.

@@ -8,6 +8,7 @@ use crate::Meters;
 use crate::gauges::Gauges;
 use crate::mutex::lock;
 use crate::plug::{Configured, Tools};
+use catalog::acl::{Access, Resource};
 use catalog::{Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
@@ -100,7 +101,8 @@ impl Running {
     /// Starts a sink, once the previous one with its labels has ended.
     fn start(&self, configured: &Configured, previous: Option<AbortOnDropHandle<()>>) -> Followed {
         let meters = self.tools.meters.of(label(configured));
-        let tools = Tools { meters: meters.clone(), ..self.tools.clone() };
+        let tools =
+            Tools { meters: meters.clone(), label: label(configured), ..self.tools.clone() };
         let sink = (configured.plug.open)(&configured.name, &configured.settings, &tools);
         let access = sink.access();
         let (sender, progress) = watch::channel(Progress::default());
@@ -296,6 +298,15 @@ impl Follower {
         let fetches_rows = self.sink.fetches_rows();
         let rights = match self.rights.of(view, fetches_rows) {
             Ok(rights) => rights,
+            // A template may need nothing but the certificate of a service. It checks its rows itself.
+            Err(_)
+                if fetches_rows
+                    && view
+                        .authorizer(&self.rights.token())
+                        .allows_any(Resource::Service, Access::Write) =>
+            {
+                view.authorizer(&self.rights.token())
+            }
             Err(complaint) => {
                 self.is_denied = true;
                 return Applied { is_complete: false, complaints: vec![complaint] };

@@ -5,13 +5,14 @@
 //! | settings of the block | `settings` |
 //! | file → parsed template → text | `source`, `jinja`, `lang::template` |
 //! | what a template reads, which decides when it is rendered again | `reading` |
-//! | rows → the data of consul-template, and of nixy and bamboo | `consul`, `marathon` |
+//! | rows → the data of consul-template, and of nixy and bamboo | `consul`, `certificates`, `marathon` |
 //! | text → a valid file, a reload | `install`, `command` |
 //! | all of it, for each change | `sink`, `pages` |
 //! | all of it once, outside of an agent | `once` |
 //!
 //! Decision 0025.
 
+mod certificates;
 mod command;
 mod consul;
 mod install;

@@ -8,6 +8,7 @@ use catalog::format::{decode_changes, encode_interest};
 use catalog::{Acl, Interest, Replica, View};
 use clap::Args;
 use sinks::template::{Identity, Once};
+use sinks::{Known, Need};
 use std::io::{ErrorKind, Write};
 
 /// Renders a template once.
@@ -73,11 +74,15 @@ impl Template {
             return Ok(());
         }
         let client = self.client.client()?;
-        let text = client::run(async {
+        let (text, warnings) = client::run(async {
             let [node, datacenter] = client.identity().await.map_err(status::reason)?;
-            once.render(Identity { node, datacenter }, async |wanted| view(&client, wanted).await)
-                .await
+            once.render(Identity { node, datacenter }, async |need, rows| {
+                fetch(&client, need, rows).await
+            })
+            .await
+            .map_err(Failure::from)
         })?;
+        warnings.iter().for_each(|it| output::eprint(&format!("Warning: {it}")));
         match destination {
             None => print_exactly(&text)?,
             Some(path) if once.install(&text)? => output::print(&format!("Wrote {path}")),
@@ -98,14 +103,39 @@ fn print_exactly(text: &[u8]) -> Outcome {
     }
 }
 
+/// What a template needs of the agent.
+async fn fetch(client: &Client, need: &Need, rows: &[Interest]) -> Result<Known, String> {
+    let path = match need {
+        Need::Rows(name) if !rows.is_empty() => {
+            return Ok(Known {
+                view: Some(view(client, name, rows).await?.into()),
+                ..Known::default()
+            });
+        }
+        Need::Rows(_) | Need::Host(_) => return Ok(Known::default()),
+        Need::Datacenters => "/v1/catalog/datacenters".to_owned(),
+        Need::Roots => "/v1/agent/connect/ca/roots".to_owned(),
+        Need::Leaf(service) => client::path("/v1/agent/connect/ca/leaf/", service),
+    };
+    Ok(Known {
+        json: Some(client.get_json(&path, &Query::new()).await.map_err(status::reason)?),
+        ..Known::default()
+    })
+}
+
 /// A view with these rows.
-async fn view(client: &Client, wanted: &[Interest]) -> Result<View, Failure> {
-    let query = wanted.iter().fold(Query::new(), |query, interest| {
+async fn view(client: &Client, datacenter: &str, wanted: &[Interest]) -> Result<View, String> {
+    let query = wanted.iter().fold(Query::new().with("dc", datacenter), |query, interest| {
         let digits: String =
             encode_interest(interest).iter().map(|byte| format!("{byte:02x}")).collect();
         query.with("interest", digits)
     });
-    let response = client.get("/v1/rutter/rows", &query).await.map_err(status::reason)?;
+    let response = client.get("/v1/rutter/rows", &query).await.map_err(|error| {
+        match error.to_string().contains("No path to datacenter") {
+            true => format!("there is no path to the datacenter {datacenter:?}"),
+            false => status::reason(error),
+        }
+    })?;
     let changes = decode_changes(&response.body).map_err(|error| {
         format!("The agent's rows cannot be read: {error}; use its version of rutter")
     })?;

@@ -109,7 +109,7 @@ impl Dialect for Consul {
     }
 
     fn takes_datacenter(&self, endpoint: crate::routes::Endpoint) -> bool {
-        const OF_A_DATACENTER: [&str; 24] = [
+        const OF_A_DATACENTER: [&str; 25] = [
             "acl/",
             "catalog/",
             "config",
@@ -125,6 +125,7 @@ impl Dialect for Consul {
             "snapshot",
             "status/",
             "txn",
+            "rutter/rows",
             "rutter/why/",
             "rutter/digest",
             "rutter/audit",

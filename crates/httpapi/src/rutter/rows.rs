@@ -19,6 +19,7 @@ const FETCH_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns the rows of the interests, all at one index.
 pub async fn rows(call: Call) -> Result<Answer, Problem> {
+    call.requested_datacenter()?;
     let rights = call.authorizer();
     let reads = |resource| rights.allows_any(resource, Access::Read);
     Problem::unless(

@@ -5,6 +5,7 @@
 //! history.
 
 mod denied;
+mod edges;
 mod options;
 mod outcome;
 mod quoting;

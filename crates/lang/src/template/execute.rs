@@ -351,6 +351,10 @@ impl Execution<'_> {
                 };
                 format!("a {} has no field {name}; {hint}", shape.name)
             }),
+            Value::List(list) if &**name == "AggregatedStatus" => {
+                super::functions::consul::aggregated_status(&list.items)
+                    .ok_or_else(|| format!("only checks have {name}"))
+            }
             other => Err(format!("a {} has no field {name}", other.kind())),
         }
     }

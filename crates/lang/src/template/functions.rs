@@ -1,7 +1,7 @@
 //! The functions that a template can call, by the program that it was written for.
 
 mod builtin;
-mod consul;
+pub(super) mod consul;
 mod marathon;
 mod sprig;
 mod sprig_text;
@@ -60,10 +60,6 @@ const ABSENT: &[(&[&str], &str)] = &[
     (
         &["secret", "secrets", "pkiCert"],
         "it needs Vault; let Vault Agent write a file, and read that with `file`",
-    ),
-    (
-        &["caRoots", "caLeaf"],
-        "there is no certificate authority; read certificates with `file` or `key`",
     ),
     (
         &[

@@ -9,6 +9,7 @@
 //! The tasks of an app can have different definitions, for example during a deployment. The newest one with a task that
 //! gets traffic counts for all.
 
+pub mod datacenters;
 mod endpoints;
 mod groups;
 pub mod listed;

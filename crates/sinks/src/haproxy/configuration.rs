@@ -4,6 +4,7 @@ use super::app::Condition;
 use catalog::InstanceKey;
 use model::Text;
 use sha1::{Digest, Sha1};
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -45,6 +46,12 @@ pub struct Backend {
     pub accepts_servers: bool,
     /// The words that all servers have in common, as in [`ServerLine::words`]. A change of them needs a reload.
     pub server_words: String,
+    /// The words of `default-server`, which HAProxy does not apply to a server that is added at run time.
+    pub default_words: String,
+    /// Whether the text has the lines of the servers already, so that each change of them needs a reload.
+    pub is_static: bool,
+    /// The names of the servers in the text, which are no tasks.
+    pub own_servers: Vec<String>,
     /// The number of spare servers, which have the names `slot1`, `slot2` and so on.
     pub slots: usize,
     /// The servers in the order of the file; those that leave are not in the file.
@@ -156,8 +163,17 @@ impl Section {
 }
 
 impl Backend {
+    /// All words of a server, with those that it has by default.
+    pub fn words_of<'s>(&self, server: &'s ServerLine) -> Cow<'s, str> {
+        match self.default_words.as_str() {
+            "" => Cow::Borrowed(&server.words),
+            default => Cow::Owned(format!("{default} {}", server.words)),
+        }
+    }
+
     fn write(&self, out: &mut String) {
-        let in_file = |server: &&ServerLine| server.condition != Condition::Leaving;
+        let in_file =
+            |server: &&ServerLine| server.condition != Condition::Leaving && !self.is_static;
         for server in self.servers.iter().filter(in_file) {
             let _ = write!(out, "  server {} {}", server.name, server.address);
             write_words(out, &server.words, server.condition == Condition::Draining);

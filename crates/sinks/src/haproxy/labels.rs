@@ -7,6 +7,7 @@ mod table;
 mod values;
 
 pub use table::{LABELS, Label};
+pub use values::host_doubt;
 
 use super::route::Route;
 use super::templates;
@@ -105,7 +106,7 @@ pub fn read(labels: &TextMap, ports: usize) -> AppLabels {
                 let port = read.ports.entry(index).or_default();
                 let doubts = port.doubts.len();
                 let result = read_port(port, key, value);
-                for doubt in &mut port.doubts[doubts..] {
+                for doubt in port.doubts.iter_mut().skip(doubts) {
                     *doubt = format!("label {name}: {doubt}");
                 }
                 match result {
@@ -136,13 +137,16 @@ fn indexed(rest: &str) -> Option<(usize, &str)> {
 fn read_port(port: &mut PortLabels, key: &str, value: &str) -> Result<bool, String> {
     let label = LABELS.iter().find(|label| label.key() == Some(key));
     if let Some(Meaning::Port(set)) = label.map(|label| label.meaning) {
-        let value = value.trim();
+        let value = &value.trim().replace('\t', " ");
         if value.chars().any(char::is_control) {
             return Err(format!("{} has a line end or another control character", shown(value)));
         }
         return set(port, value).map(|()| true);
     }
     let Some(template) = templates::of_label(key) else { return Ok(false) };
+    if value.contains("insecure-password") {
+        port.doubts.retain(|doubt| !doubt.contains("_AUTH: "));
+    }
     port.route.templates.insert(template, value.replace("\r\n", "\n"));
     Ok(true)
 }

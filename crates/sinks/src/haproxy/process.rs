@@ -5,7 +5,7 @@
 //! | which HAProxy runs with the file | `running` |
 //! | start and reload | `reload`, with the commands of `master` |
 //! | the file and its maps on disk | `file` |
-//! | validation, and the apps at fault | `validate`, `culprits` |
+//! | validation, and the apps at fault | `attempts`, with `validate` and `trial`; `culprits` |
 //! | ports in use, missing certificates | `ports` and `listening`, `certificates`, `bind_lines` |
 //! | renewed certificates | `renewal` |
 //! | when the next reload may begin | `pace` |
@@ -13,6 +13,7 @@
 //! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
 //! disk is one that HAProxy accepts.
 
+mod attempts;
 pub mod bind_lines;
 pub mod candidate;
 pub mod certificates;
@@ -31,6 +32,7 @@ pub mod running;
 pub mod status;
 #[cfg(test)]
 pub mod tests;
+pub mod trial;
 pub mod user;
 pub mod validate;
 
@@ -38,22 +40,17 @@ use super::configuration::Configuration;
 use crate::mutex::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
+use culprits::Subject;
 use file::{Target, Version};
-use model::Text;
 use nix::sys::resource::{Resource, getrlimit};
 use pace::Pace;
 use reload::Launch;
 use renewal::Loaded;
 use seams::Complaint;
 use status::LastReload;
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-
-/// Renders the newest configuration, without the newest definitions of these apps: with their last accepted ones, or
-/// without the apps.
-pub type Build = dyn Fn(&BTreeSet<Text>) -> Configuration + Send + Sync;
 
 /// How HAProxy is found and started.
 #[derive(Debug, Clone)]
@@ -77,8 +74,7 @@ pub struct Setup {
 pub struct Deployed {
     /// As it was built.
     pub configuration: Configuration,
-    /// The apps whose newest definitions HAProxy rejects, with its messages.
-    pub refused: BTreeMap<Text, String>,
+
     /// What else is wrong, such as ports that another process uses.
     pub complaints: Vec<Complaint>,
     /// How long it took, without the time until the reload was allowed.
@@ -120,6 +116,7 @@ struct State {
     is_blocked: bool,
     /// Whether HAProxy did not run and was not to be started.
     is_missing: bool,
+    trials: trial::Trials,
 }
 
 impl Process {
@@ -172,7 +169,11 @@ impl Process {
     ///
     /// First waits until a reload is allowed; a future that is dropped meanwhile does nothing. Afterwards it goes on to its
     /// end. An error means that the last good configuration is still in use.
-    pub async fn deploy(&self, build: Arc<Build>, reason: String) -> Result<Deployed, Complaint> {
+    pub async fn deploy<S: Subject + 'static>(
+        &self,
+        mut subject: S,
+        reason: String,
+    ) -> Result<(Deployed, S), Complaint> {
         loop {
             let wait = lock(&self.0.pace).wait(Instant::now());
             if wait.is_zero() {
@@ -181,7 +182,21 @@ impl Process {
             tokio::time::sleep(wait).await;
         }
         let process = self.clone();
-        self.in_background(move || process.0.deploy(&*build, reason)).await?
+        self.in_background(move || Ok((process.0.deploy(&mut subject, reason)?, subject))).await?
+    }
+
+    /// Whether HAProxy would load a configuration. Changes nothing, and blocks.
+    pub fn accepts(&self, configuration: Configuration) -> bool {
+        let _changing = lock(&self.0.changing);
+        let Ok(target) = self.0.target() else { return false };
+        let mut attempts = attempts::Attempts::new(
+            &self.0,
+            &target,
+            running::find(&self.0.launch.config).as_ref(),
+        );
+        let verdict = attempts.run(configuration);
+        target.discard(&attempts.last.files);
+        verdict == Ok(Ok(()))
     }
 
     /// Starts HAProxy with the last configuration if it does not run, so that there is traffic before the newest one is

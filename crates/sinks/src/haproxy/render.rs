@@ -8,10 +8,12 @@ mod checks;
 mod grouped;
 pub mod head;
 mod hosts;
+mod inherited;
 mod limits;
 mod port;
 mod servers;
 mod shared;
+mod unused;
 
 use super::configuration::{Bind, Configuration, Section};
 use super::route::Route;
@@ -27,6 +29,9 @@ use std::sync::Arc;
 /// The cause of complaints about an app whose port cannot be written.
 const CAUSE: &str = "a port of an app is not published";
 
+/// The most labels without effect that are reported.
+const MOST_UNUSED: usize = 100;
+
 /// A configuration, and what it does not contain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rendered {
@@ -34,6 +39,8 @@ pub struct Rendered {
     pub configuration: Configuration,
     /// The apps with a port that is left out, and why.
     pub refused: Vec<(Text, Complaint)>,
+    /// The labels that have no effect.
+    pub unused: Vec<Complaint>,
     /// What is wrong with the templates of all apps, or with the limits of this machine.
     pub complaints: Vec<Complaint>,
 }
@@ -41,7 +48,7 @@ pub struct Rendered {
 /// Renders the routes, which are sorted by app and port.
 pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let (templates, mut complaints) = Templates::of(options);
-    let mut refused = Vec::new();
+    let (mut refused, mut unused) = (Vec::new(), Vec::new());
     let mut shared = Shared::new(options, &templates);
     let mut users = String::new();
     let mut frontends = Vec::with_capacity(2 * routes.len());
@@ -51,6 +58,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
         match port {
             Ok(port) => {
                 users.push_str(&port.users);
+                unused.extend(port.unused.into_iter().take(MOST_UNUSED - unused.len()));
                 frontends.extend(port.frontend.map(|text| (text, Some(&route.app))));
                 backends.push(port.backend);
             }
@@ -79,7 +87,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let (maps, binds) = (Arc::new(maps), Arc::new(binds));
     let (name, has_whole_head) = (options.name.clone(), options.is_standalone());
     let configuration = Configuration { name, maxconn, has_whole_head, sections, maps, binds };
-    Rendered { configuration, refused, complaints }
+    Rendered { configuration, refused, unused, complaints }
 }
 
 /// Renders the backends of these routes again and takes over the rest: the result of [`render`] if only the servers of
@@ -88,7 +96,8 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
     let (templates, mut complaints) = Templates::of(options);
     let backend = |route: &Route| {
         let port = Port::new(route, options, &templates).ok()?;
-        Some((route.backend.clone(), backend::section(&port, &port.values()).ok()?))
+        let section = backend::section(&port, &port.values()).ok()?;
+        Some((section.backend.as_ref()?.name.clone(), section))
     };
     let mut new: BTreeMap<String, Section> = routes.iter().map(backend).collect::<Option<_>>()?;
     let mut configuration = before.clone();
@@ -104,7 +113,7 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
     let (maxconn, too_low) = limits::maxconn(options, ports, &configuration.sections);
     configuration.maxconn = maxconn;
     complaints.extend(too_low);
-    new.is_empty().then_some(Rendered { configuration, refused: Vec::new(), complaints })
+    new.is_empty().then_some(Rendered { configuration, complaints, ..Rendered::default() })
 }
 
 /// Adds the ports that a section opens. Those without a number are HAProxy's own sockets.

@@ -21,7 +21,7 @@ pub struct Route {
     pub is_http: bool,
     /// `HAPROXY_{n}_BALANCE`.
     pub balance: String,
-    /// `HAPROXY_{n}_VHOST`, lower case.
+    /// The entries of `HAPROXY_{n}_VHOST`, lower case. One can have several words.
     pub hosts: Vec<String>,
     /// `HAPROXY_{n}_PATH`: prefixes separated by spaces, and flags such as `-i`.
     pub path: Option<String>,
@@ -91,4 +91,22 @@ pub fn cleaned(text: &str) -> String {
     text.chars()
         .map(|char| if char.is_ascii_alphanumeric() || char == '-' { char } else { '_' })
         .collect()
+}
+
+impl Route {
+    /// The words of all hosts, without those of entries with flags, which are patterns.
+    pub fn host_names(&self) -> impl Iterator<Item = &str> {
+        self.hosts.iter().filter(|entry| !entry.starts_with('-')).flat_map(|entry| entry.split(' '))
+    }
+
+    /// The name of one of its labels.
+    pub fn label(&self, key: &str) -> String {
+        format!("HAPROXY_{}_{key}", self.index)
+    }
+}
+
+/// Whether a text is one host name, without a port.
+pub fn is_host_name(text: &str) -> bool {
+    let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    (1..=253).contains(&text.len()) && !text.starts_with('-') && text.bytes().all(is_letter)
 }

@@ -208,7 +208,14 @@ impl Router<'_> {
             if staying.contains(app) {
                 held.iter().for_each(|claim| holders.give(app, claim));
             } else {
-                let kept = claims.iter().filter(|(claim, _)| held.contains(claim));
+                // The name of a backend changes when its port is chosen.
+                let is_final = |claim: &Claim| {
+                    !plan.ports.iter().any(|it| {
+                        it.needs_port() && *claim == Claim::Name(it.route.backend.clone())
+                    })
+                };
+                let kept =
+                    claims.iter().filter(|(claim, _)| held.contains(claim) && is_final(claim));
                 kept.for_each(|(claim, _)| holders.give(app, claim));
             }
             pairs.push((plan, claims));
@@ -226,7 +233,8 @@ impl Router<'_> {
         let app = plan.app;
         let mut given =
             if plan.needs_port() { self.with_ports(plan, holders) } else { (plan, claims) };
-        if let Some(conflict) = holders.conflict(&app.id, &given.1) {
+        if let Some(mut conflict) = holders.conflict(&app.id, &given.1) {
+            conflict.detail.extend(claims::label_with_bind(&given.0, &conflict));
             let good = self.last_good(app).map(|plan| self.with_ports(plan, holders));
             let good = good.filter(|(_, claims)| holders.conflict(&app.id, claims).is_none());
             self.complain(app, conflict, good.is_some());

@@ -14,6 +14,11 @@ pub const GROUPS: Key = Key::texts(
     "groups",
     "the groups of this router; an app is published if its label `HAPROXY_GROUP` has one of them, `*` publishes all",
 );
+pub const DATACENTERS: Key = Key::texts_or(
+    "datacenters",
+    "the datacenters whose apps are published, instead of the own one; an app is taken from the first in which it has a healthy task",
+    &[],
+);
 pub const CONFIG: Key =
     Key::text_or("config", "the configuration file that is written", DEFAULT_CONFIG);
 pub const HEALTH_CHECK: Key = Key::truth(
@@ -54,7 +59,7 @@ pub const CHECKS: Key = Key::truth(
 );
 pub const CHECK_HOST: Key = Key::truth(
     "check_host",
-    "whether HAProxy's checks are HTTP/1.1 requests with the app's first host",
+    "whether HAProxy's checks have the app's first host in the header `Host`, instead of the task's address",
     false,
 );
 pub const AUTH_ON_ALL: Key = Key::truth(
@@ -137,6 +142,7 @@ const DEFAULT_MAXCONN: i64 = 50_000;
 /// All keys.
 pub const KEYS: &[Key] = &[
     GROUPS,
+    DATACENTERS,
     CONFIG,
     HEALTH_CHECK,
     ANY_ALIVE,

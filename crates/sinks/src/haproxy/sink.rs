@@ -6,18 +6,23 @@
 //! | one HAProxy: what to do next | `edge` |
 //! | the file follows changes made at run time | `file` |
 //! | why a reload is needed | `reason` |
-//! | pages and connections, for others | `access`, `status` |
+//! | when something is tried again | `timers`, `reviews` |
+//! | pages, connections and servers, for others | `access`, `status`, `statistics` |
 
 mod access;
 pub mod build;
 mod edge;
 mod file;
 mod reason;
+mod reviews;
+mod statistics;
 mod status;
+mod timers;
 
 use super::process::{Process, Setup};
 use super::settings::{self, Options, Surroundings};
 use super::templates;
+use crate::outside::Outside;
 use crate::{Meters, Tools};
 use access::Access;
 use catalog::{View, Watch};
@@ -52,6 +57,7 @@ pub struct Block {
     settings: Settings,
     http: Option<SocketAddr>,
     meters: Meters,
+    outside: Outside,
 }
 
 /// Makes the sink of a block.
@@ -61,6 +67,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         settings: settings.clone(),
         http: tools.http,
         meters: tools.meters.clone(),
+        outside: Outside::new(tools, settings),
     };
     Box::new(HaproxySink { block, access: Arc::default(), edge: None })
 }
@@ -92,7 +99,7 @@ impl Sink for HaproxySink {
     }
 
     fn rights_changed(&mut self) {
-        self.edge.iter_mut().for_each(Edge::forget_index);
+        self.edge.iter_mut().for_each(Edge::rights_changed);
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {

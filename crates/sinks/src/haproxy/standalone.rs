@@ -6,9 +6,11 @@
 //! |---|---|
 //! | apps → a configuration that HAProxy accepts | `router`, with the options of `dialects` |
 //! | the text form of `/v2/tasks` → a configuration | `bridge` |
+//! | the configuration without what HAProxy rejects | `attempts` |
 //! | validation, and the files on disk | `destination` |
 //! | the reload | `reload` |
 
+mod attempts;
 pub mod bridge;
 mod destination;
 mod dialects;

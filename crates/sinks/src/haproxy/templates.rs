@@ -3,12 +3,15 @@
 //! The first that exists is used: the app's label `HAPROXY_{n}_NAME`, the environment variable `HAPROXY_NAME`, the file
 //! `HAPROXY_NAME` in the directory `templates`, the built-in text.
 
+pub mod lines;
 mod pattern;
 pub mod quote;
+mod successors;
 mod table;
 mod value;
 
 pub use pattern::{Pattern, section};
+pub use successors::modernised;
 pub use table::{Scope, TEMPLATES, Template};
 pub use value::{Placeholder, Value, Values, Words};
 
@@ -84,7 +87,7 @@ impl Templates {
             match parsed {
                 Ok((name, pattern)) => {
                     templates.patterns.insert(name, pattern);
-                    templates.texts.insert(name, text.clone());
+                    templates.texts.insert(name, with_line_end(text));
                 }
                 Err(what) => {
                     let detail = format!("template {PREFIX}{}: {what}", name.escape_debug());
@@ -128,19 +131,18 @@ fn unknown(name: &str) -> String {
 }
 
 fn parse(template: &Template, text: &str) -> Result<Pattern, String> {
-    let is_lines =
-        !template.name.starts_with("BACKEND_SERVER_") && template.name != "GLOBAL_DEFAULT_OPTIONS";
-    if is_lines && !text.is_empty() && !text.ends_with('\n') {
-        return Err("it must end with a line end".to_owned());
-    }
-    if !is_lines && text.trim().contains('\n') {
+    if template.name == "GLOBAL_DEFAULT_OPTIONS" && text.trim().contains('\n') {
         return Err("it must be one line".to_owned());
     }
     check_sections(template, text)?;
-    Pattern::parse(text, template.placeholders)
+    Pattern::parse(&with_line_end(text), template.placeholders)
 }
 
-/// Refuses a text that would end its section, or not begin the one that it must begin.
+fn with_line_end(text: &str) -> String {
+    if text.is_empty() || text.ends_with('\n') { text.to_owned() } else { format!("{text}\n") }
+}
+
+/// Refuses a text whose lines would apply to other apps, or that would take the lines of others into its section.
 fn check_sections(template: &Template, text: &str) -> Result<(), String> {
     let lines =
         || text.lines().filter(|line| !line.trim().is_empty() && !line.trim().starts_with('#'));
@@ -155,17 +157,17 @@ fn check_sections(template: &Template, text: &str) -> Result<(), String> {
             _ => Ok(()),
         };
     }
-    let words = |line: &str| line.split_whitespace().take(2).map(str::to_owned).collect::<Vec<_>>();
-    let mut lines = lines().peekable();
-    if let Some(expected) = expected
-        && lines.next_if(|line| words(line) == words(expected)).is_none()
-    {
+    let begins_none =
+        lines().next().map_or(template.name == "BACKEND_HEAD", |line| section(line).is_none());
+    if let Some(expected) = expected.filter(|_| begins_none) {
         return Err(format!("its first line must be `{expected}`"));
     }
     // A placeholder could complete the name of a section.
     let is_unclear =
         |line: &str| line.split_whitespace().next().is_some_and(|word| word.contains('{'));
-    match lines.find(|line| section(line).is_some() || is_unclear(line)) {
+    let is_shared = template.name.contains("_FRONTEND_") || template.name.contains("REDIRECT");
+    let affects_others = |name| is_shared || matches!(name, "global" | "defaults" | "program");
+    match lines().find(|line| section(line).is_some_and(affects_others) || is_unclear(line)) {
         Some(line) => Err(format!("the line {:?} would begin another section", line.trim())),
         None => Ok(()),
     }

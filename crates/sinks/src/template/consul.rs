@@ -69,6 +69,7 @@ static PAIR: Shape = Shape::new(
 #[derive(Default)]
 struct Query<'q> {
     name: &'q str,
+    datacenter: &'q str,
     near: &'q str,
     filter: &'q str,
 }
@@ -76,13 +77,13 @@ struct Query<'q> {
 /// Executes a function that reads the catalog.
 pub fn call(reading: &Reading, name: &str, given: Arguments<'_>) -> Result<Value, String> {
     let text = match name {
-        "datacenters" => return Ok(Value::list([reading.identity.datacenter.as_str()])),
         "keyOrDefault" => given.text(0)?.to_owned(),
         "service" | "connect" => given.joined("|")?,
         _ => given.joined("")?,
     };
     let is_path = !matches!(name, "service" | "connect" | "services" | "node" | "nodes");
-    let query = query(&text, is_path, &reading.identity.datacenter)?;
+    let query = query(&text, is_path)?;
+    let reading = &reading.in_datacenter(query.datacenter);
     match name {
         "service" | "connect" => service(reading, &query, name == "connect"),
         "services" => Ok(services(reading)),
@@ -109,7 +110,7 @@ pub fn call(reading: &Reading, name: &str, given: Arguments<'_>) -> Result<Value
     }
 }
 
-fn query<'q>(text: &'q str, is_path: bool, own: &str) -> Result<Query<'q>, String> {
+fn query<'q>(text: &'q str, is_path: bool) -> Result<Query<'q>, String> {
     let cut = |text: &'q str, sign, applies: bool| {
         text.split_once::<char>(sign).filter(|_| applies).unwrap_or((text, ""))
     };
@@ -117,17 +118,18 @@ fn query<'q>(text: &'q str, is_path: bool, own: &str) -> Result<Query<'q>, Strin
     let (rest, near) = cut(rest, '~', !is_path);
     let (rest, datacenter) = cut(rest, '@', true);
     let (name, parameters) = cut(rest, '?', true);
-    if !datacenter.is_empty() && !datacenter.eq_ignore_ascii_case(own) {
-        return Err(format!(
-            "{text:?}: there is no path to the datacenter {datacenter:?}; this is {own:?}"
-        ));
-    }
+
     if !parameters.split('&').all(|one| matches!(one, "" | "ns=default" | "partition=default")) {
         return Err(format!(
             "{text:?}: there are no namespaces, partitions or peers; remove `?{parameters}`"
         ));
     }
-    Ok(Query { name: name.strip_prefix('/').filter(|_| is_path).unwrap_or(name), near, filter })
+    Ok(Query {
+        name: name.strip_prefix('/').filter(|_| is_path).unwrap_or(name),
+        datacenter,
+        near,
+        filter,
+    })
 }
 
 /// Sorts by the distance from a node. As in Consul, a new coordinate alone changes no result.

@@ -14,6 +14,12 @@ use std::sync::Arc;
 /// The deepest nesting of macros and included templates; it fits a stack of 2 MiB.
 const MAX_RECURSION: usize = 100;
 
+/// The most warnings of one rendering.
+const MOST_WARNINGS: usize = 100;
+
+/// The longest id of an app; nginx keeps the length of a part of a location in one byte.
+const MAX_APP_ID: usize = 255;
+
 /// Parses a template.
 pub fn parse(name: &str, text: &str) -> Result<Environment<'static>, String> {
     let mut environment = Environment::new();
@@ -30,6 +36,12 @@ pub fn parse(name: &str, text: &str) -> Result<Environment<'static>, String> {
     environment.add_test("host_name", |name: &str| nixy::is_host_name(name));
     environment.add_test("host", |name: &str| {
         nixy::is_host_name(name) || name.parse::<std::net::IpAddr>().is_ok()
+    });
+    environment.add_test("app_id", |id: &str| {
+        let is_part =
+            |part: &str| nixy::is_host_name(&part.replace('_', "a")) && part == part.to_lowercase();
+        id.len() <= MAX_APP_ID
+            && id.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_part))
     });
     environment.add_filter("fromjson", |text: &str| {
         go::parse_json(text).map(|value| converted(&value)).map_err(invalid)
@@ -63,13 +75,22 @@ pub fn render(
         });
         environment.add_global(function.name, call);
     }
-    let [a, b, c, d, files] = [(); 5].map(|()| reading.clone());
+    let [a, b, c, d, hosts, warned, files] = [(); 7].map(|()| reading.clone());
     environment
         .add_function("nixy_apps", move |label: Option<&str>| converted(&nixy::apps(&a, label)));
     environment.add_function("bamboo_apps", move || converted(&bamboo::apps(&b)));
     environment.add_function("bamboo_services", move || converted(&bamboo::services(&c)));
     environment
         .add_function("timestamp", move || go::time::format(d.clone().now(), go::time::RFC_3339));
+    environment.add_function("addresses", move |host: &str| hosts.addresses(host));
+    environment.add_function("warn", move |text: String| {
+        let warnings = &mut crate::mutex::lock(&warned.reads).warnings;
+        warnings.extend(
+            (warnings.len() < MOST_WARNINGS)
+                .then(|| ("template warns", text.replace(char::is_control, " "))),
+        );
+        ""
+    });
     environment.add_global("xproxy", nixy::xproxy(reading));
     environment.add_global("vars", Value::from_pairs(reading.options.variables.clone()));
     environment.set_loader(move |name| {

@@ -35,6 +35,7 @@ struct Task {
 
 /// All apps, by id.
 fn apps(reading: &Reading) -> Vec<App> {
+    let reading = &reading.in_datacenter("");
     let (tenant, view) = (Tenant::DEFAULT, &reading.view);
     let mut apps: BTreeMap<Text, App> = BTreeMap::new();
     let is_held = reading.holds(Interest::Registry(tenant));

@@ -4,7 +4,8 @@ use super::reading::{self, MOST_FETCHES, Reading};
 use super::settings::{KEYS, Options};
 use super::source::Source;
 use super::{Identity, install};
-use catalog::{Holdings, Interest, Interests, View};
+use crate::outside::{Known, Need, hosts};
+use catalog::Interest;
 use lang::hcl::quote;
 use lang::settings::{Form, Settings};
 use seams::Complaint;
@@ -56,33 +57,58 @@ impl Once {
         self.source.notes()
     }
 
-    /// Renders the template. `fetch` returns a view with the given rows.
-    pub async fn render<E: From<String>>(
+    /// Renders the template, and returns its warnings too. `fetch` returns what it needs, with the given rows.
+    pub async fn render(
         &self,
         identity: Identity,
-        fetch: impl AsyncFn(&[Interest]) -> Result<View, E>,
-    ) -> Result<Vec<u8>, E> {
-        let mut view = Arc::new(View::default().restricted(Holdings::Only(Interests::default())));
+        fetch: impl AsyncFn(&Need, &[Interest]) -> Result<Known, String>,
+    ) -> Result<(Vec<u8>, Vec<String>), String> {
+        let mut reading =
+            Reading::new(reading::without_rows(), &self.options, &identity, reading::now());
+        let own = Need::Rows(identity.datacenter);
         for _ in 0..MOST_FETCHES {
-            let rendered = self.source.render(&Reading::new(
-                Arc::clone(&view),
-                &self.options,
-                &identity,
-                reading::now(),
-            ));
-            if !rendered.reads.is_partial {
-                return Ok(rendered.text.map_err(text)?);
+            let super::source::Rendered { text: bytes, reads } = self.source.render(&reading);
+            if !reads.is_partial {
+                return Ok((
+                    bytes.map_err(text)?,
+                    reads
+                        .warnings
+                        .iter()
+                        .map(|(cause, detail)| format!("{cause}: {detail}"))
+                        .collect(),
+                ));
             }
-            let wanted = rendered.reads.wanted(&view);
-            let read = Vec::from_iter(rendered.reads.rows);
-            view = Arc::new(match fetch(&wanted).await {
+            let (wanted, read) = (reads.wanted(&reading.view), Vec::from_iter(reads.rows));
+            let known = match fetch(&own, &wanted).await {
                 // A token that may read many keys need not have the right to list all.
-                Err(_) if wanted != read => fetch(&read).await?,
+                Err(_) if wanted != read => fetch(&own, &read).await?,
                 fetched => fetched?,
-            });
+            };
+            reading.view = known.view.unwrap_or_else(reading::without_rows);
+            let (found, mut names) =
+                (Arc::make_mut(&mut reading.outside), std::collections::BTreeSet::new());
+            for (need, rows) in reads.needs {
+                match need {
+                    _ if rows.is_empty() && found.contains_key(&need) => {}
+                    Need::Host(name) => drop(names.insert(name)),
+                    _ => {
+                        let wanted =
+                            reading::Reads { rows, ..Default::default() }.wanted(&reading.view);
+                        let known = fetch(&need, &wanted)
+                            .await
+                            .unwrap_or_else(|why| Known { error: Some(why), ..Known::default() });
+                        found.insert(need, known);
+                    }
+                }
+            }
+            for (name, result) in hosts::look_up_all(names).await {
+                found.insert(
+                    Need::Host(name),
+                    Known { view: None, json: result.clone().ok(), error: result.err() },
+                );
+            }
         }
-        Err(format!("Error: the template still reads other rows after {MOST_FETCHES} requests")
-            .into())
+        Err(format!("Error: the template still reads other rows after {MOST_FETCHES} requests"))
     }
 
     /// Replaces the destination and runs the commands, unless it has this text. Returns whether it did.

@@ -14,6 +14,7 @@ use super::settings::{Options, Syntax};
 use super::source::{self, Rendered};
 use super::{Shared, sink};
 use crate::mutex::lock;
+use crate::outside::{Follows, Outside};
 use crate::rights::Rights;
 use catalog::InstanceKey;
 use lang::template::{Dialect, JsonStyle, Value, time};
@@ -35,6 +36,7 @@ pub struct Pages {
     options: Arc<Options>,
     shared: Shared,
     pub rights: Rights,
+    outside: Outside,
     /// Where its API is served.
     address: Option<SocketAddr>,
     pub status: Mutex<Status>,
@@ -100,7 +102,12 @@ impl Status {
 }
 
 impl Pages {
-    pub fn new(name: &str, options: &Arc<Options>, shared: &Shared, rights: Rights) -> Pages {
+    pub fn new(
+        name: &str,
+        options: &Arc<Options>,
+        shared: &Shared,
+        (rights, outside): (Rights, Outside),
+    ) -> Pages {
         let mut apis = shared.agent.apis.iter();
         let api = apis.find(|(api, _)| {
             api.sink == name && Some((api.dialect, api.address)) == options.listen
@@ -111,6 +118,7 @@ impl Pages {
             options,
             shared,
             rights,
+            outside,
             address,
             status: Mutex::default(),
             requested: Notify::new(),
@@ -166,16 +174,18 @@ impl Pages {
             self.shared.agent.reader.as_ref().map(|reader| reader.view()).unwrap_or_default();
         let reading =
             Reading::new(view, &self.options, &self.shared.agent.identity, reading::now());
-        let rendered = sink::with_rows((&self.shared, &self.rights), reading, move |reading| {
-            let text = lang::template::json(
-                &value(reading),
-                JsonStyle { is_pretty: false, escapes_html: true },
-            );
-            let text = text
-                .map(String::into_bytes)
-                .map_err(|detail| Complaint { cause: "data is too large", detail });
-            Rendered { text, reads: reading.finish() }
-        });
+        let follows = &mut Follows::new(self.outside.clone());
+        let rendered =
+            sink::with_rows((&self.shared, &self.rights), follows, reading, move |reading| {
+                let text = lang::template::json(
+                    &value(reading),
+                    JsonStyle { is_pretty: false, escapes_html: true },
+                );
+                let text = text
+                    .map(String::into_bytes)
+                    .map_err(|detail| Complaint { cause: "data is too large", detail });
+                Rendered { text, reads: reading.finish() }
+            });
         Ok(String::from_utf8_lossy(&rendered.await.text?).into_owned())
     }
 

@@ -6,9 +6,11 @@
 use super::settings::Options;
 use super::{Identity, consul};
 use crate::mutex::lock;
-use catalog::{Holdings, Interest, KvRowKey, View};
+use crate::outside::{Found, Known, Need, Needs, hosts};
+use catalog::{Holdings, Interest, Interests, KvRowKey, View};
 use lang::template::{Arguments, Host, Value};
 use model::Tenant;
+use seams::Complaint;
 use sha2::Digest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -40,14 +42,20 @@ pub struct Reading {
     /// In nanoseconds since 1970.
     pub now: i64,
     pub reads: Arc<Mutex<Reads>>,
+    pub outside: Arc<Found>,
+    /// Whether the view is that of another datacenter.
+    is_distant: bool,
 }
 
 /// What was read.
 #[derive(Debug, Default)]
 pub struct Reads {
     pub rows: BTreeSet<Interest>,
-    /// Whether the view lacks some of them.
+    pub needs: Needs,
+    /// Whether some of both are not here yet.
     pub is_partial: bool,
+    /// Why one of the needs cannot be had.
+    pub unavailable: Option<Complaint>,
     /// The first key or prefix without which nothing is written.
     pub awaited: Option<String>,
     pub files: BTreeMap<PathBuf, Stamp>,
@@ -82,16 +90,99 @@ impl Reading {
             identity: identity.clone(),
             now,
             reads: Arc::default(),
+            outside: Arc::default(),
+            is_distant: false,
         }
     }
 
     /// Notes that these rows are read; returns whether the view holds them.
     pub fn holds(&self, interest: Interest) -> bool {
         let is_held = self.view.require(interest.clone()).is_ok();
+        if self.is_distant {
+            self.note(Need::Rows(self.identity.datacenter.clone()), Some(interest), is_held);
+            return is_held;
+        }
         let mut reads = lock(&self.reads);
         reads.is_partial |= !is_held;
         reads.rows.insert(interest);
         is_held
+    }
+
+    /// The same rendering in a datacenter; without a name, in that of the sink.
+    pub fn in_datacenter(&self, name: &str) -> Reading {
+        let name = if name.is_empty() { &self.options.datacenter } else { name }.to_lowercase();
+        if name.is_empty() || name.eq_ignore_ascii_case(&self.identity.datacenter) {
+            return self.clone();
+        }
+        let view = self.outside.get(&Need::Rows(name.clone())).and_then(|known| known.view.clone());
+        let identity = Identity { datacenter: name, ..self.identity.clone() };
+        Reading {
+            view: view.unwrap_or_else(without_rows),
+            identity,
+            is_distant: true,
+            ..self.clone()
+        }
+    }
+
+    /// Something else than rows; `null` if it is not here.
+    pub fn json(&self, need: Need) -> serde_json::Value {
+        let json = self.outside.get(&need).and_then(|known| known.json.clone());
+        self.note(need, None, json.is_some());
+        json.unwrap_or_default()
+    }
+
+    /// The same for a list of texts, sorted.
+    pub fn texts(&self, need: Need) -> BTreeSet<String> {
+        serde_json::from_value(self.json(need)).unwrap_or_default()
+    }
+
+    /// The addresses of a host; none if its name does not resolve, or is none.
+    pub fn addresses(&self, host: &str) -> Vec<String> {
+        match hosts::address(host) {
+            Some(ip) => vec![ip.to_string()],
+            None if super::marathon::nixy::is_host_name(
+                &host.trim_end_matches('.').replace('_', "a"),
+            ) =>
+            {
+                Vec::from_iter(self.texts(Need::Host(host.to_owned())))
+            }
+            None => {
+                lock(&self.reads)
+                    .warnings
+                    .insert((hosts::CAUSE, format!("{host:?} is no host name")));
+                Vec::new()
+            }
+        }
+    }
+
+    /// Whether a datacenter can be read.
+    fn responds(&self, name: &str) -> bool {
+        if name.eq_ignore_ascii_case(&self.identity.datacenter) {
+            return true;
+        }
+        let (need, servers) = (
+            Need::Rows(name.to_lowercase()),
+            catalog::ServiceKey::new(Tenant::DEFAULT, &"consul".into()),
+        );
+        let known = self.outside.get(&need);
+        self.note(need, Some(Interest::Service(servers)), known.is_some());
+        known.is_some_and(|it| it.error.is_none())
+    }
+
+    fn note(&self, need: Need, rows: Option<Interest>, is_here: bool) {
+        let mut reads = lock(&self.reads);
+        match self.outside.get(&need) {
+            Some(Known { error: Some(error), .. }) if is_here || matches!(need, Need::Host(_)) => {
+                reads.warnings.insert((need.cause(), error.clone()));
+            }
+            Some(Known { error: Some(error), .. }) => {
+                reads
+                    .unavailable
+                    .get_or_insert(Complaint { cause: need.cause(), detail: error.clone() });
+            }
+            _ => reads.is_partial |= !is_here,
+        }
+        reads.needs.entry(need).or_default().extend(rows);
     }
 
     /// The content of a file.
@@ -130,6 +221,19 @@ impl Host for Reading {
             "sha1sum" => hex::encode(sha1::Sha1::digest(given.bytes(0)?)).into(),
             "sha256sum" | "sha256Hex" => hex::encode(sha2::Sha256::digest(given.bytes(0)?)).into(),
             "hmacSHA256Hex" => hmac(given.bytes(0)?, given.bytes(1)?).into(),
+            "datacenters" => {
+                let only_responding = given.0.first().is_some_and(|it| {
+                    matches!(it, Value::Bool(true))
+                        || given.text(0).is_ok_and(|it| it.eq_ignore_ascii_case("true"))
+                });
+                Value::list(
+                    self.texts(Need::Datacenters)
+                        .into_iter()
+                        .filter(|it| !only_responding || self.responds(it)),
+                )
+            }
+            "caRoots" => super::certificates::roots(self),
+            "caLeaf" => super::certificates::leaf(self, &given.joined("")?),
             "MergeAppsByLabel" => super::marathon::nixy::apps(self, Some(given.text(1)?)),
             _ => return consul::call(self, name, given),
         })
@@ -139,6 +243,11 @@ impl Host for Reading {
         lock(&self.reads).has_time = true;
         self.now
     }
+}
+
+/// A view that holds nothing.
+pub fn without_rows() -> Arc<View> {
+    Arc::new(View::default().restricted(Holdings::Only(Interests::default())))
 }
 
 /// RFC 2104, with SHA-256.

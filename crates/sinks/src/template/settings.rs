@@ -66,6 +66,11 @@ const VARIABLES: Key = Key::texts_or(
     "each as `NAME=VALUE`: `vars.NAME` in Jinja, and for `env` before the environment",
     &[],
 );
+const DATACENTER: Key = Key::text_or(
+    "datacenter",
+    "the datacenter of apps, and of queries without `@NAME`; otherwise the own one",
+    "",
+);
 const REALM: Key = Key::text_or(
     "realm",
     "for nixy's apps: only those whose label `NIXY_REALM` has this value",
@@ -97,6 +102,7 @@ pub const KEYS: &[Key] = &[
     LEFT_DELIMITER,
     RIGHT_DELIMITER,
     VARIABLES,
+    DATACENTER,
     REALM,
     XPROXY,
     LISTEN,
@@ -141,6 +147,7 @@ pub struct Options {
     pub is_strict: bool,
     pub delimiters: (String, String),
     pub variables: BTreeMap<String, String>,
+    pub datacenter: String,
     pub realm: String,
     pub xproxy: String,
     pub listen: Option<(Dialect, SocketAddr)>,
@@ -207,6 +214,7 @@ impl Options {
             is_strict: settings.truth(&ERROR_ON_MISSING_KEY),
             delimiters: (text(&LEFT_DELIMITER), text(&RIGHT_DELIMITER)),
             variables: variables.collect::<Result<_, _>>()?,
+            datacenter: text(&DATACENTER),
             realm: text(&REALM),
             xproxy: text(&XPROXY),
             listen: listen(settings.text(&LISTEN), syntax)?,

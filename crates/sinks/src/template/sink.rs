@@ -8,6 +8,7 @@ use super::settings::Options;
 use super::shared::blocking;
 use super::source::{self, Rendered, Source};
 use crate::mutex::lock;
+use crate::outside::{self, Follows, Outside};
 use crate::rights::Rights;
 use crate::{Meters, Reload, Tools, Way};
 use catalog::{Interest, View, Watch};
@@ -29,9 +30,6 @@ const FILE_SETTLING: Duration = Duration::from_millis(200);
 /// The time before a failure is retried. It doubles up to the second value.
 const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
 
-/// How long a client agent waits for rows.
-const FETCH_LIMIT: Duration = Duration::from_secs(10);
-
 struct TemplateSink {
     name: Arc<str>,
     options: Arc<Options>,
@@ -41,6 +39,7 @@ struct TemplateSink {
     /// `None` if it must be loaded.
     source: Option<Arc<Source>>,
     watches: Vec<Watch>,
+    follows: Follows,
     files: BTreeMap<PathBuf, Stamp>,
     next_poll: Instant,
     /// The time that the last text shows.
@@ -64,13 +63,14 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
             name,
             &options,
             &tools.templates,
-            tools.tokens.of_sink(settings),
+            (tools.tokens.of_sink(settings), Outside::new(tools, settings)),
         )),
         options,
         shared: tools.templates.clone(),
         meters: tools.meters.clone(),
         source: None,
         watches: Vec::new(),
+        follows: Follows::new(Outside::new(tools, settings)),
         files: BTreeMap::new(),
         next_poll: Instant::now() + FILE_POLL,
         shown_time: reading::now(),
@@ -86,17 +86,22 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
 /// Evaluates a function of the catalog, and on a client agent again with the rows that it lacked.
 pub async fn with_rows(
     (shared, rights): (&Shared, &Rights),
+    follows: &mut Follows,
     mut reading: Reading,
     function: impl Fn(&Reading) -> Rendered + Clone + Send + 'static,
 ) -> Rendered {
     let mut fetches = 0;
+    reading.outside = follows.found();
     loop {
         let (function, mut given, rights) = (function.clone(), reading.clone(), rights.clone());
         let render = move || {
             let authorizer = given.view.authorizer(&rights.token());
+            let denied = rights.of(&given.view, true).err();
             given.view = rights.visible(&given.view, &authorizer);
             let mut rendered = function(&given);
-            if let Some((right, name)) =
+            if let Some(denied) = denied.filter(|_| !rendered.reads.rows.is_empty()) {
+                rendered.text = Err(denied);
+            } else if let Some((right, name)) =
                 rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
             {
                 let detail = format!("it needs {right} on {name:?}; the file stays as it is");
@@ -106,8 +111,10 @@ pub async fn with_rows(
         };
         let mut rendered = blocking(&shared.renderings, render).await;
         if !rendered.reads.is_partial {
+            follows.only(&rendered.reads.needs);
             return rendered;
         }
+        reading.outside = follows.fetch(&rendered.reads.needs).await;
         fetches += 1;
         let fetched = match fetches < MOST_FETCHES {
             true => fetch(shared, rendered.reads.wanted(&reading.view)).await,
@@ -123,20 +130,9 @@ pub async fn with_rows(
     }
 }
 
-/// Fetches all at once, so that the agent needs few requests.
 async fn fetch(shared: &Shared, wanted: Vec<Interest>) -> Result<Arc<View>, String> {
     let reader = shared.agent.reader.as_ref().ok_or("there is no catalog")?;
-    let mut all = tokio::task::JoinSet::new();
-    for interest in wanted {
-        let reader = Arc::clone(reader);
-        all.spawn(async move { reader.hold(interest, FETCH_LIMIT).await.map(drop) });
-    }
-    all.join_all()
-        .await
-        .into_iter()
-        .collect::<Result<(), _>>()
-        .map_err(|error| error.to_string())?;
-    Ok(reader.view())
+    outside::hold_all(reader, wanted.into_iter()).await
 }
 
 impl Sink for TemplateSink {
@@ -174,13 +170,18 @@ impl Sink for TemplateSink {
         })
     }
 
+    fn rights_changed(&mut self) {
+        self.follows.restart();
+    }
+
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             let (due, pages) = (self.due, Arc::clone(&self.pages));
             tokio::select! {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 () = pages.requested.notified() => self.source = None,
-                () = self.file_changed() => self.source = None,
+                () = Self::file_changed(&self.shared, &self.files, &mut self.next_poll) => self.source = None,
+                () = self.follows.changed() => return,
             }
             self.is_due = true;
         })
@@ -198,18 +199,22 @@ impl TemplateSink {
         blocking(&shared.renderings, stamps).await
     }
 
-    async fn file_changed(&mut self) {
-        while !self.files.is_empty() {
-            sleep_until(self.next_poll).await;
-            let look = || Self::stamps(&self.shared, self.files.keys().cloned().collect());
+    async fn file_changed(
+        shared: &Shared,
+        files: &BTreeMap<PathBuf, Stamp>,
+        next_poll: &mut Instant,
+    ) {
+        while !files.is_empty() {
+            sleep_until(*next_poll).await;
+            let look = || Self::stamps(shared, files.keys().cloned().collect());
             let found = look().await;
-            if found != self.files {
+            if found != *files {
                 sleep(FILE_SETTLING).await;
                 if found == look().await {
                     return;
                 }
             }
-            self.next_poll = Instant::now() + FILE_POLL;
+            *next_poll = Instant::now() + FILE_POLL;
         }
         std::future::pending().await
     }
@@ -262,11 +267,13 @@ impl TemplateSink {
             &self.shared.agent.identity,
             self.shown_time,
         );
-        let Rendered { text, reads } =
-            with_rows((&self.shared, &self.pages.rights), reading, move |reading| {
-                source.render(reading)
-            })
-            .await;
+        let Rendered { text, reads } = with_rows(
+            (&self.shared, &self.pages.rights),
+            &mut self.follows,
+            reading,
+            move |reading| source.render(reading),
+        )
+        .await;
         let Reads { rows, mut files, has_time, warnings, .. } = reads;
         let watches = rows.iter().filter(|rows| !matches!(rows, Interest::Coordinates(_)));
         self.watches =

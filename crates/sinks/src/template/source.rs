@@ -155,9 +155,10 @@ impl Source {
             cause,
             detail: format!("{}: {what}; the file stays as it is", self.name),
         };
-        let text = match &reads.awaited {
-            Some(what) => Err(complaint(WAITS, what)),
-            None => text.map_err(|what| complaint(FAILED, &what)),
+        let text = match (&reads.unavailable, &reads.awaited) {
+            (Some(why), _) => Err(complaint(why.cause, &why.detail)),
+            (_, Some(what)) => Err(complaint(WAITS, what)),
+            _ => text.map_err(|what| complaint(FAILED, &what)),
         };
         Rendered { text, reads }
     }

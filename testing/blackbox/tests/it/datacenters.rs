@@ -3,6 +3,7 @@
 mod link;
 mod protected;
 mod requests;
+mod sinks;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;

@@ -5,6 +5,7 @@
 
 mod bridge;
 mod faults;
+mod labels;
 mod marathon_lb;
 mod servicerouter;
 

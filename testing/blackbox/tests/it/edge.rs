@@ -110,6 +110,8 @@ fn h6_h7_the_sections_of_an_app_are_those_of_the_tutorial() -> Result<()> {
         let at = endpoints(&task)[0].to_string();
         let name = at.replace(['.', ':'], "_");
         let fragment = String::from_utf8(fragment)?
+            // The tutorial's check is not Marathon's request.
+            .replace("  server ", "  http-check send ver HTTP/1.1 hdr Host %si:%sp\n  server ")
             .replace("192_168_59_2_31270", &name)
             .replace("192.168.59.2:31270", &at);
         until("the sections in the file", SOON, || {

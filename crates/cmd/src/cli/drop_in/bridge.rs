@@ -88,23 +88,26 @@ async fn sections(servers: &[String]) -> Result<String, String> {
     }
     let read = values::client(servers, Account::None, None)?.tasks(bridge::sections).await;
     let (text, complaints) = read.map_err(|why| format!("Marathon cannot be read: {why}"))?;
-    complaints.iter().for_each(|it| warn!("{}: {}", it.cause, it.detail));
+    let (text, unresolved) = bridge::with_unresolved(&text).await;
+    complaints.iter().chain(&unresolved).for_each(|it| warn!("{}: {}", it.cause, it.detail));
     Ok(text)
 }
 
 async fn refresh(own: &OwnFlags, servers: &[String]) -> Result<(), String> {
-    let sections = sections(servers).await;
-    let text = bridge::header() + &sections.map_err(|why| format!("{why}; nothing has changed"))?;
+    let sections = sections(servers).await.map_err(|why| format!("{why}; nothing has changed"))?;
+    let text = bridge::header() + &sections;
     let config = own.path(CONFIG);
     create_directory_of(&config)?;
     let reload = Reload::of_system(&own.path("/"), own.once()).unwrap_or(Reload::IfRunning);
-    let validation = find_program("haproxy").map_or(Validation::None, |_| Validation::Whole);
+    let validation = find_program("haproxy").map_or(Validation::None, |_| Validation::ByApp);
     if !std::fs::read(&config).is_ok_and(|present| present == text.as_bytes()) {
         // The script's words, which operators search their logs for.
         info!("Found changes. Sending reload request to HAProxy...");
     }
-    let outcome = Destination::new(&config, validation, reload).update(text);
-    if outcome.map_err(|error| error.to_string())? == standalone::Outcome::Written {
+    let installed = bridge::install(&sections, &mut Destination::new(&config, validation, reload));
+    let (outcome, complaints) = installed.map_err(|error| error.to_string())?;
+    complaints.iter().for_each(|it| warn!("{}: {}", it.cause, it.detail));
+    if outcome == standalone::Outcome::Written {
         warn!("{} is written, but there is no HAProxy to reload", config.display());
     }
     Ok(())

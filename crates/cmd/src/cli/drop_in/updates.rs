@@ -224,6 +224,9 @@ impl Updates {
                 let _ =
                     self.with_router(Router::reload).await.inspect_err(|error| error!("{error}"));
             }
+            if self.with_router(|router| Ok(router.review())).await == Ok(true) {
+                self.shared.request(Request::Read);
+            }
             let supervised = self.with_router(Router::supervise).await;
             match &supervised {
                 Ok(true) => info!("HAProxy started"),

@@ -90,7 +90,10 @@ impl Display for Explanation<'_> {
 }
 
 fn is_served(instance: &Value) -> bool {
-    list(instance, "Verdicts").iter().all(|verdict| verdict["Served"] == true)
+    list(instance, "Verdicts")
+        .iter()
+        .chain(list(instance, "Edges"))
+        .all(|verdict| verdict["Served"] == true)
 }
 
 impl Explanation<'_> {
@@ -224,7 +227,21 @@ impl Explanation<'_> {
         for verdict in list(instance, "Verdicts") {
             self.verdict(f, verdict)?;
         }
-        Ok(())
+        list(instance, "Edges").iter().try_for_each(|edge| self.edge(f, edge))
+    }
+
+    fn edge(&self, f: &mut Formatter<'_>, edge: &Value) -> fmt::Result {
+        let state = text(edge, "State");
+        let state =
+            if edge["Served"] == true { self.colours.good(state) } else { self.colours.bad(state) };
+        writeln!(f, "  {}: {state}", text(edge, "Sink"))?;
+        let details =
+            [("server", text(edge, "Server")), ("last check", text(edge, "LastCheck"))].into_iter();
+        let details =
+            details.chain(texts(edge, "Complaints").into_iter().map(|it| ("complaint", it)));
+        details
+            .filter(|it| !it.1.is_empty())
+            .try_for_each(|(name, value)| writeln!(f, "        {name}: {value}"))
     }
 
     fn verdict(&self, f: &mut Formatter<'_>, verdict: &Value) -> fmt::Result {

@@ -87,9 +87,16 @@ pub fn render_instances(
         has_place
     };
     let chosen = judged.into_iter().filter(|instance| has_place(instance)).take(MOST_INSTANCES);
+    let chosen = Vec::from_iter(chosen);
+    let key = |it: &JudgedInstance<'_>| {
+        catalog::NodeKey::new(input.tenant(), &it.offer.node.name).instance(&it.offer.instance.id)
+    };
+    let mut edges = super::edges::of(input, &chosen.iter().map(key).collect());
     let (mut rendered, mut bytes) = (Vec::new(), 0);
     for instance in chosen {
-        let shape = to_raw_value(&instance.shape(input)).expect("shapes have text keys");
+        let (key, mut shape) = (key(&instance), instance.shape(input));
+        shape.edges = edges.remove(&key).unwrap_or_default();
+        let shape = to_raw_value(&shape).expect("shapes have text keys");
         bytes += shape.get().len();
         rendered.push(shape);
         if bytes >= MOST_BYTES {

@@ -241,6 +241,8 @@ pub struct InstanceShape {
     #[serde(skip_serializing_if = "is_zero")]
     more_checks: usize,
     pub verdicts: Vec<Verdict>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub edges: Vec<super::edges::EdgeShape>,
 }
 
 impl InstanceShape {

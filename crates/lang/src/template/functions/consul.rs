@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub static FUNCTIONS: &[Function] = &[
+    Function::of_host("caLeaf", 0, 1),
+    Function::of_host("caRoots", 0, ANY),
     Function::of_host("connect", 0, ANY),
     Function::of_host("datacenters", 0, 1),
     Function::of_host("env", 1, 1),
@@ -289,4 +291,25 @@ fn merge(
         }
     }
     Ok(())
+}
+
+/// The method `AggregatedStatus` of a list of checks; `None` for another list.
+///
+/// Source: Consul's Go client, `HealthChecks.AggregatedStatus`.
+pub fn aggregated_status(checks: &[Value]) -> Option<Value> {
+    const RANKS: [&str; 5] = ["passing", "warning", "critical", "maintenance", ""];
+    let rank = |check: &Value| {
+        let (Value::Text(id), Value::Text(status)) =
+            (check.field("CheckID")?, check.field("Status")?)
+        else {
+            return None;
+        };
+        let is_maintenance = &*id == "_node_maintenance" || id.starts_with("_service_maintenance:");
+        Some(if is_maintenance {
+            3
+        } else {
+            RANKS[..3].iter().position(|it| **it == *status).unwrap_or(4)
+        })
+    };
+    Some(RANKS[checks.iter().try_fold(0, |worst, check| Some(rank(check)?.max(worst)))?].into())
 }

@@ -87,7 +87,11 @@ pub const LABELS: &[Label] = &[
         |port, value| { port.route.bind_options = text(value); Ok(()) }),
     of_port("HAPROXY_{n}_SSL_CERT", "path", "none",
         "the certificate with its private key, with which the port serves TLS",
-        |port, value| { port.route.certificate = text(value); Ok(()) }),
+        |port, value| { let (path, options) = certificate(value);
+            port.route.certificate = text(path);
+            // Labels are read in the order of their names.
+            let others = port.route.bind_options.take().unwrap_or_default();
+            port.route.bind_options = text(format!("{options} {others}").trim()); Ok(()) }),
     of_port("HAPROXY_{n}_MODE", "`http` or `tcp`", "`http` with an HTTP health check or a host, else `tcp`",
         "whether requests or connections are distributed",
         |port, value| { port.is_http = Some(mode(value)?); Ok(()) }),
@@ -96,7 +100,7 @@ pub const LABELS: &[Label] = &[
         |port, value| { port.route.balance = balance(value)?; Ok(()) }),
     of_port("HAPROXY_{n}_VHOST", "host names, by comma", "none",
         "the hosts whose requests on the shared ports 80 and 443 go to the app",
-        |port, value| { port.route.hosts = hosts(value)?; Ok(()) }),
+        |port, value| { port.route.hosts = hosts(value); Ok(()) }),
     of_port("HAPROXY_{n}_PATH", "prefixes, by space", "none",
         "restricts the hosts to paths with one of these prefixes; `-i` before them ignores case",
         |port, value| { port.route.path = paths(value)?; Ok(()) }),

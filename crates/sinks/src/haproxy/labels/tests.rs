@@ -39,6 +39,10 @@ fn each_label_of_a_port_sets_its_field() {
     sets("BIND_ADDR", "[fd00::1]", |port| port.route.bind_address = "[fd00::1]".into());
     sets("BIND_OPTIONS", "no-sslv3", |port| port.route.bind_options = Some("no-sslv3".into()));
     sets("SSL_CERT", "/a b.pem", |port| port.route.certificate = Some("/a b.pem".into()));
+    sets("SSL_CERT", "/a.pem alpn h2", |port| {
+        (port.route.certificate, port.route.bind_options) =
+            (Some("/a.pem".into()), Some("alpn h2".into()));
+    });
     sets("MODE", "HTTP", |port| port.is_http = Some(true));
     sets("MODE", "tcp", |port| port.is_http = Some(false));
     sets("BALANCE", "leastconn", |port| port.route.balance = "leastconn".into());
@@ -79,29 +83,22 @@ fn a_value_that_cannot_be_used_is_reported_with_the_solution() {
     fails("PORT", "x", "\"x\" is no port; use a number from 1 to 65535");
     fails("PORT", "0", "\"0\" is no port; use a number from 1 to 65535");
     fails("PORT", "65536", "\"65536\" is no port; use a number from 1 to 65535");
-    fails("BIND_ADDR", "eth0", "\"eth0\" is no IP address; use one of this machine, or *");
-    fails("BIND_ADDR", "", "\"\" is no IP address; use one of this machine, or *");
+    fails("BIND_ADDR", "a b", "\"a b\" is no address; use one of this machine, or *");
     fails("MODE", "udp", "\"udp\" is no mode; use http or tcp");
     let algorithms = "roundrobin, leastconn, first, random, source, uri, url_param, hdr, hash, rdp-cookie, static-rr";
     fails("BALANCE", "fastest", &format!("\"fastest\" is no algorithm; use one of {algorithms}"));
-    fails("VHOST", "a b", "\"a b\" is no host name; use letters, digits, hyphens and dots");
-    fails(
-        "VHOST",
-        "bücher.example",
-        "\"bücher.example\" is no host name; write its letters as xn--… (Punycode)",
-    );
-    fails(
-        "VHOST",
-        "*.a",
-        "\"*.a\" is no host name; use one host, and the template HTTP_FRONTEND_ACL for the others",
-    );
-    fails("VHOST", "a,b:80", "\"b:80\" is no host name; leave out the port: b");
+    for (host, hint) in
+        [("bücher.example", "Punycode"), ("*.a", "HTTP_FRONTEND_ACL"), ("http://a", "use letters")]
+    {
+        assert!(host_doubt(host).unwrap().contains(hint));
+    }
+    assert_eq!(host_doubt("b:80"), None);
     fails("PATH", &"/a ".repeat(501), "501 prefixes are too many; use at most 500");
     fails("BACKEND_WEIGHT", "1.5", "\"1.5\" is no whole number");
     fails("AUTH", "secret", "use REALM:USER:PASSWORD with an encrypted password");
     fails("AUTH", "r:u:p:x", "use REALM:USER:PASSWORD with an encrypted password");
     fails("AUTH", "r:u:", "use REALM:USER:PASSWORD with an encrypted password");
-    for network in ["10.0.0.0/33", "::/129", "example.com", "10.0.0.0/x"] {
+    for network in ["10.0.0.0/33", "::/129", "10.0.0.256", "10.0.0.0/x"] {
         let why = format!("{network:?} is no network; use one like 10.0.0.0/8");
         fails("BACKEND_NETWORK_ALLOWED_ACL", network, &why);
     }
@@ -113,7 +110,7 @@ fn a_value_that_cannot_be_used_is_reported_with_the_solution() {
 fn no_value_can_contain_a_line_end() {
     for label in LABELS {
         let Some(key) = label.key() else { continue };
-        for value in ["a\nb", "a\rb", "a\0b", "a\tb", "a\u{85}b"] {
+        for value in ["a\nb", "a\rb", "a\0b", "a\u{85}b"] {
             let why = format!("{value:?} has a line end or another control character");
             fails(key, value, &why);
         }

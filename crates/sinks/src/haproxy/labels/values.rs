@@ -2,13 +2,17 @@
 
 use super::super::route::Auth;
 use super::shown;
+use crate::haproxy::route::is_host_name;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The most prefixes of a path.
 const MOST_PATHS: usize = 500;
 
-/// The longest host name.
-const LONGEST_HOST: usize = 253;
+/// How the options of `bind` begin that go with a certificate.
+const TLS_OPTIONS: &[&str] = &[
+    "accept-", "alpn", "ca-", "cipher", "crl-", "crt", "curves", "ecdhe", "force-", "no-", "npn",
+    "ssl-", "strict-", "verify",
+];
 
 /// The length of a password that is encrypted with DES. All newer forms begin with `$`.
 const OLD_HASH: usize = 13;
@@ -91,33 +95,53 @@ pub fn address(value: &str) -> Result<String, String> {
         _ if value == "*" => Ok("*".to_owned()),
         Ok(IpAddr::V4(ip)) => Ok(ip.to_string()),
         Ok(IpAddr::V6(ip)) => Ok(format!("[{ip}]")),
-        Err(_) => Err(format!("{} is no IP address; use one of this machine, or *", shown(value))),
+        // HAProxy also reads a host name, nothing, `ipv4@…`, and a list.
+        Err(_) if !value.contains(' ') => Ok(value.to_owned()),
+        Err(_) => Err(format!("{} is no address; use one of this machine, or *", shown(value))),
     }
 }
 
-pub fn hosts(value: &str) -> Result<Vec<String>, String> {
-    let mut hosts: Vec<String> = Vec::new();
-    for name in list(value) {
-        let host = name.strip_suffix('.').unwrap_or(&name).to_ascii_lowercase();
-        let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        if host.is_empty() || host.len() > LONGEST_HOST || !host.bytes().all(is_letter) {
-            let hint = match host.split_once(':') {
-                Some((host, port)) if port.parse::<u16>().is_ok() => {
-                    format!("leave out the port: {host}")
-                }
-                _ if !host.is_ascii() => "write its letters as xn--… (Punycode)".to_owned(),
-                _ if host.starts_with("*.") => {
-                    "use one host, and the template HTTP_FRONTEND_ACL for the others".to_owned()
-                }
-                _ => "use letters, digits, hyphens and dots".to_owned(),
-            };
-            return Err(format!("{} is no host name; {hint}", shown(&name)));
-        }
-        if !hosts.contains(&host) {
-            hosts.push(host);
+/// The entries of a list of hosts. Each is what `{hostname}` stands for: mostly a name, but also several, or a pattern.
+pub fn hosts(value: &str) -> Vec<String> {
+    let mut hosts = Vec::new();
+    for entry in list(&value.to_lowercase()) {
+        let words = entry
+            .split_whitespace()
+            .map(|word| word.strip_suffix('.').filter(|it| is_host_name(it)).unwrap_or(word));
+        let entry = Vec::from_iter(words).join(" ");
+        if !hosts.contains(&entry) {
+            hosts.push(entry);
         }
     }
-    Ok(hosts)
+    hosts
+}
+
+/// Why the built-in rules match no request for this host.
+pub fn host_doubt(host: &str) -> Option<String> {
+    let name = host
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok())
+        .map_or(host, |it| it.0);
+    let hint = match name {
+        _ if is_host_name(name) || name.starts_with('[') => return None,
+        _ if !name.is_ascii() => "write its letters as xn--… (Punycode)",
+        _ if name.starts_with("*.") => {
+            "use one host, and the template HTTP_FRONTEND_ACL for the others"
+        }
+        _ => "use letters, digits, hyphens and dots",
+    };
+    Some(format!("{} is no host name; {hint}", shown(host)))
+}
+
+/// The path of a certificate, and the options of `bind` that follow it. Any other space is a part of the path.
+pub fn certificate(value: &str) -> (&str, &str) {
+    let is_option = |word: &str| {
+        !word.contains(['.', '/']) && TLS_OPTIONS.iter().any(|start| word.starts_with(start))
+    };
+    let parts = value
+        .split_once(' ')
+        .filter(|(_, rest)| rest.split_whitespace().next().is_some_and(is_option));
+    parts.unwrap_or((value, ""))
 }
 
 pub fn paths(value: &str) -> Result<Option<String>, String> {
@@ -156,10 +180,13 @@ pub fn password_doubt(value: &str) -> Option<String> {
 }
 
 pub fn networks(value: &str) -> Result<Vec<String>, String> {
-    let networks = value.split_whitespace().map(|network| match is_network(network) {
-        true => Ok(network.to_owned()),
-        false => Err(format!("{} is no network; use one like 10.0.0.0/8", shown(network))),
-    });
+    // HAProxy looks up a name when it starts.
+    let is_name = |text: &str| is_host_name(text) && text.contains(char::is_alphabetic);
+    let networks =
+        value.split_whitespace().map(|network| match is_network(network) || is_name(network) {
+            true => Ok(network.to_owned()),
+            false => Err(format!("{} is no network; use one like 10.0.0.0/8", shown(network))),
+        });
     networks.collect()
 }
 

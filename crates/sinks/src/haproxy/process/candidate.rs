@@ -101,10 +101,6 @@ impl Candidate {
         omitted.chain(certificates).collect()
     }
 
-    fn apps(&self) -> BTreeSet<Text> {
-        self.backends().into_values().cloned().collect()
-    }
-
     /// The apps by the names of their backends.
     fn backends(&self) -> BTreeMap<&str, &Text> {
         let backends = self.configuration.backends();
@@ -130,7 +126,7 @@ impl Candidate {
         for (app, message) in of_lines.chain(of_others) {
             apps.entry(app.clone()).or_insert(message);
         }
-        Fault { apps, text: rejection.text(), all: self.apps() }
+        Fault { apps, text: rejection.text() }
     }
 }
 

@@ -1,8 +1,9 @@
 //! The steps from a new configuration to a HAProxy that has loaded it.
 
+use super::attempts::Attempts;
 use super::bind_lines::{BindLine, Unusable};
 use super::candidate::{Candidate, Files};
-use super::culprits::{self, Failure};
+use super::culprits::Subject;
 use super::file::{self, Target};
 use super::master;
 use super::not_written;
@@ -11,11 +12,10 @@ use super::reload::{self, Replaced};
 use super::renewal::Loaded;
 use super::running::{self, Running};
 use super::status::LastReload;
-use super::validate::validate;
-use super::{Build, Deployed, Inner, SOCKET_LIMIT, ports};
+use super::trial::Trials;
+use super::{Deployed, Inner, SOCKET_LIMIT, ports};
 use crate::haproxy::configuration::Configuration;
 use crate::mutex::lock;
-use model::Text;
 use seams::Complaint;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,12 +24,12 @@ use tracing::warn;
 
 impl Inner {
     /// Blocks until HAProxy has loaded the newest configuration.
-    pub fn deploy(&self, build: &Build, reason: String) -> Result<Deployed, Complaint> {
+    pub fn deploy(&self, subject: &mut dyn Subject, reason: String) -> Result<Deployed, Complaint> {
         let _changing = lock(&self.changing);
         let began = Instant::now();
         lock(&self.pace).begin(began);
         let running = reload::find_started(&self.launch.config);
-        let result = self.load(build, running.as_ref()).map_err(|mut complaint| {
+        let result = self.load(subject, running.as_ref()).map_err(|mut complaint| {
             match self.start_last(running.is_some()) {
                 None => {}
                 Some(Ok(())) => {
@@ -104,7 +104,11 @@ impl Inner {
         lock(&self.state).written = file::version(&self.launch.config);
     }
 
-    fn load(&self, build: &Build, running: Option<&Running>) -> Result<Deployed, Complaint> {
+    fn load(
+        &self,
+        subject: &mut dyn Subject,
+        running: Option<&Running>,
+    ) -> Result<Deployed, Complaint> {
         self.restore_run_directory()?;
         let target = self.target()?;
         if !self.replaces_others
@@ -122,7 +126,7 @@ impl Inner {
             lock(&self.state).is_blocked = ready.is_err();
             ready?;
         }
-        let (candidate, refused) = self.accept(&target, build, running)?;
+        let candidate = Attempts::new(self, &target, running).isolate(subject)?;
         let previous = target.read();
         if previous.as_ref() == Some(&candidate.files) {
             // Otherwise the older versions would soon all be this one while HAProxy does not run.
@@ -143,6 +147,8 @@ impl Inner {
             Err(why) => {
                 let complaint = restore(&target, previous, running.is_some(), why);
                 self.has_written();
+                // The next deploy finds out whether an app is the cause.
+                lock(&self.state).trials = Trials::All;
                 return Err(complaint);
             }
         }
@@ -157,74 +163,13 @@ impl Inner {
         state.unusable = Some(candidate.unusable);
         state.certificates = Some(candidate.versions);
         drop(state);
-        Ok(Deployed {
-            configuration: candidate.configuration,
-            refused,
-            complaints,
-            took: Duration::ZERO,
-        })
-    }
-
-    /// Prepares the newest configuration that HAProxy accepts, and returns why apps are missing in it.
-    fn accept(
-        &self,
-        target: &Target,
-        build: &Build,
-        running: Option<&Running>,
-    ) -> Result<(Candidate, BTreeMap<Text, String>), Complaint> {
-        let ours = running.map(Running::processes).unwrap_or_default();
-        let mut accepted = Candidate::default();
-        let new_socket = running.and_then(|_| self.new_socket(target));
-        let mut rejected_certificates = BTreeMap::new();
-        let mut cause = "configuration not validated";
-        let refused =
-            culprits::find(&mut |without| loop {
-                let mut candidate = Candidate::new(build(without), |binds| Unusable {
-                    ports: ports::unusable(
-                        &binds.iter().flat_map(|bind| bind.opens.iter().copied()).collect(),
-                        &ours,
-                    ),
-                    certificates: self.copies.bad(certificates(binds), &rejected_certificates),
-                });
-                if let Some(socket) = &new_socket {
-                    candidate.files.text = candidate.files.text.replacen(&socket.0, &socket.1, 1);
-                }
-                candidate.versions = Loaded::present(&candidate.certificates, &self.copies);
-                let path = target.prepare(&candidate.files);
-                let path = path.inspect_err(|_| {
-                    cause = "configuration file not written";
-                    target.discard(&candidate.files);
-                })?;
-                let verdict = validate(&self.launch.program, self.launch.directory(), &path)?;
-                accepted = candidate;
-                let Err(rejection) = verdict else { return Ok(Ok(())) };
-                let good = accepted.certificates.iter();
-                let good = good.filter(|path| !accepted.unusable.certificates.contains_key(*path));
-                let known = rejected_certificates.len();
-                rejected_certificates.extend(good.filter_map(|path| {
-                    Some((path.clone(), rejection.message_with(path)?.to_owned()))
-                }));
-                // Without a certificate that was rejected, the rest may be valid.
-                if rejected_certificates.len() == known {
-                    return Ok(Err(accepted.fault(&rejection)));
-                }
-            });
-        let complaint = |failure| {
-            target.discard(&accepted.files);
-            match failure {
-                Failure::Shared(detail) => {
-                    Complaint { cause: "HAProxy rejects the configuration", detail }
-                }
-                Failure::Other(detail) => Complaint { cause, detail },
-            }
-        };
-        refused.map_err(complaint).map(|refused| (accepted, refused))
+        Ok(Deployed { configuration: candidate.configuration, complaints, took: Duration::ZERO })
     }
 
     /// The path of the runtime socket and another notation of it, if its file is gone.
     ///
     /// A new worker takes over the sockets of the old one by their paths, and creates no file for those.
-    fn new_socket(&self, target: &Target) -> Option<(String, String)> {
+    pub fn new_socket(&self, target: &Target) -> Option<(String, String)> {
         let path = self.socket();
         let (directory, name) = (path.parent()?.to_str()?, path.file_name()?.to_str()?);
         let other = format!("{directory}/./{name}");

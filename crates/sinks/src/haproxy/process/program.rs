@@ -28,6 +28,18 @@ pub fn run(
     arguments: &[&str],
     limit: Duration,
 ) -> Result<Finished, String> {
+    run_until(program, directory, arguments, limit, &|| false)
+        .map(|it| it.expect("it is never stopped"))
+}
+
+/// The same, but it is killed as soon as a condition holds, with the result `None`.
+pub fn run_until(
+    program: &str,
+    directory: &Path,
+    arguments: &[&str],
+    limit: Duration,
+    holds: &dyn Fn() -> bool,
+) -> Result<Option<Finished>, String> {
     let began = Instant::now();
     let mut child = Command::new(program)
         .args(arguments)
@@ -54,13 +66,15 @@ pub fn run(
         match child.try_wait() {
             Ok(Some(status)) => {
                 let output = reader.join().unwrap_or_default();
-                return Ok(Finished { code: status.code(), output });
+                return Ok(Some(Finished { code: status.code(), output }));
             }
-            Ok(None) if began.elapsed() < limit => std::thread::sleep(POLL),
+            Ok(None) if began.elapsed() < limit && !holds() => std::thread::sleep(POLL),
             _ => {
                 let _ = child.kill();
                 let _ = child.wait();
-                return Err(format!("{program:?} did not end within {limit:?}"));
+                return (began.elapsed() < limit)
+                    .then_some(None)
+                    .ok_or_else(|| format!("{program:?} did not end within {limit:?}"));
             }
         }
     }

@@ -66,6 +66,11 @@ impl Process {
         self.0.status()
     }
 
+    /// Sends a command to the newest worker.
+    pub fn query(&self, command: &str) -> std::io::Result<String> {
+        master::request(&self.socket(), command, LIMIT)
+    }
+
     /// Sends a command to each old worker. `None` for one that does not respond; empty if there is no master to pass it on.
     pub fn query_old_workers(&self, command: &str) -> Vec<Option<String>> {
         let running = running::find(&self.0.launch.config);

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// How long HAProxy may take; 5,000 backends take half a second on an idle machine.
-const LIMIT: Duration = Duration::from_secs(60);
+pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// The most characters of HAProxy's messages that are quoted.
 const MAX_QUOTED: usize = 500;
@@ -26,9 +26,18 @@ impl Rejection {
         quote(self.messages())
     }
 
-    /// The first message that contains these words.
-    pub fn message_with(&self, words: &str) -> Option<&str> {
-        self.messages().find(|message| message.contains(words))
+    /// The message about a certificate, if that fails by itself too: another word of its line may be at fault, and other ports
+    /// may have the same one. The file `scratch` is written for that.
+    pub fn of_certificate(&self, path: &str, program: &str, scratch: &Path) -> Option<&str> {
+        let message = self.messages().find(|message| message.contains(path))?;
+        let text = format!(
+            "frontend alone\n  bind 127.0.0.1:1 ssl crt {}\n",
+            crate::haproxy::templates::quote::join([path])
+        );
+        let file = net::files::Draft::at(scratch).and_then(|it| it.with(text));
+        let is_good =
+            file.is_ok_and(|it| validate(program, Path::new("/"), it.path()) == Ok(Ok(())));
+        (!is_good).then_some(message)
     }
 
     fn messages(&self) -> impl Iterator<Item = &str> {
@@ -63,7 +72,7 @@ pub fn validate(
 }
 
 /// Reads lines such as `[ALERT]    (12) : config : parsing [/etc/haproxy/haproxy.cfg:7] : unknown keyword …`.
-fn read(output: &str, path: &str) -> Rejection {
+pub fn read(output: &str, path: &str) -> Rejection {
     let mut rejection = Rejection::default();
     for message in messages(output) {
         let place = format!("[{path}:");

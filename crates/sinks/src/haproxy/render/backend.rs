@@ -1,10 +1,10 @@
 //! The backend of a port, with its servers.
 
 use super::port::Port;
-use super::servers::Servers;
-use crate::haproxy::configuration::{Backend, Section};
+use crate::haproxy::configuration::Section;
+use crate::haproxy::route::is_host_name;
 use crate::haproxy::settings::Runtime;
-use crate::haproxy::templates::{Placeholder, Value, Values, Words, quote};
+use crate::haproxy::templates::{Placeholder, Value, Values, Words, lines, quote};
 
 /// Renders the backend.
 pub fn section(port: &Port<'_>, values: &Values<'_>) -> Result<Section, String> {
@@ -19,18 +19,11 @@ pub fn section(port: &Port<'_>, values: &Values<'_>) -> Result<Section, String> 
         redirect_root(port, values, &mut text)?;
     }
     // Marathon-LB writes cookies in mode tcp too, where they apply if a template changes the mode.
-    let is_sticky = route.is_sticky && (route.is_http || port.options.is_standalone());
+    let is_sticky = route.is_sticky
+        && (route.is_http || port.options.is_standalone() || port.has_own_backend());
     let has_cookies = is_sticky && cookies(port, values, &mut text)?;
     health_check(port, values, &mut text)?;
-    let servers = Servers::new(port, values, has_cookies)?;
-    let backend = Backend {
-        name: route.backend.clone(),
-        app: route.app.clone(),
-        accepts_servers: accepts_servers(&text),
-        server_words: servers.common_words()?,
-        slots: servers.slots(),
-        servers: route.servers.iter().map(|one| servers.line(one)).collect::<Result<_, _>>()?,
-    };
+    let backend = super::servers::backend(port, values, has_cookies, &mut text)?;
     Ok(Section { text, backend: Some(backend) })
 }
 
@@ -53,14 +46,14 @@ fn http_rules(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result
         port.write("HTTP_BACKEND_PROXYPASS_GLUE", &values, text)?;
     }
     if let Some(path) = &route.revproxy_path {
-        let hosts = match route.hosts.as_slice() {
+        let hosts = match Vec::from_iter(route.host_names()).as_slice() {
             // As in Marathon-LB. Without a host, only relative locations are meant.
             [] => "None".to_owned(),
-            [host] => host.clone(),
-            hosts => format!("({})", hosts.join("|")),
+            [host] => (*host).to_owned(),
+            hosts => format!("(?:{})", hosts.join("|")),
         };
         // The replacement is a log format with references such as \1.
-        let path = path.replace('%', "%%").replace('\\', "\\\\");
+        let path = path.replace('%', "%%");
         let mut values = values.clone();
         values.set(Placeholder::Hostname, Value::Word(&hosts));
         values.set(Placeholder::RootPath, Value::Word(&path));
@@ -88,7 +81,8 @@ fn redirect_root(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Res
     else {
         return Ok(());
     };
-    let hosts = Words { flags: Vec::new(), values: port.route.hosts.clone() };
+    let hosts =
+        Words { flags: Vec::new(), values: port.route.host_names().map(str::to_owned).collect() };
     let mut values = values.clone();
     values.set(Placeholder::Hostname, Value::Words(&hosts));
     values.set(Placeholder::RedirPath, Value::Word(path));
@@ -105,41 +99,26 @@ fn cookies(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result<bo
     if is_dynamic {
         text.insert_str(text.trim_end().len(), " dynamic\n  dynamic-cookie-key rutter");
     }
-    Ok(!is_dynamic)
+    Ok(!is_dynamic
+        && (port.options.is_standalone()
+            || !lines::has(text, &["stick"])
+            || lines::has(text, &["cookie"])))
 }
 
 fn health_check(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result<(), String> {
     let Some(check) = &port.check else { return Ok(()) };
-    let name = match (port.route.is_http, check.is_http()) {
-        (true, true) => "BACKEND_HTTP_HEALTHCHECK_OPTIONS",
-        (true, false) => return Ok(()),
-        (false, _) => "BACKEND_TCP_HEALTHCHECK_OPTIONS",
-    };
+    if !check.is_http() {
+        return port.write("BACKEND_TCP_HEALTHCHECK_OPTIONS", values, text);
+    }
+    let name = "BACKEND_HTTP_HEALTHCHECK_OPTIONS";
+    let is_custom =
+        port.is_custom(name) || lines::has(text, &["http-check"]) || text.contains("httpchk");
     port.write(name, values, text)?;
-    let host = port.route.hosts.first().filter(|_| port.options.check_host && check.is_http());
-    if let Some(host) = host {
-        text.push_str("  http-check send hdr Host ");
-        quote::push(text, host, quote::Quotes::None);
-        text.push('\n');
+    let host = port.route.host_names().next().filter(|it| {
+        port.options.check_host && is_host_name(it) && !lines::has(text, &["http-check"])
+    });
+    if let Some(host) = host.or((!is_custom).then(|| check.host(port.route))) {
+        text.extend(["  http-check send ver HTTP/1.1 hdr Host ", host, "\n"]);
     }
     Ok(())
-}
-
-/// Whether HAProxy can add servers while it runs. Source: HAProxy management guide, "add server".
-fn accepts_servers(text: &str) -> bool {
-    let (mut is_dynamic, mut is_consistent) = (true, false);
-    for line in text.lines() {
-        let mut words = line.split_ascii_whitespace();
-        match (words.next(), words.next()) {
-            (Some("cookie"), _) => return false,
-            (Some("balance"), algorithm) => {
-                let algorithm = algorithm.unwrap_or("roundrobin");
-                is_dynamic = matches!(algorithm, "roundrobin" | "leastconn" | "first")
-                    || algorithm.starts_with("random");
-            }
-            (Some("hash-type"), kind) => is_consistent = kind == Some("consistent"),
-            _ => {}
-        }
-    }
-    is_dynamic || is_consistent
 }

@@ -2,31 +2,47 @@
 //!
 //! | check | backend | server |
 //! |---|---|---|
-//! | HTTP or HTTPS, and the port's mode is `http` | `option httpchk GET PATH`, `timeout check` | `check inter … fall …` |
+//! | HTTP or HTTPS, and the port's mode is `http` | `option httpchk GET PATH`, `http-check send`, `timeout check` | `check inter … fall …` |
 //! | any other | | the same: a TCP connection |
+//!
+//! Source: Marathon, `HealthCheckWorker.scala`; Mesos, `checker_process.cpp`.
 
 use crate::haproxy::route::Route;
-use crate::haproxy::templates::{Placeholder, Value, Values, Words};
+use crate::haproxy::templates::{Placeholder, Value, Values};
 use model::AppCheck;
 
 /// The values of a check for templates.
 pub struct Check<'a> {
     definition: &'a AppCheck,
-    path: Words,
+    path: String,
     is_http: bool,
 }
 
 impl<'a> Check<'a> {
-    /// The check of a port; `host` is the one to which requests are addressed, if any.
-    pub fn new(route: &'a Route, host: Option<&str>) -> Option<Check<'a>> {
+    /// The check of a port.
+    pub fn new(route: &'a Route) -> Option<Check<'a>> {
         let definition = route.check.as_ref()?;
         let protocol = definition.protocol.as_str();
         let is_request = !matches!(protocol, "TCP" | "MESOS_TCP");
-        let path = if definition.path.is_empty() { "/" } else { definition.path.as_str() };
-        let mut words = vec![path.to_owned()];
-        words.extend(host.map(|_| "HTTP/1.1".to_owned()));
-        let path = Words { flags: Vec::new(), values: words };
+        let mut path = String::from(if definition.path.starts_with('/') { "" } else { "/" });
+        for byte in definition.path.bytes().take_while(|byte| *byte != b'#') {
+            if byte.is_ascii_graphic() {
+                path.push(byte.into())
+            } else {
+                path += &format!("%{byte:02X}")
+            }
+        }
         Some(Check { definition, path, is_http: route.is_http && is_request })
+    }
+
+    /// The header `Host` as a log format: Marathon sends the address of the task, and Mesos that of loopback.
+    pub fn host(&self, route: &Route) -> &'static str {
+        let ipv6 = route.servers.iter().filter(|server| server.address.is_ipv6()).count();
+        match (self.definition.protocol.starts_with("MESOS_"), ipv6) {
+            (false, 0) => "%si:%sp",
+            (false, _) if ipv6 == route.servers.len() => "[%si]:%sp",
+            _ => "127.0.0.1:%sp",
+        }
     }
 
     /// Whether it is an HTTP request.
@@ -44,7 +60,7 @@ impl<'a> Check<'a> {
         values.set(HealthCheckPortIndex, optional(check.port_index));
         values.set(HealthCheckPort, optional(check.port));
         values.set(HealthCheckProtocol, Value::Word(check.protocol.as_str()));
-        values.set(HealthCheckPath, Value::Words(&self.path));
+        values.set(HealthCheckPath, Value::Word(&self.path));
         // HAProxy refuses 0.
         values.set(HealthCheckTimeoutSeconds, number(check.timeout_s.max(1)));
         values.set(HealthCheckIntervalSeconds, number(check.interval_s.max(1)));

@@ -8,9 +8,9 @@ use super::hosts::Rules;
 use super::port::Port;
 use super::shared::{certificates, push_rules, write};
 use crate::haproxy::configuration::hex;
-use crate::haproxy::route::cleaned;
+use crate::haproxy::route::{cleaned, is_host_name};
 use crate::haproxy::settings::Options;
-use crate::haproxy::templates::{Placeholder, Templates, Value, Values};
+use crate::haproxy::templates::{Placeholder, Templates, Value, Values, Words};
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
@@ -34,7 +34,10 @@ impl Groups {
         let route = port.route;
         let mut rules = rules.into_iter();
         for host in &route.hosts {
-            let group = self.0.entry(host.clone()).or_default();
+            // A client sends the name without the port.
+            let host =
+                host.rsplit_once(':').map(|it| it.0).filter(|it| is_host_name(it)).unwrap_or(host);
+            let group = self.0.entry(host.to_owned()).or_default();
             group.rules.extend(rules.next().map(|rules| (route.weight, rules)));
             let certificate =
                 route.certificate.iter().filter(|file| !group.certificates.contains(file));
@@ -57,10 +60,11 @@ impl Groups {
         let mut texts = Vec::with_capacity(self.0.len() + 1);
         for (host, group) in &mut self.0 {
             let name = name(host);
+            let words = Words::of_acl(host.split(' ').map(str::to_owned).collect());
             let mut values = Values::default();
             values.set(Placeholder::Backend, Value::Word(&name));
             values.set(Placeholder::Name, Value::Word(&name));
-            values.set(Placeholder::Host, Value::Word(host));
+            values.set(Placeholder::Host, Value::Words(&words));
             first.push_str(&write(templates, "HTTPS_GROUPED_VHOST_FRONTEND_ACL", &values));
             let own = &group.certificates;
             let files = certificates(if own.is_empty() { &options.ssl_certs } else { own });
@@ -80,7 +84,7 @@ impl Groups {
 /// The name of a host's frontend, backend and socket. A hash makes it unique where its characters do not.
 fn name(host: &str) -> String {
     let cleaned = cleaned(host);
-    if cleaned.len() <= LONGEST_NAME && !host.contains('_') {
+    if cleaned.len() <= LONGEST_NAME && is_host_name(host) && !host.contains('_') {
         return cleaned;
     }
     let hash = hex(&Sha1::digest(host)[..8]);

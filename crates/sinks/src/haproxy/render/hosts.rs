@@ -1,7 +1,8 @@
 //! The rules of a port in the shared frontends: by host and path on ports 80 and 443, by app on port 9091.
 
 use super::port::Port;
-use crate::haproxy::templates::{Placeholder, Value, Values};
+use crate::haproxy::route::is_host_name;
+use crate::haproxy::templates::{Placeholder, Value, Values, lines};
 
 const ACL: &str = "HTTP_FRONTEND_ACL";
 const ACL_ONLY: &str = "HTTP_FRONTEND_ACL_ONLY";
@@ -37,7 +38,8 @@ impl Rules {
         let begins = |line: &str, word: &str| line.trim_start().starts_with(word);
         let is_request = |line: &str| begins(line, "http-request ") || begins(line, "tcp-request ");
         let is_redirect = |line: &str| begins(line, "redirect ");
-        if !text.contains("-request ") && !text.contains("redirect ") {
+        if !text.contains("-request ") && !text.contains("redirect ") || lines::has(&text, &[".if"])
+        {
             return Rules { routes: text, ..Rules::default() };
         }
         let has_requests = text.lines().any(is_request);
@@ -63,10 +65,19 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
         port.options.haproxy_map && !templates.iter().any(|name| port.replaces(name))
     };
     let mut values = port.values();
+    if !port.route.is_http {
+        return Ok(PortRules { https: https(port, &mut values)?, ..rules });
+    }
     if is_first {
         let host = port.route.hosts.first().map_or("", String::as_str);
         values.set(Placeholder::Hostname, Value::Word(host));
-        match uses_map(&["HTTP_FRONTEND_APPID_ACL", "MAP_HTTP_FRONTEND_APPID_ACL"]) {
+        // A map file has no quotes.
+        let is_key = port
+            .route
+            .app
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"/-_.:@".contains(&byte));
+        match is_key && uses_map(&["HTTP_FRONTEND_APPID_ACL", "MAP_HTTP_FRONTEND_APPID_ACL"]) {
             true => rules.maps_app = true,
             false => {
                 let name = own(port, "HTTP_FRONTEND_APPID_ACL", "MAP_HTTP_FRONTEND_APPID_ACL");
@@ -78,7 +89,9 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
         return Ok(rules);
     }
     let http = http_templates(port);
-    let is_plain = port.path.is_none() && port.frontend_auth().is_none();
+    let is_plain = port.route.hosts.iter().all(|it| is_host_name(it))
+        && port.path.is_none()
+        && port.frontend_auth().is_none();
     if is_plain
         && !port.redirects_hosts()
         && uses_map(&[http, &["MAP_HTTP_FRONTEND_ACL", "MAP_HTTP_FRONTEND_ACL_ONLY"]].concat())
@@ -146,10 +159,10 @@ fn write_for_hosts<'v>(
     values: &mut Values<'v>,
     text: &mut String,
 ) -> Result<(), String> {
-    let hosts = &port.route.hosts;
+    let hosts = &port.hosts;
     let hosts = if name == ACL_ONLY { hosts.as_slice() } else { &hosts[..1] };
     for host in hosts {
-        values.set(Placeholder::Hostname, Value::Word(host));
+        values.set(Placeholder::Hostname, Value::Words(host));
         port.write(name, values, text)?;
     }
     Ok(())
@@ -167,8 +180,8 @@ fn https<'v>(port: &'v Port<'_>, values: &mut Values<'v>) -> Result<Vec<Rules>, 
     let is_grouped = port.options.group_https_by_vhost;
     let mut groups = Vec::new();
     let mut text = String::new();
-    for (index, host) in port.route.hosts.iter().enumerate() {
-        values.set(Placeholder::Hostname, Value::Word(host));
+    for (index, host) in port.hosts.iter().enumerate() {
+        values.set(Placeholder::Hostname, Value::Words(host));
         if has_path && (is_grouped || index == 0) {
             port.write("HTTPS_FRONTEND_ACL_ONLY_WITH_PATH", values, &mut text)?;
         }

@@ -17,8 +17,14 @@ pub fn maxconn(
     sections: &[Arc<Section>],
 ) -> (usize, Option<Complaint>) {
     let backends = sections.iter().filter_map(|section| section.backend.as_ref());
-    let checked =
-        backends.filter(|backend| backend.server_words.split(' ').any(|word| word == "check"));
+    let checked = backends.filter(|it| {
+        it.is_static
+            || it
+                .server_words
+                .split(' ')
+                .chain(it.default_words.split(' '))
+                .any(|word| word == "check")
+    });
     let checks = checked.map(|backend| backend.servers.len() + backend.slots).sum();
     let Some(limit) = options.open_files else { return (options.maxconn, None) };
     let needed = open_files(options.maxconn, ports, checks);

@@ -9,8 +9,10 @@ use crate::haproxy::configuration::Section;
 use crate::haproxy::route::{Auth, Route, cleaned};
 use crate::haproxy::settings::{Dialect, Options};
 use crate::haproxy::templates::{
-    self, Pattern, Placeholder, Templates, Value, Values, Words, quote,
+    self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote,
 };
+use seams::Complaint;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 const REDIRECT: &str = "BACKEND_REDIRECT_HTTP_TO_HTTPS";
@@ -22,6 +24,10 @@ pub struct Port<'a> {
     pub templates: &'a Templates,
     /// The templates from its labels.
     own: BTreeMap<&'static str, Pattern>,
+    /// Those of them that were written, each with a placeholder that had no value.
+    pub written: RefCell<BTreeMap<&'static str, Option<Placeholder>>>,
+    /// The words of each entry of its hosts.
+    pub hosts: Vec<Words>,
     pub check: Option<Check<'a>>,
     /// The prefixes that it serves.
     pub path: Option<Words>,
@@ -39,6 +45,7 @@ pub struct PortText {
     pub users: String,
     pub frontend: Option<String>,
     pub backend: Section,
+    pub unused: Vec<Complaint>,
 }
 
 impl<'a> Port<'a> {
@@ -49,7 +56,7 @@ impl<'a> Port<'a> {
         templates: &'a Templates,
     ) -> Result<Port<'a>, String> {
         let named = |name: &'static str| {
-            move |error: String| format!("label HAPROXY_{}_{name}: {error}", route.index)
+            move |error: String| format!("label {}: {error}", route.label(name))
         };
         let own = route.templates.iter().map(|(name, text)| {
             Ok((*name, templates::parse_label(name, text).map_err(named(name))?))
@@ -60,16 +67,22 @@ impl<'a> Port<'a> {
         let balance = quote::normalise(&route.balance).map_err(named("BALANCE"))?;
         let certificate =
             route.certificate.as_deref().map(|file| quote::join(["ssl", "crt", file]));
-        let first_host = route.hosts.first().map(String::as_str);
+        check_conditions(route)?;
         let name = cleaned(&route.backend);
         Ok(Port {
             own: own.collect::<Result<_, String>>()?,
-            check: Check::new(route, first_host.filter(|_| options.check_host)),
+            check: Check::new(route),
+            written: RefCell::default(),
+            hosts: route
+                .hosts
+                .iter()
+                .map(|it| Words::of_acl(it.split(' ').map(str::to_owned).collect()))
+                .collect(),
             path,
             balance,
             bind_options: spaced(&bind_options.map_err(named("BIND_OPTIONS"))?),
             certificate: spaced(&certificate.unwrap_or_default()),
-            host_name: [&cleaned(first_host.unwrap_or_default()), "_", &name].concat(),
+            host_name: acl_name(route, &name),
             app_name: name,
             app_id: app_id(&route.app),
             route,
@@ -87,16 +100,19 @@ impl<'a> Port<'a> {
         }
         let frontend = (self.route.port != 0).then(|| self.frontend(&values)).transpose()?;
         let backend = backend::section(self, &values)?;
-        if self.route.is_http {
+        if self.route.is_http || !self.hosts.is_empty() {
             let rules = hosts::rules(self, shared.is_first_http_port(self.route))?;
             shared.add(self, rules);
         }
-        Ok(PortText { users, frontend, backend })
+        Ok(PortText { users, frontend, backend, unused: super::unused::labels(self) })
     }
 
     fn frontend(&self, values: &Values<'_>) -> Result<String, String> {
         let mut out = String::with_capacity(160);
         self.write("FRONTEND_HEAD", values, &mut out)?;
+        if lines::directives(&out).next().is_none() {
+            return Ok(String::new());
+        }
         if !self.route.is_http {
             head::use_defaults_for_tcp(&mut out, self.templates);
         }
@@ -133,8 +149,39 @@ impl<'a> Port<'a> {
         values: &Values<'_>,
         out: &mut String,
     ) -> Result<(), String> {
-        let pattern = self.own.get(name).unwrap_or_else(|| self.templates.get(name));
-        pattern.write(out, values).map_err(|error| format!("template HAPROXY_{name}: {error}"))
+        let (own, begin) = (self.own.get(name), out.len());
+        let pattern = own.unwrap_or_else(|| self.templates.get(name));
+        pattern.write(out, values).map_err(|error| format!("{}: {error}", self.origin(name)))?;
+        self.written.borrow_mut().extend(own.map(|own| (name, own.missing(values))));
+        let is_name =
+            |it: &Words| it.flags.is_empty() && !it.values.iter().any(|host| host.contains(':'));
+        let changed = match values.get(Placeholder::Hostname) {
+            _ if self.is_custom(name) => templates::modernised(&out[begin..]),
+            // A host with a port is compared with the whole header.
+            Value::Words(host) if !is_name(host) => out[begin..].replace(",field(1,:)", ""),
+            _ => return Ok(()),
+        };
+        out.replace_range(begin.., &changed);
+        Ok(())
+    }
+
+    /// Where a template is from, for messages.
+    pub fn origin(&self, name: &str) -> String {
+        if self.replaces(name) {
+            format!("label {}", self.route.label(name))
+        } else {
+            format!("template HAPROXY_{name}")
+        }
+    }
+
+    /// Whether a label or the operator replaces the template.
+    pub fn is_custom(&self, name: &str) -> bool {
+        self.replaces(name) || self.templates.replacement(name).is_some()
+    }
+
+    /// Whether templates may keep clients on their tasks in any mode.
+    pub fn has_own_backend(&self) -> bool {
+        self.is_custom("BACKEND_HEAD") || self.is_custom("BACKEND_STICKY_OPTIONS")
     }
 
     /// The words of `HAPROXY_{n}_BIND_OPTIONS`, after a space.
@@ -160,7 +207,14 @@ impl<'a> Port<'a> {
         values.set(AppId, Value::Words(&self.app_id));
         values.set(Backend, Value::Word(&route.backend));
         values.set(Balance, Value::Text(&self.balance));
-        values.set(BindAddr, Value::Word(&route.bind_address));
+        values.set(
+            BindAddr,
+            if route.bind_address.is_empty() {
+                Value::Text("")
+            } else {
+                Value::Word(&route.bind_address)
+            },
+        );
         values.set(BindOptions, Value::Text(&self.bind_options));
         values.set(CleanedUpAppId, Value::Text(&self.app_name));
         values.set(CleanedUpHostname, Value::Text(&self.host_name));
@@ -180,25 +234,49 @@ impl<'a> Port<'a> {
         if let Some(check) = &self.check {
             check.set(&mut values);
         }
-        if let [host] = route.hosts.as_slice() {
+        if let [host] = route.hosts.as_slice()
+            && !host.contains(' ')
+        {
             values.set(Hostname, Value::Word(host));
         }
         values
     }
 }
 
-/// Reads `HAPROXY_{n}_PATH`: the arguments of `path_beg`. Of its flags only `-i` is safe: others read files.
+/// Reads `HAPROXY_{n}_PATH`: the arguments of `path_beg`.
 fn prefixes(text: &str) -> Result<Words, String> {
-    let mut words = quote::words(text)?;
-    let flags = words.iter().take_while(|word| word.starts_with('-')).count();
-    let values = words.split_off(flags);
-    if let Some(flag) = words.iter().find(|flag| *flag != "-i") {
-        return Err(format!("the flag {flag:?} is not allowed; use -i, or none"));
-    }
-    if values.is_empty() {
+    let words = Words::of_acl(quote::words(text)?);
+    if words.values.is_empty() && !words.flags.iter().any(|flag| flag == "-f") {
         return Err("it has no path; use one such as /api".to_owned());
     }
-    Ok(Words { flags: words, values })
+    Ok(words)
+}
+
+/// Refuses an `.if` that could end in the lines of another app: HAProxy would skip those between without a word.
+fn check_conditions(route: &Route) -> Result<(), String> {
+    let depth = |text: &str| {
+        lines::arguments(text, ".if").count().cast_signed()
+            - lines::arguments(text, ".endif").count().cast_signed()
+    };
+    let is_open = route.templates.values().map(|text| depth(text)).sum::<isize>() != 0;
+    match route.templates.iter().find(|(_, text)| is_open && depth(text) != 0) {
+        Some((name, _)) => {
+            Err(format!("label {}: each `.if` needs one `.endif`", route.label(name)))
+        }
+        None => Ok(()),
+    }
+}
+
+/// `{cleanedUpHostname}`. Marathon-LB's lacks the port, and is used where a label spells it out.
+fn acl_name(route: &Route, backend: &str) -> String {
+    let name = [&cleaned(route.hosts.first().map_or("", String::as_str)), "_", backend].concat();
+    let short = name.rsplit_once('_').map_or("", |it| it.0);
+    let mut words = route.templates.values().flat_map(|text| text.split([' ', '\n', '!']));
+    if words.any(|word| word.strip_prefix("host_") == Some(short)) {
+        short.to_owned()
+    } else {
+        name
+    }
 }
 
 /// The app's id as the value of an `acl`, where HAProxy would read a leading `-` as an option.

@@ -6,7 +6,7 @@ use super::port::Port;
 use crate::haproxy::configuration::Map;
 use crate::haproxy::route::Route;
 use crate::haproxy::settings::Options;
-use crate::haproxy::templates::{Placeholder, Templates, Value, Values, quote};
+use crate::haproxy::templates::{Placeholder, Templates, Value, Values, modernised, quote};
 use model::Text;
 
 /// The rules of all ports.
@@ -15,7 +15,8 @@ pub struct Shared<'a> {
     templates: &'a Templates,
     /// The app whose port came last, if it was an HTTP port.
     last_app: Option<Text>,
-    ports: Vec<(i64, PortRules)>,
+    /// Each with its weight, and whether a host has a port: that is more specific than the same host without one.
+    ports: Vec<((i64, bool), PortRules)>,
     groups: Groups,
     hosts: Vec<(String, String)>,
     apps: Vec<(String, String)>,
@@ -43,7 +44,9 @@ impl<'a> Shared<'a> {
     /// Adds the rules of a port.
     pub fn add(&mut self, port: &Port<'_>, mut rules: PortRules) {
         let route = port.route;
-        self.last_app = Some(route.app.clone());
+        if route.is_http {
+            self.last_app = Some(route.app.clone());
+        }
         if rules.maps_http || rules.maps_https {
             self.hosts.extend(route.hosts.iter().map(|host| (host.clone(), route.backend.clone())));
         }
@@ -53,7 +56,7 @@ impl<'a> Shared<'a> {
         if self.options.group_https_by_vhost && self.options.bind_http_https {
             self.groups.add(port, std::mem::take(&mut rules.https));
         }
-        self.ports.push((route.weight, rules));
+        self.ports.push(((route.weight, route.host_names().any(|it| it.contains(':'))), rules));
     }
 
     /// The text of the frontends, and the maps.
@@ -103,7 +106,7 @@ impl<'a> Shared<'a> {
             text = text.replacen(bind.0, bind.1, 1);
         }
         push_rules(&mut text, rules);
-        let is_mapped = |(_, rules): &(i64, PortRules)| match head {
+        let is_mapped = |(_, rules): &(_, PortRules)| match head {
             "HTTP_FRONTEND_HEAD" => rules.maps_http,
             "HTTPS_FRONTEND_HEAD" => rules.maps_https,
             _ => rules.maps_app,
@@ -122,7 +125,7 @@ pub fn write(templates: &Templates, name: &'static str, values: &Values<'_>) -> 
     let mut text = String::new();
     // Only long lists of values can make a line too long; HAProxy reports such a line by its number.
     let _ = templates.get(name).write(&mut text, values);
-    text
+    if templates.replacement(name).is_some() { modernised(&text) } else { text }
 }
 
 /// Writes rules in the order in which HAProxy evaluates them.

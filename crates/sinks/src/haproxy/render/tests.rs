@@ -84,6 +84,7 @@ backend nginx2_10000
   http-request add-header X-Forwarded-Proto https if { ssl_fc }
   option httpchk GET /
   timeout check 20s
+  http-check send ver HTTP/1.1 hdr Host %si:%sp
   server 192_168_59_2_31270 192.168.59.2:31270 check inter 60s fall 4
 "
     );

@@ -3,10 +3,13 @@
 use super::super::route::Route;
 use super::super::settings::Options;
 use super::plan::Plan;
+use crate::haproxy::templates::lines::arguments;
 use model::Text;
 use seams::Complaint;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+
+const PORT_TAKEN: &str = "port belongs to another";
 
 /// What only one app can have.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -20,9 +23,26 @@ pub enum Claim {
 }
 
 impl Claim {
-    /// The port that a route opens.
-    pub fn port(route: &Route) -> Claim {
-        Claim::Port(route.port, route.bind_address.clone())
+    /// The ports that a route opens. HAProxy would share one with another app without a word.
+    fn ports(route: &Route) -> Vec<Claim> {
+        let own = format!("{}:{}", route.bind_address, route.port);
+        let mut binds =
+            Vec::from_iter((!route.templates.contains_key("FRONTEND_HEAD")).then_some(own));
+        // servicerouter's redirect is meant to open port 80 again.
+        for (_, text) in route.templates.iter().filter(|(name, _)| !name.contains("REDIRECT")) {
+            let text = text
+                .replace("{bindAddr}", &route.bind_address)
+                .replace("{servicePort}", &route.port.to_string());
+            binds.extend(
+                arguments(&text.replace('{', " {"), "bind")
+                    .filter_map(|it| it.split_whitespace().next().map(str::to_owned)),
+            );
+        }
+        let claim = |bind: &str| {
+            let (address, port) = bind.rsplit_once(':')?;
+            Some(Claim::Port(port.parse().ok().filter(|port| *port > 0)?, address.to_owned()))
+        };
+        binds.iter().flat_map(|it| it.split(',')).filter_map(claim).collect()
     }
 
     /// The requests for a host.
@@ -36,16 +56,32 @@ impl Claim {
 pub fn claims_of(plan: &Plan<'_>, options: &Options) -> Vec<(Claim, usize)> {
     let mut claims = Vec::with_capacity(3 * plan.ports.len());
     for route in plan.ports.iter().map(|port| &port.route) {
-        if route.port > 0 {
-            claims.push((Claim::port(route), route.index));
-        }
+        claims.extend(Claim::ports(route).into_iter().map(|claim| (claim, route.index)));
         if options.bind_http_https {
             let path = route.path.as_deref();
-            claims.extend(route.hosts.iter().map(|host| (Claim::host(host, path), route.index)));
+            claims.extend(route.host_names().map(|host| (Claim::host(host, path), route.index)));
         }
         claims.push((Claim::Name(route.backend.clone()), route.index));
+        let named = route
+            .templates
+            .values()
+            .flat_map(|text| arguments(text, "backend"))
+            .filter(|name| !name.contains('{'));
+        claims.extend(named.map(|name| (Claim::Name(name.to_owned()), route.index)));
     }
     claims
+}
+
+/// The end of a complaint about a port that a template may have opened.
+pub fn label_with_bind(plan: &Plan<'_>, conflict: &Complaint) -> Option<String> {
+    plan.ports.iter().filter(|_| conflict.cause == PORT_TAKEN).find_map(|port| {
+        let (name, _) = port
+            .route
+            .templates
+            .iter()
+            .find(|(_, text)| arguments(text, "bind").next().is_some())?;
+        Some(format!(", or change the `bind` in {}", port.route.label(name)))
+    })
 }
 
 /// Who has something.
@@ -158,7 +194,14 @@ impl Holders {
 
 /// Whether a socket at one address would also get connections for the other.
 fn overlaps(one: &str, other: &str) -> bool {
-    let is_any = |address: &str| matches!(address, "" | "*" | "0.0.0.0" | "::" | "[::]");
+    // A name can stand for any address.
+    let is_any = |address: &str| {
+        address
+            .trim_matches(['[', ']'])
+            .parse()
+            .ok()
+            .is_none_or(|ip: std::net::IpAddr| ip.is_unspecified())
+    };
     one == other || is_any(one) || is_any(other)
 }
 
@@ -169,7 +212,7 @@ fn complaint(claim: &Claim, index: usize, holder: &Holder) -> Complaint {
     };
     let (cause, detail) = match claim {
         Claim::Port(port, _) => (
-            "port belongs to another",
+            PORT_TAKEN,
             format!("port {port} belongs to {holder}; set HAPROXY_{index}_PORT to another one"),
         ),
         Claim::Host(host) => (

@@ -113,6 +113,29 @@ impl Memory {
         self.apps.values_mut().for_each(|app| app.refused.clear());
     }
 
+    /// The same for these apps.
+    pub fn forget_refusals_of(&mut self, apps: &BTreeSet<Text>) {
+        self.apps
+            .iter_mut()
+            .filter(|(id, _)| apps.contains(*id))
+            .for_each(|(_, app)| app.refused.clear());
+    }
+
+    /// The apps with a refused definition.
+    pub fn refused_apps(&self) -> BTreeSet<Text> {
+        self.apps
+            .iter()
+            .filter(|(_, app)| !app.refused.is_empty())
+            .map(|(id, _)| id.clone())
+            .collect()
+    }
+
+    /// Whether HAProxy has run with the definition that these routes have for an app.
+    pub fn is_good(&self, routed: &Routed, app: &Text) -> bool {
+        let at = routed.used.binary_search_by(|used| used.app.cmp(app));
+        at.is_ok_and(|at| self.good(app) == Some(&routed.used[at].definition))
+    }
+
     /// The memory in which these apps have what they have in the routes; `None` if that is no change.
     pub(super) fn with_held(&self, apps: &BTreeSet<Text>, routed: &Routed) -> Option<Memory> {
         let mut memory = None;

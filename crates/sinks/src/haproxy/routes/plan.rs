@@ -61,7 +61,11 @@ pub fn plan<'a>(
             continue;
         }
         plan.ignored.extend(port.doubts.drain(..).map(Ignored::Doubtful));
-        if !port.is_enabled.unwrap_or(!options.strict) {
+        // Before there was a label for it, a port was disabled by empty templates.
+        let is_empty = |name| port.route.templates.get(name).is_some_and(|it| it.trim().is_empty());
+        if !port.is_enabled.unwrap_or(!options.strict)
+            || is_empty("FRONTEND_HEAD") && is_empty("BACKEND_HEAD")
+        {
             continue;
         }
         errors.append(&mut port.errors);
@@ -130,10 +134,24 @@ impl Plan<'_> {
         }
         self.remove_pointless(&mut route, options);
         self.check_path(&route, options);
+        self.check_hosts(&route, options);
         if route.path.is_some() && route.weight == 0 {
             route.weight = 1;
         }
         let has_host = options.bind_http_https && !route.hosts.is_empty();
+        let is_plain = route.certificate.is_none() && route.bind_options.is_none();
+        if has_host
+            && is_plain
+            && options.http_bind == format!("{}:{}", route.bind_address, route.port)
+        {
+            self.ignore(
+                index,
+                "PORT",
+                "all apps share this port, so the app gets only the requests for",
+                "VHOST",
+            );
+            route.port = 0;
+        }
         // Requests with the header `X-Marathon-App-Id` go to the first port.
         let is_first = !self.ports.iter().any(|port| port.route.is_http);
         if !(has_port || has_host || route.is_http && is_first) {
@@ -149,7 +167,7 @@ impl Plan<'_> {
     /// Removes what has no effect without another label.
     fn remove_pointless(&mut self, route: &mut Route, options: &Options) {
         let index = route.index;
-        if !route.is_http && !route.hosts.is_empty() {
+        if !route.is_http && !route.hosts.is_empty() && !options.passes_tls_on() {
             self.ignore(index, "VHOST", "connections in mode tcp have no host; change", "MODE");
             route.hosts.clear();
         } else if route.hosts.is_empty() {
@@ -166,7 +184,8 @@ impl Plan<'_> {
 
     /// Reports prefixes that match no request, unless a template may use them otherwise.
     fn check_path(&mut self, route: &Route, options: &Options) {
-        let mut prefixes = route.path.iter().flat_map(|path| path.split(' '));
+        let is_plain = |path: &&String| !path.contains("-m ") && !path.contains("-f ");
+        let mut prefixes = route.path.iter().filter(is_plain).flat_map(|path| path.split(' '));
         let wrong = prefixes.find(|word| !word.starts_with(['/', '-', '"']));
         let mut templates =
             options.templates.keys().map(String::as_str).chain(route.templates.keys().copied());
@@ -178,6 +197,17 @@ impl Plan<'_> {
                 route.index
             );
             self.ignored.push(Ignored::Doubtful(message));
+        }
+    }
+
+    /// The same for hosts.
+    fn check_hosts(&mut self, route: &Route, options: &Options) {
+        let mut templates =
+            options.templates.keys().map(String::as_str).chain(route.templates.keys().copied());
+        if let Some(why) = route.host_names().find_map(labels::host_doubt)
+            && !templates.any(|name| name.contains("FRONTEND_ACL"))
+        {
+            self.ignored.push(Ignored::Doubtful(format!("label {}: {why}", route.label("VHOST"))));
         }
     }
 

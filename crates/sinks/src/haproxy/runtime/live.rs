@@ -35,6 +35,8 @@ pub struct Live {
     running: Option<Running>,
     /// What HAProxy has loaded, as far as it is known.
     loaded: Option<Arc<Configuration>>,
+    /// The words of the servers that were added since, by backend and name.
+    added: BTreeMap<(String, String), String>,
     /// What HAProxy matched last, except for servers that arrive or wait for their deletion; `None` if in doubt.
     matched: Option<Arc<Configuration>>,
     arrivals: Arrivals,
@@ -74,6 +76,7 @@ impl Live {
             running: None,
             loaded: None,
             matched: None,
+            added: BTreeMap::new(),
             arrivals: Arrivals::default(),
             removals: Removals::new(patience),
             rejected: BTreeMap::new(),
@@ -103,6 +106,7 @@ impl Live {
         self.loaded = Some(configuration);
         self.running = None;
         self.rejected.clear();
+        self.added.clear();
     }
 
     /// Changes the servers and maps of HAProxy as in the configuration.
@@ -207,6 +211,13 @@ impl Live {
                 if let Some(running) = &mut self.running {
                     running.apply(&command);
                 }
+                match command {
+                    Command::Add { backend, server, words, .. } => {
+                        self.added.insert((backend, server), words)
+                    }
+                    Command::Delete { backend, server } => self.added.remove(&(backend, server)),
+                    _ => None,
+                };
             } else if is_delete && reply.starts_with("Server still has connections") {
                 // It is attempted again later.
             } else if !matches!(command, Command::Cut { .. }) {
@@ -224,6 +235,7 @@ impl Live {
 
     async fn read(&mut self, wanted: &Arc<Configuration>) -> io::Result<()> {
         let mut running = self.fetch().await?;
+        running.learn_added(&self.added);
         running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(wanted)));
         self.running = Some(running);
         self.next_read = Instant::now() + LOOKS.1;

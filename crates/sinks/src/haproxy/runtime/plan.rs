@@ -20,6 +20,7 @@ use super::state::{Mode, Running, Server, Servers};
 use crate::haproxy::app::Condition;
 use crate::haproxy::configuration::{Backend, Configuration, Map, ServerLine};
 use crate::haproxy::settings::Runtime;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -84,7 +85,13 @@ impl Pair<'_> {
 
 impl Plan {
     fn backend(&mut self, servers: &Servers, wanted: &Backend, runtime: Runtime) {
+        let mut servers = Cow::Borrowed(servers);
+        for name in &wanted.own_servers {
+            servers.to_mut().remove(name);
+        }
+        let servers = &*servers;
         match runtime {
+            _ if wanted.is_static => {}
             Runtime::None => self.needs_reload(static_change(servers, wanted)),
             Runtime::Dynamic => {
                 let find = |line: &ServerLine| servers.get_key_value(&line.name);
@@ -157,8 +164,7 @@ impl Plan {
             let (backend, server) = name_of();
             self.commands.push(Command::StartChecks { backend, server });
         }
-        let has_other_words = running.words.as_ref().is_some_and(|words| *words != line.words);
-        if has_other_words && name == &line.name {
+        if !running.is_like(line.address, &wanted.words_of(line)) {
             let what = format!("server {} of backend {} has other options", name, wanted.name);
             self.needs_reload(Some(what));
         }
@@ -205,15 +211,19 @@ impl Plan {
                     value: (*value).to_owned(),
                     is_new: old.is_none(),
                 };
-                if command.is_plain() {
-                    self.commands.push(command);
-                } else {
-                    self.needs_reload(Some(format!("{} has other entries", wanted.name)));
-                }
+                self.push_entry(command, wanted);
             }
         }
         for key in entries.keys().filter(|key| !new.contains_key(key.as_str())) {
-            self.commands.push(Command::DeleteEntry { map: path.clone(), key: key.clone() });
+            self.push_entry(Command::DeleteEntry { map: path.clone(), key: key.clone() }, wanted);
+        }
+    }
+
+    fn push_entry(&mut self, command: Command, wanted: &Map) {
+        if command.is_plain() {
+            self.commands.push(command);
+        } else {
+            self.needs_reload(Some(format!("{} has other entries", wanted.name)));
         }
     }
 
@@ -249,7 +259,7 @@ enum Free<'a> {
     /// They are added, with a number that no other has.
     Added { wanted: &'a Backend, used: BTreeSet<u32> },
     /// They take the place of a spare one.
-    Slots { wanted: &'a Backend, spare: Vec<&'a String> },
+    Slots { wanted: &'a Backend, spare: Vec<(&'a String, &'a Server)> },
 }
 
 impl<'a> Free<'a> {
@@ -263,10 +273,7 @@ impl<'a> Free<'a> {
             let is_spare = |(name, server): &(&'a String, &Server)| {
                 server.mode == Mode::Maintenance && !known.contains(name)
             };
-            let mut spare: Vec<&String> =
-                servers.iter().filter(is_spare).map(|(name, _)| name).collect();
-            spare.reverse();
-            Free::Slots { wanted, spare }
+            Free::Slots { wanted, spare: servers.iter().filter(is_spare).collect() }
         } else {
             Free::Added { wanted, used: servers.values().map(|server| server.id).collect() }
         }
@@ -280,21 +287,28 @@ impl<'a> Free<'a> {
                 line.name, wanted.name
             )),
             Free::Added { wanted, used } => {
-                let id = (1..).find(|id| !used.contains(id)).unwrap_or(u32::MAX);
+                // Those of the backend's own servers come first.
+                let first = u32::try_from(wanted.own_servers.len() + 1).unwrap_or(1);
+                let id = (first..).find(|id| !used.contains(id)).unwrap_or(u32::MAX);
                 used.insert(id);
                 Ok(Command::Add {
                     backend: wanted.name.clone(),
                     server: line.name.clone(),
                     id,
                     address: line.address,
-                    words: line.words.clone(),
+                    words: wanted.words_of(line).into_owned(),
                 })
             }
             Free::Slots { wanted, spare } => {
-                let server = spare.pop().ok_or_else(|| {
+                // Only the address of a server can be changed.
+                let words = wanted.words_of(line);
+                let fits = |it: &Server| {
+                    it.words.as_ref().map_or(line.words == wanted.server_words, |own| *own == words)
+                };
+                let at = spare.iter().position(|(_, it)| fits(it)).ok_or_else(|| {
                     format!("no spare server in backend {} for {}", wanted.name, line.name)
                 })?;
-                let (backend, server) = (wanted.name.clone(), server.clone());
+                let (backend, server) = (wanted.name.clone(), spare.remove(at).0.clone());
                 Ok(Command::Move { backend, server, address: line.address })
             }
         }
@@ -310,7 +324,11 @@ fn static_change(servers: &Servers, wanted: &Backend) -> Option<String> {
         .map(|line| (&line.name, line.condition == Condition::Ready))
         .collect();
     let running = servers.iter().map(|(name, server)| (name, server.mode == Mode::Ready)).collect();
-    (lines != running).then(|| format!("other servers in backend {}", wanted.name))
+    let differs = |line: &ServerLine| {
+        servers.get(&line.name).is_some_and(|it| !it.is_like(line.address, &wanted.words_of(line)))
+    };
+    (lines != running || wanted.servers.iter().any(differs))
+        .then(|| format!("other servers in backend {}", wanted.name))
 }
 
 #[cfg(test)]

@@ -57,6 +57,12 @@ pub enum Mode {
 }
 
 impl Server {
+    /// Whether it has this address and these words, as far as that is known.
+    pub fn is_like(&self, address: SocketAddr, words: &str) -> bool {
+        self.address.is_none_or(|own| own == address)
+            && self.words.as_ref().is_none_or(|own| own == words)
+    }
+
     /// Whether it serves new clients.
     pub fn is_serving(&self) -> bool {
         self.mode == Mode::Ready && self.is_up
@@ -160,7 +166,10 @@ impl Running {
                     address: Some(*address),
                     mode: Mode::Maintenance,
                     is_up: false,
-                    lacks_checks: words.split(' ').any(|word| word == "check"),
+                    lacks_checks: words
+                        .split(' ')
+                        .rfind(|word| matches!(*word, "check" | "no-check"))
+                        == Some("check"),
                     words: Some(words.clone()),
                 };
                 self.backends.entry(backend.clone()).or_default().insert(server.clone(), added);
@@ -208,9 +217,18 @@ impl Running {
             let Some(servers) = self.backends.get_mut(&backend.name) else { continue };
             for line in &backend.servers {
                 if let Some(server) = servers.get_mut(&line.name) {
-                    server.words.get_or_insert_with(|| line.words.clone());
+                    server.words.get_or_insert_with(|| backend.words_of(line).into_owned());
                 }
             }
+        }
+    }
+
+    /// Takes over the words with which servers were added, by backend and name.
+    pub fn learn_added(&mut self, added: &BTreeMap<(String, String), String>) {
+        for ((backend, name), words) in added {
+            self.server(backend, name)
+                .into_iter()
+                .for_each(|server| server.words = Some(words.clone()));
         }
     }
 

@@ -151,6 +151,13 @@ impl Options {
         self.dialect != Dialect::Sink
     }
 
+    /// Whether the operator's template has port 443 in mode tcp, so that apps in that mode can have hosts.
+    pub fn passes_tls_on(&self) -> bool {
+        let mut lines =
+            self.templates.get("HTTPS_FRONTEND_HEAD").into_iter().flat_map(|it| it.lines());
+        lines.any(|line| line.split_whitespace().eq(["mode", "tcp"]))
+    }
+
     /// Whether a complaint only says that this machine lacks what a default needs: a certificate, or open files. Then no
     /// one has to act, unless an app redirects its clients to port 443.
     pub fn has_expected(&self, complaint: &Complaint, redirects_to_https: bool) -> bool {

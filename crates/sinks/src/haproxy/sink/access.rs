@@ -1,8 +1,9 @@
 //! What others can request of the sink while it runs: the connections to an instance, and the pages that Marathon-LB has
 //! on port 9090.
 
-use super::status;
+use super::{statistics, status};
 use crate::ServerState;
+use crate::haproxy::apps::Apps;
 use crate::haproxy::configuration::{Backend, Configuration, ServerLine};
 use crate::haproxy::process::Process;
 use crate::haproxy::runtime::Socket;
@@ -10,10 +11,9 @@ use crate::haproxy::settings::{Options, Runtime};
 use crate::mutex::lock;
 use catalog::InstanceKey;
 use model::Text;
-use seams::{BoxFuture, Complaint, Page, SinkAccess};
-use std::collections::BTreeMap;
+use seams::{AtEdge, BoxFuture, Complaint, Page, SinkAccess};
+use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -41,6 +41,7 @@ pub struct Snapshot {
     pub configuration: Arc<Configuration>,
     pub complaints: Vec<Complaint>,
     pub left_out: Vec<Text>,
+    pub apps: Arc<Apps>,
     pub servers: Vec<ServerState>,
     /// How many servers are out of use but still have connections.
     pub removals: usize,
@@ -79,6 +80,16 @@ impl Access {
 }
 
 impl SinkAccess for Access {
+    fn explain(
+        &self,
+        instances: &BTreeSet<InstanceKey>,
+        datacenter: Option<&str>,
+    ) -> Vec<(InstanceKey, AtEdge)> {
+        self.snapshot()
+            .map(|it| statistics::explain(&it, instances, datacenter))
+            .unwrap_or_default()
+    }
+
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
         Box::pin(async move { self.snapshot()?.connections(&instance).await })
     }
@@ -135,13 +146,13 @@ impl Snapshot {
             };
             let process = self.process.clone();
             // Old workers may have other ids.
-            let all = "show stat -1 4 -1";
-            let old = tokio::task::spawn_blocking(move || process.query_old_workers(all));
+
+            let old =
+                tokio::task::spawn_blocking(move || process.query_old_workers(statistics::SERVERS));
             let old = old.await.unwrap_or_default().into_iter().map(|reply| {
                 reply.ok_or_else(|| failed("an old worker of HAProxy does not respond".to_owned()))
             });
-            // Servers that were moved to a spare one have its name.
-            let by_address = self.options.runtime == Runtime::Slots;
+            let by_address = self.options.runtime == Runtime::Slots && !backend.is_static;
             for reply in replies.into_iter().map(Ok).chain(old) {
                 total += count(&reply?, &backend.name, server, by_address);
             }
@@ -200,25 +211,14 @@ fn backend_id<'s>(states: &'s str, backend: &str) -> Option<&'s str> {
 
 /// The connections of a server in the response to `show stat`: those in use, and idle ones that are kept open.
 fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u64 {
-    let mut lines = stat.lines().skip_while(|line| !line.starts_with('#'));
-    let header = lines.next().unwrap_or_default().trim_start_matches(['#', ' ']);
-    let columns: BTreeMap<&str, usize> = header.split(',').zip(0..).collect();
-    let mut total = 0;
-    for line in lines {
-        let fields: Vec<&str> = line.split(',').collect();
-        let field = |name| columns.get(name).and_then(|at| fields.get(*at)).copied();
-        let is_it = if by_address {
-            field("addr").and_then(|addr| addr.parse::<SocketAddr>().ok()) == Some(server.address)
-        } else {
-            field("svname") == Some(&server.name)
-        };
-        if is_it && field("pxname") == Some(backend) {
-            let number =
-                |name| field(name).and_then(|value| value.parse::<u64>().ok()).unwrap_or(0);
-            total += number("scur") + number("qcur") + number("idle_conn_cur");
-        }
-    }
-    total
+    let rows = statistics::rows(stat, backend)
+        .into_iter()
+        .filter(|row| statistics::is_of(row, server, by_address));
+    rows.flat_map(|row| {
+        ["scur", "qcur", "idle_conn_cur"].map(|name| row.get(name)?.parse::<u64>().ok())
+    })
+    .flatten()
+    .sum()
 }
 
 fn failed(detail: String) -> Complaint {

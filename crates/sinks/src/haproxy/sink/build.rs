@@ -1,24 +1,19 @@
 //! View → apps → routes → configuration.
 
-use crate::haproxy::apps::{Apps, apps};
+use crate::haproxy::apps::Apps;
+use crate::haproxy::apps::datacenters::{self, Place};
 use crate::haproxy::configuration::Configuration;
-use crate::haproxy::process::{Build, Deployed};
 use crate::haproxy::render::{Rendered, render, update};
 use crate::haproxy::routes::{Memory, Routed, routes};
 use crate::haproxy::settings::Options;
-use crate::mutex::lock;
-use catalog::{Held, View};
+use catalog::Held;
 use model::Text;
 use seams::Complaint;
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
 /// be one that cannot be rendered any more.
 const MAX_ROUNDS: usize = 3;
-
-/// The most attempts of a deploy that are kept; it looks for the apps at fault by halves.
-const MAX_ATTEMPTS: usize = 64;
 
 /// What a configuration is made of.
 #[derive(Debug, Clone)]
@@ -31,7 +26,9 @@ pub struct Inputs {
 /// A configuration, with what is wrong with the apps.
 #[derive(Debug, Clone)]
 pub struct Built {
-    inputs: Inputs,
+    pub inputs: Inputs,
+    /// The labels without effect.
+    unused: Vec<Complaint>,
     /// Whether an app is missing because it cannot be rendered.
     has_refused: bool,
     pub configuration: Arc<Configuration>,
@@ -45,9 +42,9 @@ pub struct Built {
 }
 
 impl Inputs {
-    /// With the apps of this view.
-    pub fn read(view: &View, options: Arc<Options>, memory: Arc<Memory>) -> Held<Inputs> {
-        Ok(Inputs { apps: Arc::new(apps(view, &options)?), options, memory })
+    /// With the apps of these datacenters.
+    pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> Held<Inputs> {
+        Ok(Inputs { apps: Arc::new(datacenters::apps(views, &options)?), options, memory })
     }
 
     /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since this was built. `None`
@@ -69,7 +66,10 @@ impl Inputs {
                 routes.extend(routed.with_tasks(old, new, options, memory)?);
             }
         }
-        let rendered = update(&before.configuration, &routes, options)?;
+        let rendered = Rendered {
+            unused: before.unused.clone(),
+            ..update(&before.configuration, &routes, options)?
+        };
         let routed = Arc::clone(&before.routed);
         Some(Built::new(self, routed, rendered, before.structure.clone()))
     }
@@ -100,9 +100,16 @@ impl Built {
         let (mut left_out, refused): (Vec<_>, Vec<_>) = rendered.refused.into_iter().unzip();
         let has_refused = !left_out.is_empty();
         left_out.extend(routed.left_out.iter().cloned());
-        let others = routed.complaints.iter().cloned().chain(rendered.complaints).chain(refused);
+        let others = routed
+            .complaints
+            .iter()
+            .cloned()
+            .chain(rendered.unused.clone())
+            .chain(rendered.complaints)
+            .chain(refused);
         Built {
             inputs: inputs.clone(),
+            unused: rendered.unused,
             has_refused,
             configuration: Arc::new(rendered.configuration),
             structure,
@@ -110,67 +117,6 @@ impl Built {
             left_out,
             routed,
         }
-    }
-}
-
-/// The newest inputs, which a deploy reads when HAProxy may be reloaded.
-#[derive(Debug, Default)]
-pub struct Newest(Mutex<Option<Inputs>>);
-
-impl Newest {
-    pub fn set(&self, inputs: Inputs) {
-        *lock(&self.0) = Some(inputs);
-    }
-}
-
-/// What a deploy has built.
-#[derive(Debug, Default)]
-pub struct Attempts(Mutex<Vec<Attempt>>);
-
-#[derive(Debug)]
-struct Attempt {
-    refused: BTreeSet<Text>,
-    /// The routes before the apps were refused.
-    first: Arc<Routed>,
-    routed: Arc<Routed>,
-}
-
-impl Attempts {
-    /// Builds the newest configuration for a deploy.
-    pub fn builder(self: &Arc<Attempts>, newest: Arc<Newest>) -> Arc<Build> {
-        let attempts = Arc::clone(self);
-        Arc::new(move |refused| {
-            let Some(mut inputs) = lock(&newest.0).clone() else { return Configuration::default() };
-            let first = inputs.build();
-            let built = if refused.is_empty() {
-                first.clone()
-            } else {
-                let memory = Arc::make_mut(&mut inputs.memory);
-                for app in refused {
-                    memory.refuse(&first.routed, app, "HAProxy rejects it");
-                }
-                inputs.build()
-            };
-            let attempt =
-                Attempt { refused: refused.clone(), first: first.routed, routed: built.routed };
-            let mut attempts = lock(&attempts.0);
-            if attempts.len() == MAX_ATTEMPTS {
-                attempts.remove(0);
-            }
-            attempts.push(attempt);
-            Configuration::clone(&built.configuration)
-        })
-    }
-
-    /// Remembers what HAProxy has loaded and what it has rejected.
-    pub fn remember(&self, deployed: &Deployed, memory: &mut Memory) {
-        let attempts = lock(&self.0);
-        let is_it = |attempt: &&Attempt| attempt.refused.iter().eq(deployed.refused.keys());
-        let Some(attempt) = attempts.iter().rev().find(is_it) else { return };
-        for (app, reason) in &deployed.refused {
-            memory.refuse(&attempt.first, app, &format!("HAProxy refuses it: {reason}"));
-        }
-        memory.accept(&attempt.routed);
     }
 }
 

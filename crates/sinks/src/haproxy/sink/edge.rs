@@ -2,29 +2,27 @@
 
 use super::Block;
 use super::access::{Access, Requests, Snapshot};
-use super::build::{Attempts, Built, Inputs, Newest};
+use super::build::{Built, Inputs};
 use super::file::{self, Files};
 use super::reason;
+use super::reviews::Reviews;
+use super::timers::{Check, Retry};
+use crate::haproxy::apps::datacenters::Datacenters;
 use crate::haproxy::configuration::Configuration;
 use crate::haproxy::process::{Deployed, Process};
+use crate::haproxy::refusals::{Newest, Selection};
 use crate::haproxy::routes::Memory;
 use crate::haproxy::runtime::{Followed, Live, Mode, Server, Socket};
 use crate::haproxy::settings::Options;
+use crate::mutex::lock;
 use crate::{Reload, ServerState, Way};
 use catalog::View;
 use model::Index;
 use seams::{Applied, Complaint};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
-
-/// The time until a reload is attempted again: first, longest.
-const RETRIES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-
-/// How often it is checked whether something that the last deploy lacked is there now: first, and after it was in vain.
-const CHECKS: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 
 /// A HAProxy and the configuration that it should have.
 pub struct Edge {
@@ -34,7 +32,9 @@ pub struct Edge {
     /// The templates that could not be read with the options.
     unread_templates: Vec<Complaint>,
     memory: Arc<Memory>,
-    newest: Arc<Newest>,
+    newest: Newest,
+    reviews: Reviews,
+    datacenters: Datacenters,
     access: Arc<Access>,
     live: Live,
     files: Files,
@@ -54,67 +54,9 @@ pub struct Edge {
 /// A deploy in the background.
 struct Deploying {
     reason: String,
-    task: AbortOnDropHandle<Result<Deployed, Complaint>>,
-    attempts: Arc<Attempts>,
-    result: Option<Result<Deployed, Complaint>>,
-}
+    task: AbortOnDropHandle<Result<(Deployed, Selection), Complaint>>,
 
-/// When a deploy may be attempted again.
-struct Retry {
-    next: Instant,
-    delay: Duration,
-}
-
-impl Retry {
-    fn new() -> Retry {
-        Retry { next: Instant::now(), delay: RETRIES.0 }
-    }
-
-    fn postpone(&mut self) {
-        self.next = Instant::now() + self.delay;
-        self.delay = (self.delay * 2).min(RETRIES.1);
-    }
-
-    fn is_due(&self) -> bool {
-        self.next <= Instant::now()
-    }
-}
-
-/// When it is checked next whether something that the last deploy lacked is there.
-struct Check {
-    next: Instant,
-    delay: Duration,
-}
-
-impl Check {
-    fn new() -> Check {
-        Check { next: Instant::now() + CHECKS.0, delay: CHECKS.0 }
-    }
-
-    /// Resolves when another deploy is useful, with the reason. Can be dropped at any time.
-    async fn outdated(&mut self, process: &Process, block: &Block) -> &'static str {
-        loop {
-            sleep_until(self.next).await;
-            self.next = Instant::now() + self.delay;
-            let process = process.clone();
-            let look = move || (process.renew_certificates(), process.outdated(), process.status());
-            let Ok((renewed, outdated, status)) = tokio::task::spawn_blocking(look).await else {
-                continue;
-            };
-            for certificate in renewed {
-                info!(sink = block.name, certificate = %certificate.display(), "certificate renewed");
-            }
-            block
-                .meters
-                .set_old_workers(status.workers.iter().filter(|worker| worker.is_old).count());
-            if let Some(reason) = outdated {
-                // It may be outdated again after the next deploy, for example if a port cannot be opened.
-                self.delay = (self.delay * 2).min(CHECKS.1);
-                return reason;
-            }
-            self.delay = CHECKS.0;
-        }
-    }
+    result: Option<Result<(Deployed, Selection), Complaint>>,
 }
 
 impl Edge {
@@ -127,6 +69,8 @@ impl Edge {
             live: Live::new(socket, options.runtime, options.hard_stop_after),
             files: Files::new(process.clone()),
             newest: Arc::default(),
+            reviews: Reviews::default(),
+            datacenters: Datacenters::new(&block.settings, &block.outside),
             built: None,
             loaded: None,
             deploying: None,
@@ -171,7 +115,7 @@ impl Edge {
             && (self.forced.is_some() || self.retry.is_due())
         {
             self.forced = None;
-            self.deploy(reason);
+            self.deploy(&built, reason);
         }
         let mut complaints = built.complaints.clone();
         complaints.extend(self.unread_templates.iter().cloned());
@@ -185,6 +129,7 @@ impl Edge {
             });
         }
         complaints.extend(self.files.complaint.clone());
+        complaints.extend(self.datacenters.complaints());
         let is_complete = reason.is_none() && followed.is_done;
         self.access.publish(Snapshot {
             process: self.process.clone(),
@@ -192,6 +137,7 @@ impl Edge {
             configuration: Arc::clone(&built.configuration),
             complaints: complaints.clone(),
             left_out: built.left_out.clone(),
+            apps: Arc::clone(&built.inputs.apps),
             servers,
             removals: self.live.removals(),
             reload: reason,
@@ -215,8 +161,14 @@ impl Edge {
         }
     }
 
+    /// The sink may read other rows now.
+    pub fn rights_changed(&mut self) {
+        self.datacenters.rights_changed();
+        self.forget_index();
+    }
+
     /// Builds the next view even if it has the index of the last.
-    pub fn forget_index(&mut self) {
+    fn forget_index(&mut self) {
         self.built.iter_mut().for_each(|(index, _)| *index = Index(0));
     }
 
@@ -233,10 +185,10 @@ impl Edge {
             return Ok(built.clone());
         }
         let (options, memory) = (Arc::clone(&self.options), Arc::clone(&self.memory));
-        let of_view = Arc::clone(view);
+        let views = self.datacenters.views(view).await?;
         let before = self.built.as_ref().map(|(_, built)| built.clone());
         let build = move || {
-            let mut inputs = Inputs::read(&of_view, options, memory)?;
+            let mut inputs = Inputs::read(&views, options, memory)?;
             let updated = before.and_then(|before| inputs.update(&before));
             let built = updated.unwrap_or_else(|| inputs.build());
             Ok((inputs, built))
@@ -249,7 +201,7 @@ impl Edge {
                 failed(format!("this agent does not hold {interest:?}"))
             })?;
         self.memory = Arc::clone(&inputs.memory);
-        self.newest.set(inputs);
+        *lock(&self.newest) = Some(inputs);
         if let Some((_, before)) = &self.built {
             if before.structure != built.structure {
                 self.process.changed();
@@ -289,34 +241,34 @@ impl Edge {
         self.files.follow(&built.configuration, &self.memory);
     }
 
-    fn deploy(&mut self, reason: String) {
-        let attempts = Arc::new(Attempts::default());
-        let build = attempts.builder(Arc::clone(&self.newest));
+    fn deploy(&mut self, built: &Built, reason: String) {
+        let selection = Selection::new(built.clone(), Arc::clone(&self.newest));
         let process = self.process.clone();
         let why = reason.clone();
-        let task = tokio::spawn(async move { process.deploy(build, why).await });
+        let task = tokio::spawn(async move { process.deploy(selection, why).await });
         let task = AbortOnDropHandle::new(task);
-        self.deploying = Some(Deploying { reason, task, attempts, result: None });
+        self.deploying = Some(Deploying { reason, task, result: None });
     }
 
     fn finish_deploy(&mut self) {
         let is_done = |deploying: &mut Deploying| deploying.result.is_some();
-        let Some(Deploying { reason, attempts, result: Some(result), .. }) =
-            self.deploying.take_if(is_done)
+        let Some(Deploying { reason, result: Some(result), .. }) = self.deploying.take_if(is_done)
         else {
             return;
         };
         let meters = &self.block.meters;
         match result {
-            Ok(deployed) => {
+            Ok((deployed, selection)) => {
                 let elapsed_s = deployed.took.as_secs_f64();
                 info!(sink = self.options.name, reason, elapsed_s, "HAProxy has loaded its file");
                 meters.reloaded(Reload::Done);
                 meters.applied(Way::Reload, deployed.took);
-                if !deployed.refused.is_empty() {
+                if selection.has_refused() {
                     meters.rejected();
                 }
-                attempts.remember(&deployed, Arc::make_mut(&mut self.memory));
+                selection.remember(&mut self.memory);
+                Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
+                self.reviews = Reviews::default();
                 let configuration = Arc::new(deployed.configuration);
                 // A reload that changes nothing must not be repeated at once.
                 if self.loaded.as_ref().is_some_and(|(loaded, _)| *loaded == configuration) {
@@ -368,14 +320,19 @@ impl Edge {
     /// Resolves when [`Edge::apply`] has something to do. Can be dropped at any time.
     pub async fn changed(&mut self) {
         let is_waiting = self.deploying.is_none() && !self.retry.is_due();
+        let idle = self.built.as_ref().map(|(_, built)| built).filter(|_| self.deploying.is_none());
         tokio::select! {
             () = self.live.changed() => {}
             () = self.files.changed() => {}
             () = deployed(&mut self.deploying) => {}
             () = self.access.requested() => {}
+            () = self.datacenters.changed() => self.forget_index(),
+            apps = self.reviews.cleared(idle, &self.process) => {
+                Arc::make_mut(&mut self.memory).forget_refusals_of(&apps);
+                self.forget_index();
+            }
             reason = self.check.outdated(&self.process, &self.block) => {
                 self.forced = Some(reason.to_owned());
-                self.try_refused_again();
             }
             () = sleep_until(self.retry.next), if is_waiting => {}
         }

@@ -91,7 +91,13 @@ fn block(place: &Path) -> Block {
     );
     let settings = Settings::read("sink", lang::hcl::parse(&text).unwrap(), settings::KEYS);
     let settings = settings.unwrap();
-    Block { name: "edge".into(), settings, http: None, meters: Meters::default() }
+    Block {
+        name: "edge".into(),
+        settings,
+        http: None,
+        meters: Meters::default(),
+        outside: Outside::default(),
+    }
 }
 
 /// Services, each with its port at the router and its instances.

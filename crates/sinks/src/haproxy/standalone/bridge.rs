@@ -2,6 +2,13 @@
 //!
 //! A line has the name of an app, a service port, and `HOST:PORT` for each task, separated by tabs.
 
+use super::attempts::Attempts;
+use super::{Destination, Outcome, UpdateError};
+use crate::haproxy::configuration::{Backend, Configuration, Section};
+use crate::haproxy::process::culprits::{Apps, Subject};
+use crate::haproxy::templates::lines;
+use crate::outside::hosts;
+use model::Text;
 use seams::Complaint;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -75,6 +82,76 @@ pub fn sections(tasks: &str) -> Result<(String, Vec<Complaint>), String> {
     }
     let complaint = |detail| Complaint { cause: "left out because HAProxy cannot use it", detail };
     Ok((text, left_out.into_iter().map(complaint).collect()))
+}
+
+/// The sections, in which HAProxy disables a server whose host name does not resolve instead of rejecting the file. The text
+/// changes again when it resolves, which causes a reload.
+pub async fn with_unresolved(sections: &str) -> (String, Vec<Complaint>) {
+    fn host(line: &str) -> Option<&str> {
+        let (host, _) =
+            lines::arguments(line, "server").next()?.split(' ').nth(1)?.rsplit_once(':')?;
+        hosts::address(host).is_none().then_some(host)
+    }
+    let mut unresolved =
+        hosts::look_up_all(sections.lines().filter_map(host).map(str::to_owned).collect()).await;
+    unresolved.retain(|_, found| found.is_err());
+    let mut text = String::with_capacity(sections.len());
+    for line in sections.lines() {
+        if host(line).is_some_and(|it| unresolved.contains_key(it)) {
+            text.push_str("  default-server init-addr libc,none\n");
+        }
+        text.extend([line, "\n"]);
+    }
+    (
+        text,
+        unresolved
+            .into_values()
+            .filter_map(Result::err)
+            .map(|detail| Complaint { cause: hosts::CAUSE, detail })
+            .collect(),
+    )
+}
+
+/// Installs the sections that HAProxy accepts, and returns why others are left out.
+pub fn install(
+    sections: &str,
+    destination: &mut Destination,
+) -> Result<(Outcome, Vec<Complaint>), UpdateError> {
+    let sections = sections.split("\nlisten ").skip(1).collect();
+    let mut proxies = Proxies { sections, complaints: Vec::new() };
+    Ok((Attempts::new(destination, false).deploy(&mut proxies)?, proxies.complaints))
+}
+
+/// The sections, each from its name on.
+struct Proxies<'t> {
+    sections: Vec<&'t str>,
+    complaints: Vec<Complaint>,
+}
+
+impl Subject for Proxies<'_> {
+    fn newest(&mut self) -> Configuration {
+        self.without(&Apps::new())
+    }
+
+    fn without(&self, apps: &Apps) -> Configuration {
+        let own = self.sections.iter().filter_map(|text| {
+            let name = text.lines().next().filter(|name| !apps.contains(*name))?;
+            let backend = Backend { name: name.into(), app: name.into(), ..Backend::default() };
+            Some(Section { text: format!("\nlisten {text}"), backend: Some(backend) })
+        });
+        let sections = [Section { text: header(), backend: None }]
+            .into_iter()
+            .chain(own)
+            .map(Into::into)
+            .collect();
+        Configuration { has_whole_head: true, sections, ..Configuration::default() }
+    }
+
+    fn refuse(&mut self, app: &Text, reason: &str) {
+        self.sections.retain(|text| text.lines().next() != Some(app));
+        self.complaints
+            .push(Complaint { cause: "app is refused", detail: format!("{app}: {reason}") });
+    }
 }
 
 fn is_name(text: &str) -> bool {

@@ -3,9 +3,9 @@
 use super::UpdateError;
 use super::reload::{Reload, find_program, processes};
 use crate::haproxy::process::candidate::Files;
+use crate::haproxy::process::trial::Trials;
 use crate::haproxy::process::validate::{Rejection, validate};
 use net::files::Draft;
-use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
@@ -50,6 +50,7 @@ pub struct Destination {
     pub(super) config: PathBuf,
     pub(super) validation: Validation,
     pub(super) reload: Reload,
+    pub(super) trials: Trials,
     /// How many of the last versions are kept in the directory for temporary files.
     archived: Option<usize>,
     /// Whether the last reload has failed although the files are new.
@@ -60,19 +61,19 @@ impl Destination {
     /// The file of this path, which need not exist yet.
     pub fn new(config: &Path, validation: Validation, reload: Reload) -> Destination {
         let config = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
-        Destination { config, validation, reload, archived: None, owes_reload: false }
+        Destination {
+            config,
+            validation,
+            reload,
+            trials: Trials::Risky,
+            archived: None,
+            owes_reload: false,
+        }
     }
 
     /// Keeps files as Marathon-LB does: so many of the last versions, and the last one that was rejected.
     pub fn archiving(self, versions: usize) -> Destination {
         Destination { archived: Some(versions), ..self }
-    }
-
-    /// Validates a text, writes it and reloads HAProxy, unless the file has this text already.
-    pub fn update(&mut self, text: String) -> Result<Outcome, UpdateError> {
-        let files = Files { text, maps: BTreeMap::new() };
-        self.accept(&files)?;
-        self.install(&files)
     }
 
     /// The present text.
@@ -88,8 +89,14 @@ impl Destination {
     }
 
     /// HAProxy's verdict on files that are not the present ones. The outer error is not about the files.
-    pub(super) fn validate(&self, files: &Files) -> Result<Result<(), Rejection>, String> {
-        if self.validation == Validation::None || self.has(files) {
+    pub(super) fn validate(
+        &self,
+        files: &Files,
+        trials: Trials,
+    ) -> Result<Result<(), Rejection>, String> {
+        if self.validation == Validation::None
+            || self.has(files) && !(self.owes_reload && trials == Trials::All)
+        {
             return Ok(Ok(()));
         }
         let mut text = files.text.clone();
@@ -99,12 +106,18 @@ impl Destination {
             text = text.replace(&*self.map(name).to_string_lossy(), &map.path().to_string_lossy());
             maps.push(map);
         }
-        check(temporary("haproxy.cfg", &text)?.path())
+        let file = temporary("haproxy.cfg", &text)?;
+        if let Err(rejection) = check(file.path())? {
+            return Ok(Err(rejection));
+        }
+        let loaded =
+            self.text().filter(|_| !processes(&self.config).is_empty()).unwrap_or_default();
+        trials.run((&program()?, Path::new(".")), file.path(), &loaded, &std::env::temp_dir())
     }
 
     /// Requires that HAProxy accepts the files as a whole.
     pub(super) fn accept(&self, files: &Files) -> Result<(), UpdateError> {
-        let verdict = self.validate(files).map_err(UpdateError::Invalid)?;
+        let verdict = self.validate(files, Trials::None).map_err(UpdateError::Invalid)?;
         verdict.inspect_err(|_| self.keep_rejected(files)).map_err(rejected)
     }
 
@@ -198,9 +211,17 @@ impl Destination {
 }
 
 fn check(file: &Path) -> Result<Result<(), Rejection>, String> {
+    validate(&program()?, Path::new("."), file)
+}
+
+pub(super) fn program() -> Result<String, String> {
     let program = find_program("haproxy")
         .ok_or("there is no program haproxy; install it, or use --skip-validation")?;
-    validate(&program.to_string_lossy(), Path::new("."), file)
+    Ok(program.to_string_lossy().into_owned())
+}
+
+pub(super) fn temporary_path(name: &str) -> PathBuf {
+    std::env::temp_dir().join(format!("rutter-{}-{name}", std::process::id()))
 }
 
 fn rejected(rejection: Rejection) -> UpdateError {
@@ -255,7 +276,7 @@ fn overwrite(path: &Path, content: &[u8]) -> io::Result<()> {
 
 /// A new file in the directory for temporary files.
 fn temporary(name: &str, content: &str) -> Result<Draft, String> {
-    let path = std::env::temp_dir().join(format!("rutter-{}-{name}", std::process::id()));
+    let path = temporary_path(name);
     Draft::at(&path)
         .and_then(|draft| draft.with(content))
         .map_err(|error| format!("{}: {error}", path.display()))

@@ -69,9 +69,14 @@ impl Reload {
                 [program].into_iter().chain(arguments.iter().map(|word| (*word).to_owned()));
             Some(Reload::Service(words.collect(), retries))
         };
-        let upstart = has("etc/init/haproxy.conf").then(|| by("reload", &["haproxy"]));
-        let systemd =
-            || UNITS.into_iter().any(has).then(|| by("systemctl", &["reload", "haproxy"]));
+        let upstart = (has("etc/init/haproxy.conf") && !root.join("run/systemd/system").is_dir())
+            .then(|| by("reload", &["haproxy"]));
+        // As sd_booted(3). Below another root nothing runs, and the files decide.
+        let is_booted = root != Path::new("/") || root.join("run/systemd/system").is_dir();
+        let systemd = || {
+            (is_booted && UNITS.into_iter().any(has))
+                .then(|| by("systemctl", &["reload", "haproxy"]))
+        };
         let init = || by(&std::path::absolute(script).ok()?.to_string_lossy(), &["reload"]);
         upstart.flatten().or_else(|| systemd().flatten()).or_else(init)
     }
@@ -82,8 +87,23 @@ impl Reload {
             Reload::None => return Ok(Outcome::Written),
             Reload::IfRunning if processes(config).is_empty() => return Ok(Outcome::Written),
             Reload::IfRunning | Reload::Own => by_ourselves(config)?,
-            Reload::Command(words, retries) | Reload::Service(words, retries) => {
-                by_command(words, *retries, config)?;
+            Reload::Command(words, retries) => by_command(words, *retries, config)?,
+            Reload::Service(words, retries) => {
+                // The service can be installed while an operator has started HAProxy by hand.
+                let is_by_hand = words
+                    .first()
+                    .is_some_and(|it| it == "/etc/init.d/haproxy" || it.ends_with("/systemctl"))
+                    && running::find(config).is_some_and(|it| {
+                        !it.pid_file.is_some_and(|file| {
+                            file.starts_with("/run") || file.starts_with("/var/run")
+                        })
+                    });
+                match by_command(words, *retries, config) {
+                    Err(why) if is_by_hand => {
+                        by_ourselves(config).map_err(|own| format!("{why}; {own}"))?
+                    }
+                    done => done?,
+                }
             }
         }
         Ok(Outcome::Reloaded)

@@ -1,22 +1,21 @@
 //! From apps to a configuration that HAProxy accepts. What it rejects costs only the app or the port that has it.
 
-use super::destination::{Destination, Outcome, Validation};
-use super::dialects::{MAXCONN, Setup};
+use super::attempts::Attempts;
+use super::destination::{Destination, Outcome};
+use super::dialects::Setup;
 use super::{Reload, UpdateError};
 use crate::haproxy::apps::listed;
 use crate::haproxy::configuration::Configuration;
-use crate::haproxy::process::bind_lines::{BindLine, Unusable, bind_lines};
+use crate::haproxy::process::bind_lines::Unusable;
 use crate::haproxy::process::candidate::Candidate;
-use crate::haproxy::process::certificates::BadCertificate;
-use crate::haproxy::process::culprits::{self, Failure, Verdict};
+use crate::haproxy::refusals::{self, Selection};
 use crate::haproxy::routes::Memory;
 use crate::haproxy::settings::LIMIT_TOO_LOW;
 use crate::haproxy::sink::build::{Built, Inputs};
 use crate::haproxy::templates::Templates;
-use model::Text;
 use seams::{BalancedApp, Complaint};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 /// Keeps one configuration file up to date.
 #[derive(Debug)]
@@ -27,62 +26,62 @@ pub struct Router {
     memory: Arc<Memory>,
     /// What is wrong with the apps of the last update.
     complaints: Vec<Complaint>,
+    last: Option<Installed>,
 }
 
-/// The search for a configuration that HAProxy accepts.
-struct Search<'d> {
-    destination: &'d Destination,
-    inputs: Inputs,
-    first: Built,
-    has_default_head: bool,
-    /// The certificates that HAProxy has rejected.
-    certificates: BTreeMap<String, BadCertificate>,
-    /// The last configuration that was tried.
+/// The last update, whose verdicts are reviewed.
+#[derive(Debug)]
+struct Installed {
     built: Built,
-    candidate: Candidate,
+    has_default_head: bool,
+    unusable: Unusable,
+    review: Instant,
 }
 
 impl Router {
     /// A router that has written nothing yet.
     pub fn new(setup: Setup, destination: Destination) -> Router {
-        Router { setup, destination, memory: Arc::default(), complaints: Vec::new() }
+        Router { setup, destination, memory: Arc::default(), complaints: Vec::new(), last: None }
     }
 
     /// The text for these apps, without validation; `None` if the files are up to date. Changes no file.
     pub fn preview(&mut self, apps: &[BalancedApp]) -> Result<Option<String>, UpdateError> {
-        let (inputs, first, has_default_head) = self.build(apps)?;
-        let search = Search::new(&self.destination, inputs, first, has_default_head);
-        self.complaints = search.complaints();
-        let files = search.candidate.files;
+        let (built, has_default_head) = self.build(apps)?;
+        let mut attempts = Attempts::new(&mut self.destination, has_default_head);
+        attempts.write(Configuration::clone(&built.configuration));
+        self.complaints = complaints(&built, &attempts.last);
+        let files = attempts.last.files;
         Ok((!self.destination.has(&files)).then_some(files.text))
     }
 
     /// Writes the configuration for these apps and reloads HAProxy, unless nothing has changed.
     pub fn update(&mut self, apps: &[BalancedApp]) -> Result<Outcome, UpdateError> {
-        let (inputs, first, has_default_head) = self.build(apps)?;
-        let mut search = Search::new(&self.destination, inputs, first, has_default_head);
-        let refused = search.run();
-        let mut memory = Memory::clone(&search.inputs.memory);
-        if let Ok(refused) = &refused
-            && !refused.is_empty()
-        {
-            for (app, reason) in refused {
-                memory.refuse(&search.first.routed, app, &format!("HAProxy refuses it: {reason}"));
-            }
-            // The same configuration, with HAProxy's reasons in the complaints.
-            search.built =
-                Inputs { memory: Arc::new(memory.clone()), ..search.inputs.clone() }.build();
-        }
-        if refused.is_err() {
-            search.built = search.first.clone();
-        }
-        self.complaints = search.complaints();
-        refused?;
-        let Search { built, candidate, .. } = search;
-        let outcome = self.destination.install(&candidate.files)?;
-        memory.accept(&built.routed);
-        self.memory = Arc::new(memory);
+        let (built, has_default_head) = self.build(apps)?;
+        let mut selection = Selection::new(built, Arc::default());
+        let mut attempts = Attempts::new(&mut self.destination, has_default_head);
+        let (outcome, built) = (attempts.deploy(&mut selection), selection.built);
+        self.complaints = complaints(&built, &attempts.last);
+        let unchanged = self.last.take().filter(|last| last.built.structure == built.structure);
+        let outcome = outcome?;
+        self.memory = Arc::clone(&built.inputs.memory);
+        Arc::make_mut(&mut self.memory).accept(&built.routed);
+        let review = unchanged.map_or_else(Instant::now, |last| last.review);
+        self.last =
+            Some(Installed { built, has_default_head, unusable: attempts.last.unusable, review });
         Ok(outcome)
+    }
+
+    /// Tries again what the last update left out, if it is time. Returns whether another update is useful.
+    pub fn review(&mut self) -> bool {
+        let Some(last) = self.last.as_mut().filter(|it| it.review <= Instant::now()) else {
+            return false;
+        };
+        let mut attempts = Attempts::new(&mut self.destination, last.has_default_head);
+        let (cleared, due) = refusals::review(&last.built, &mut |it| attempts.accepts(it));
+        last.review = due;
+        Arc::make_mut(&mut self.memory).forget_refusals_of(&cleared);
+        !cleared.is_empty()
+            || last.unusable.certificates.iter().any(|(path, bad)| bad.has_changed(path))
     }
 
     /// Gives the apps that HAProxy has rejected another chance at the next update.
@@ -111,7 +110,7 @@ impl Router {
         &self.complaints
     }
 
-    fn build(&self, apps: &[BalancedApp]) -> Result<(Inputs, Built, bool), UpdateError> {
+    fn build(&self, apps: &[BalancedApp]) -> Result<(Built, bool), UpdateError> {
         let (options, has_default_head) = self.setup.options(&self.destination.config);
         let (_, wrong) = Templates::of(&options);
         if !wrong.is_empty() {
@@ -123,96 +122,12 @@ impl Router {
             options: Arc::new(options),
             memory: Arc::clone(&self.memory),
         };
-        let built = inputs.build();
-        Ok((inputs, built, has_default_head))
+        Ok((inputs.build(), has_default_head))
     }
 }
 
-impl<'d> Search<'d> {
-    fn new(
-        destination: &'d Destination,
-        inputs: Inputs,
-        first: Built,
-        has_default_head: bool,
-    ) -> Search<'d> {
-        let mut search = Search {
-            destination,
-            inputs,
-            built: first.clone(),
-            first,
-            has_default_head,
-            certificates: BTreeMap::new(),
-            candidate: Candidate::default(),
-        };
-        search.write();
-        search
-    }
-
-    /// Makes the files of the last configuration.
-    fn write(&mut self) {
-        let mut configuration = Configuration::clone(&self.built.configuration);
-        let maxconn = configuration.maxconn;
-        if self.has_default_head && maxconn != MAXCONN {
-            let head = &mut Arc::make_mut(&mut configuration.sections[0]).text;
-            *head = head.replacen(&format!("maxconn {MAXCONN}"), &format!("maxconn {maxconn}"), 1);
-        }
-        let unusable = Unusable { certificates: self.certificates.clone(), ..Unusable::default() };
-        self.candidate = Candidate::new(configuration, |_| unusable);
-    }
-
-    /// Returns the apps that HAProxy rejects, with its reasons. Then the candidate is one that it accepts.
-    fn run(&mut self) -> Result<BTreeMap<Text, String>, UpdateError> {
-        if self.destination.validation == Validation::Whole {
-            return self.destination.accept(&self.candidate.files).map(|()| BTreeMap::new());
-        }
-        let mut is_first = true;
-        let found = culprits::find(&mut |without| {
-            let verdict = self.validate(without)?;
-            if std::mem::take(&mut is_first) && verdict.is_err() {
-                self.destination.keep_rejected(&self.candidate.files);
-            }
-            Ok(verdict)
-        });
-        found.map_err(|failure| match failure {
-            Failure::Shared(why) => UpdateError::Invalid(format!("HAProxy rejects it: {why}")),
-            Failure::Other(why) => UpdateError::Invalid(why),
-        })
-    }
-
-    /// HAProxy's verdict on the configuration without the newest definitions of these apps.
-    fn validate(&mut self, without: &BTreeSet<Text>) -> Result<Verdict, String> {
-        if !without.is_empty() {
-            let mut inputs = self.inputs.clone();
-            let memory = Arc::make_mut(&mut inputs.memory);
-            without
-                .iter()
-                .for_each(|app| memory.refuse(&self.first.routed, app, "it is suspected"));
-            self.built = inputs.build();
-            self.write();
-        }
-        loop {
-            let Err(rejection) = self.destination.validate(&self.candidate.files)? else {
-                return Ok(Ok(()));
-            };
-            // A port that HAProxy has opened is not closed because its certificate is being replaced.
-            let present = bind_lines(&self.destination.text().unwrap_or_default());
-            let used: BTreeSet<&str> = present.iter().flat_map(BindLine::certificates).collect();
-            let known = self.certificates.len();
-            for path in self.candidate.certificates.iter().filter(|it| !used.contains(it.as_str()))
-            {
-                let bad = rejection.message_with(path).map(|why| BadCertificate::new(path, why));
-                self.certificates.extend(bad.map(|bad| (path.clone(), bad)));
-            }
-            if self.certificates.len() == known {
-                return Ok(Err(self.candidate.fault(&rejection)));
-            }
-            self.write();
-        }
-    }
-
-    fn complaints(&self) -> Vec<Complaint> {
-        // No one has chosen the default of `maxconn`.
-        let of_apps = self.built.complaints.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
-        of_apps.cloned().chain(self.candidate.complaints()).collect()
-    }
+/// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
+fn complaints(built: &Built, candidate: &Candidate) -> Vec<Complaint> {
+    let of_apps = built.complaints.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
+    of_apps.cloned().chain(candidate.complaints()).collect()
 }

@@ -55,6 +55,14 @@ impl Pattern {
         Ok(Pattern { lines: lines.collect::<Result<_, _>>()? })
     }
 
+    /// The first placeholder without a value, whose line is not written.
+    pub fn missing(&self, values: &Values<'_>) -> Option<Placeholder> {
+        self.lines.iter().flat_map(|line| &line.pieces).find_map(|piece| match piece {
+            Piece::Value(name, _) if values.get(*name) == Value::Missing => Some(*name),
+            _ => None,
+        })
+    }
+
     /// Writes the template with values. An error means that a line became too long for HAProxy.
     pub fn write(&self, out: &mut String, values: &Values<'_>) -> Result<(), String> {
         self.lines.iter().try_for_each(|line| line.write(out, values))
@@ -90,11 +98,7 @@ impl Line {
                 ('{', _) => {
                     let name: String = chars.by_ref().take_while(|char| *char != '}').collect();
                     let placeholder = find(&name, known)?;
-                    if placeholder.has_words() && quotes != Quotes::None {
-                        return Err(format!(
-                            "{{{name}}} stands for several words; remove the quotes around it"
-                        ));
-                    }
+
                     pieces.push(Piece::Text(std::mem::take(&mut text)));
                     pieces.push(Piece::Value(placeholder, quotes));
                     continue;
@@ -157,9 +161,10 @@ impl Line {
                     Value::Words(words) => {
                         let end = part.end.min(words.values.len());
                         let values = &words.values[part.start.min(end)..end];
-                        out.push_str(&quote::join(
-                            words.flags.iter().chain(values).map(String::as_str),
-                        ));
+                        for (index, word) in words.flags.iter().chain(values).enumerate() {
+                            out.extend((index > 0).then_some(' '));
+                            quote::push(out, word, *quotes);
+                        }
                     }
                 },
             }
@@ -169,7 +174,12 @@ impl Line {
 }
 
 fn find(name: &str, known: &[Placeholder]) -> Result<Placeholder, String> {
-    known.iter().copied().find(|placeholder| placeholder.name() == name).ok_or_else(|| {
+    // In Marathon-LB, `{healthCheck[path]}` is the same as `{healthCheckPath}`.
+    let field = name.strip_prefix("healthCheck[").map(|_| name.replace(['[', ']'], ""));
+    let is_it = |known: &str| {
+        known == name || field.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(known))
+    };
+    known.iter().copied().find(|placeholder| is_it(placeholder.name())).ok_or_else(|| {
         let names: Vec<String> =
             known.iter().map(|known| format!("{{{}}}", known.name())).collect();
         format!(
@@ -245,7 +255,7 @@ mod tests {
         check("x {host}\n", Err("{host} is unknown here; use {backend}, {path}, {realm}"));
         check("x {\n", Err("is unknown here"));
         check("x }\n", Err("single }"));
-        check("x \"{path}\"\n", Err("several words"));
+        check("x \"{path}\"\n", Ok("x \"-i /a /b c\"\n"));
     }
 
     #[test]

@@ -44,7 +44,7 @@ const fn app(
     Template { name, scope: Scope::App, placeholders, text }
 }
 
-const HTTP_CHECK: &[Placeholder] = &[
+const CHECK: &[Placeholder] = &[
     HealthCheckPortIndex,
     HealthCheckPort,
     HealthCheckProtocol,
@@ -56,17 +56,7 @@ const HTTP_CHECK: &[Placeholder] = &[
     HealthCheckFalls,
     HealthCheckPortOptions,
 ];
-const TCP_CHECK: &[Placeholder] = &[
-    HealthCheckPortIndex,
-    HealthCheckPort,
-    HealthCheckProtocol,
-    HealthCheckTimeoutSeconds,
-    HealthCheckIntervalSeconds,
-    HealthCheckGracePeriodSeconds,
-    HealthCheckMaxConsecutiveFailures,
-    HealthCheckFalls,
-    HealthCheckPortOptions,
-];
+
 const HOST: &[Placeholder] = &[CleanedUpHostname, Hostname, AppId, Backend];
 const MAP: &[Placeholder] = &[HaproxyDir, CleanedUpHostname, Hostname, AppId, Backend];
 const HOST_AUTH: &[Placeholder] = &[CleanedUpHostname, Hostname, AppId, Backend, Realm];
@@ -229,18 +219,18 @@ frontend marathon_https_in
     ),
     app(
         "BACKEND_HTTP_HEALTHCHECK_OPTIONS",
-        HTTP_CHECK,
+        CHECK,
         "  option httpchk GET {healthCheckPath}\n  timeout check {healthCheckTimeoutSeconds}s\n",
     ),
-    app("BACKEND_TCP_HEALTHCHECK_OPTIONS", TCP_CHECK, ""),
+    app("BACKEND_TCP_HEALTHCHECK_OPTIONS", CHECK, ""),
     app(
         "BACKEND_SERVER_HTTP_HEALTHCHECK_OPTIONS",
-        HTTP_CHECK,
+        CHECK,
         "check inter {healthCheckIntervalSeconds}s fall {healthCheckFalls}{healthCheckPortOptions}\n",
     ),
     app(
         "BACKEND_SERVER_TCP_HEALTHCHECK_OPTIONS",
-        TCP_CHECK,
+        CHECK,
         "check inter {healthCheckIntervalSeconds}s fall {healthCheckFalls}{healthCheckPortOptions}\n",
     ),
     app(

@@ -77,18 +77,18 @@ fn check(name: &str, text: &str, expected: Result<(), &str>) {
 }
 
 #[test]
-fn a_template_stays_in_its_section() {
+fn a_template_begins_no_section_that_affects_other_apps() {
     check("BACKEND_HTTP_OPTIONS", "  option forwardfor\n", Ok(()));
     check("BACKEND_HTTP_OPTIONS", "", Ok(()));
-    check("BACKEND_HTTP_OPTIONS", "  option forwardfor", Err("line end"));
-    check("BACKEND_HTTP_OPTIONS", "  a\nfrontend x\n", Err("would begin another section"));
+    check("BACKEND_HTTP_OPTIONS", "  option forwardfor", Ok(()));
+    check("HTTP_FRONTEND_ACL", "  a\nfrontend x\n", Err("would begin another section"));
     check("BACKEND_HTTP_OPTIONS", "  a\n 'glo'bal\n", Err("would begin another section"));
     check("HTTP_FRONTEND_ACL", "front{hostname} x\n", Err("would begin another section"));
     check("BACKEND_HEAD", "\nbackend {backend}\n  balance first\n", Ok(()));
-    check("BACKEND_HEAD", "backend x\n", Err("its first line must be `backend {backend}`"));
+    check("BACKEND_HEAD", "", Err("its first line must be `backend {backend}`"));
     check("BACKEND_HEAD", "  balance first\n", Err("its first line must be `backend {backend}`"));
-    check("BACKEND_HEAD", "backend {backend}\nlisten x\n", Err("would begin another section"));
-    check("BACKEND_SERVER_OPTIONS", "  server {serverName}\nlisten x\n", Err("one line"));
+    check("BACKEND_HEAD", "backend {backend}\ndefaults x\n", Err("would begin another section"));
+    check("BACKEND_SERVER_OPTIONS", "  server {serverName}\nlisten x\n", Ok(()));
     check("BACKEND_SERVER_TCP_HEALTHCHECK_OPTIONS", "check", Ok(()));
     check("HEAD", "global\n  daemon\n", Err("remove `daemon`"));
     check("HEAD", "  maxconn 5\n", Err("must begin a section"));

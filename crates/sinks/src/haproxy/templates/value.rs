@@ -9,6 +9,17 @@ pub struct Words {
     pub values: Vec<String>,
 }
 
+impl Words {
+    /// The arguments of an `acl`, whose flags `-m`, `-f` and `-u` have a value.
+    pub fn of_acl(mut flags: Vec<String>) -> Words {
+        let mut count = 0;
+        while let Some(flag) = flags.get(count).filter(|word| word.starts_with('-')) {
+            count += 1 + usize::from(matches!(flag.as_str(), "-m" | "-f" | "-u"));
+        }
+        Words { values: flags.split_off(count.min(flags.len())), flags }
+    }
+}
+
 /// What replaces a placeholder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Value<'a> {
@@ -88,26 +99,6 @@ impl Placeholder {
     /// Its name between the braces.
     pub fn name(self) -> &'static str {
         Placeholder::NAMES[self as usize]
-    }
-
-    /// Whether it can stand for several arguments, so that it must not be in quotes.
-    pub fn has_words(self) -> bool {
-        use Placeholder::*;
-        matches!(
-            self,
-            Balance
-                | BindOptions
-                | BindOpts
-                | CookieOptions
-                | HealthCheckOptions
-                | HealthCheckPath
-                | HealthCheckPortOptions
-                | OtherOptions
-                | Path
-                | SslCert
-                | SslCertOptions
-                | SslCerts
-        )
     }
 }
 

@@ -51,3 +51,45 @@ fn the_pages_of_bamboo_need_the_right_for_its_keys() -> Result<()> {
         ["agent", "node", "service"].map(|it| format!(r#"{it}_prefix "" {{ policy = "read" }}"#));
     root.issue("monitor", &rules.join("\n"))?.refused(("GET", path, &Value::Null), 403, "key:read")
 }
+
+#[test]
+fn a_certificate_needs_the_right_for_its_service_and_follows_a_rotation() -> Result<()> {
+    let launch = protected(Launch::dev(), "");
+    let (out, source) = (launch.dir().join("out"), launch.dir().join("leaf.ctmpl"));
+    std::fs::write(
+        &source,
+        r#"{{ range caRoots }}{{ .RootCertPEM }}{{ end }}{{ with caLeaf "web" }}{{ .CertPEM }}{{ .PrivateKeyPEM }}{{ end }}"#,
+    )?;
+    let server = start(&launch.args(&[
+        "-hcl",
+        &format!(r#"sink "template" "t" {{ destination = {out:?} source = {source:?} }}"#),
+    ]))?;
+    let root = Caller::new(&server, ROOT);
+    let app = root.issue("app", r#"service "other" { policy = "write" }"#)?;
+    root.assign("default", &app)?;
+    eventually("the complaint", || {
+        ensure!(
+            root.get("/v1/rutter/sinks")?.text().contains("needs service:write") && !out.exists()
+        );
+        Ok(())
+    })?;
+    root.change(&app, r#"service "web" { policy = "write" }"#)?;
+    // After the rotation there are two roots, and the leaf is followed by the cross-signed one.
+    for (rotates, certificates) in [(false, 2), (true, 4)] {
+        root.put(
+            "/v1/connect/ca/configuration",
+            &serde_json::json!({ "Config": { "Rotate": rotates } }),
+        )?;
+        let text = eventually("the file", || {
+            let text = std::fs::read_to_string(&out)?;
+            ensure!(
+                text.matches("BEGIN CERTIFICATE").count() == certificates
+                    && text.contains("PRIVATE KEY"),
+                "{text}"
+            );
+            Ok(text)
+        })?;
+        ensure!(Cli::of(server.http).output(&["template", &source.display().to_string()])? == text);
+    }
+    Ok(())
+}

@@ -182,7 +182,7 @@ fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
         &server,
         &["invalid subdomain label", "bad_name", "duplicate subdomain label", "/other-blog"],
     )?;
-    let streams = Cli::of(server.http).output(&["template", "builtin:nginx-streams"])?;
+    let streams = Cli::of(server.http).run(&["template", "builtin:nginx-streams"])?.out;
     ensure!(
         streams.contains("listen *:10053 udp;") && streams.contains("listen *:10003;"),
         "{streams}"
@@ -260,4 +260,59 @@ fn h8_haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<(
     ensure!(bamboo.get("/status")?.text() == "OK");
     ensure!(bamboo.send("POST", "/api/marathon/event_callback", b"{}")?.text() == "Got it!");
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn no_app_makes_nginx_reject_a_built_in_template() -> Result<()> {
+    blackbox::own_machine::on_own_machine(&["nginx"], || {
+        let (long, endless) = ("x".repeat(60), "x".repeat(5000));
+        let cases = [
+            ("good", "localhost", "good"),
+            ("lost", "gone.invalid", "lost"),
+            ("odd", "a;b", "odd"),
+            ("twin", "::1", "GOOD"),
+            (&long, "127.0.0.1", &long),
+            ("endless", "127.0.0.1", &endless),
+            ("a;b", "127.0.0.1", "c"),
+        ];
+        let apps = cases.iter().zip(10000..).map(|((id, host, name), port)| {
+            let task = json!({ "id": format!("t{port}"), "appId": format!("/{id}"), "host": host, "ports": [port + 20000], "state": "TASK_RUNNING" });
+            let docker = json!({ "network": "BRIDGE", "portMappings": [{ "containerPort": 80, "servicePort": port }] });
+            json!({ "id": format!("/{id}"), "labels": { "subdomain": name }, "container": { "docker": docker }, "portDefinitions": [{ "port": port }], "tasks": [task] })
+        });
+        let portless = json!({ "id": "/batch", "tasks": [{ "id": "b", "appId": "/batch", "host": "127.0.0.1", "state": "TASK_RUNNING" }] });
+        let marathon = fakes::Marathon::recorded(1)?;
+        marathon.edit(|all| *all = apps.chain([portless]).collect());
+        let mut launch = Launch::dev().args(&[
+            "-hcl",
+            &format!("source \"marathon\" \"m\" {{ urls = [{:?}] }}", marathon.url()),
+        ]);
+        let flags =
+            nginx_flags(launch.dir(), &format!("include {}/*.inc;", launch.dir().display()))?;
+        let (nginx, names) =
+            (find("nginx").context("not installed")?, ["subdomains", "paths", "services"]);
+        for (name, port) in names.iter().zip(7000..) {
+            let keys = format!(
+                "source = \"builtin:nginx-{name}\" check = \"{} {flags} -t\" variables = [\"listen={port}\"]",
+                nginx.display()
+            );
+            launch = with_sink(launch, &format!("{name}.inc"), &keys);
+        }
+        let ports = r#"syntax = "nixy" contents = "{{ range .Apps }}{{ range .PortDefinitions }}{{ .Port }}{{ .Labels }}{{ end }}{{ end }}""#;
+        let server = with_sink(launch.clone(), "ports", ports).start()?;
+        complains(&server, &["host name does not resolve", "gone.invalid"])?;
+        let files = names.map(|it| (format!("{it}.inc"), "server 127.0.0.1:30004;")).into_iter();
+        files.chain([("ports".into(), "10000map[]")]).try_for_each(|(name, expected)| {
+            until(&name, SOON, || {
+                let text = std::fs::read_to_string(launch.dir().join(&name)).unwrap_or_default();
+                ensure!(
+                    text.contains(expected),
+                    "{text}{}",
+                    server.client().get("/v1/rutter/sinks")?.text()
+                );
+                Ok(())
+            })
+        })
+    })
 }

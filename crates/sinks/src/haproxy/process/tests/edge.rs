@@ -1,5 +1,6 @@
 //! A HAProxy in a temporary directory, with apps that respond with their ids.
 
+use super::super::culprits::Subject;
 use super::super::running::{self, Running};
 use super::super::{Deployed, Process, Setup};
 use crate::haproxy::configuration::{Backend, Bind, Configuration, Map, Section};
@@ -7,7 +8,7 @@ use model::Text;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use seams::Complaint;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -68,6 +69,47 @@ pub struct State {
     pub maps: Vec<Map>,
     /// More lines of the section `global`.
     pub head: String,
+    /// The apps that the last deploy left out, and why.
+    pub refused: BTreeMap<Text, String>,
+}
+
+struct Apps {
+    state: Arc<Mutex<State>>,
+    socket: PathBuf,
+    refused: BTreeMap<Text, String>,
+}
+
+/// One that must work as it is.
+impl Subject for Configuration {
+    fn newest(&mut self) -> Configuration {
+        self.clone()
+    }
+
+    fn without(&self, _: &BTreeSet<Text>) -> Configuration {
+        self.clone()
+    }
+
+    fn refuse(&mut self, app: &Text, reason: &str) {
+        panic!("{app}: {reason}")
+    }
+}
+
+impl Subject for Apps {
+    fn newest(&mut self) -> Configuration {
+        self.without(&BTreeSet::new())
+    }
+
+    fn without(&self, apps: &BTreeSet<Text>) -> Configuration {
+        build(
+            &self.state.lock().unwrap(),
+            &self.socket,
+            &self.refused.keys().chain(apps).cloned().collect(),
+        )
+    }
+
+    fn refuse(&mut self, app: &Text, reason: &str) {
+        self.refused.insert(app.clone(), reason.to_owned());
+    }
 }
 
 impl Edge {
@@ -121,8 +163,14 @@ impl Edge {
 
     pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Complaint> {
         let (state, socket) = (Arc::clone(&self.state), process.socket());
-        let build = move |without: &BTreeSet<Text>| build(&state.lock().unwrap(), &socket, without);
-        process.deploy(Arc::new(build), "test".into()).await
+        let (deployed, apps) =
+            process.deploy(Apps { state, socket, refused: BTreeMap::new() }, "test".into()).await?;
+        self.state.lock().unwrap().refused = apps.refused;
+        Ok(deployed)
+    }
+
+    pub fn refused(&self) -> BTreeMap<Text, String> {
+        self.state.lock().unwrap().refused.clone()
     }
 
     pub fn running(&self) -> Running {

@@ -28,13 +28,14 @@ async fn an_app_that_haproxy_rejects_costs_only_itself() {
         bad("/late", "", "use-server none if TRUE"),
         App::new("/c"),
     ]);
-    let deployed = edge.deploy().await.unwrap();
-    let refused: Vec<&str> = deployed.refused.keys().map(|app| &**app).collect();
+    edge.deploy().await.unwrap();
+    let reasons = edge.refused();
+    let refused: Vec<&str> = reasons.keys().map(|app| &**app).collect();
     assert_eq!(refused, ["/bind", "/late", "/line"]);
     for (app, words) in
         [("/bind", "nonsense"), ("/line", "in the line: balance nonsense"), ("/late", "none")]
     {
-        let reason = &deployed.refused[app];
+        let reason = &reasons[app];
         assert!(reason.contains(words) && !reason.contains("haproxy.cfg"), "{reason}");
     }
     for app in ["/a", "/b", "/c"] {
@@ -133,7 +134,7 @@ async fn a_certificate_that_is_missing_costs_only_its_port() {
     assert!(edge.process.outdated().is_some());
     let deployed = edge.deploy().await.unwrap();
     assert!(deployed.complaints[0].detail.ends_with("a copy of its last good version is in use"));
-    assert!(deployed.refused.is_empty() && opened(&edge) && edge.process.outdated().is_none());
+    assert!(edge.refused().is_empty() && opened(&edge) && edge.process.outdated().is_none());
 }
 
 #[tokio::test]

@@ -8,7 +8,6 @@ use std::fs;
 use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Set for the process that is killed: the directory of its HAProxy, and the ports of its apps.
@@ -99,7 +98,8 @@ fn deploy_for_ever(victim: &str) {
             ..State::default()
         };
         let socket = process.socket();
-        let build = move |without: &BTreeSet<_>| build(&state, &socket, without);
-        runtime.block_on(process.deploy(Arc::new(build), "victim".into())).unwrap();
+        runtime
+            .block_on(process.deploy(build(&state, &socket, &BTreeSet::new()), "victim".into()))
+            .unwrap();
     }
 }

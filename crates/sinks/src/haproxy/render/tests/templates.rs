@@ -27,7 +27,7 @@ fn servers(configuration: &Configuration) -> Vec<(&str, &str)> {
 fn a_label_that_cannot_be_used_leaves_out_only_its_port() {
     let check = |name, text: &str, expected: &str| {
         let other = Route { app: "/other".into(), port: 1, backend: "other_1".into(), ..nginx2() };
-        let Rendered { configuration, refused, complaints } =
+        let Rendered { configuration, refused, complaints, .. } =
             render(&[with_label(name, text), other.clone()], &options());
         let [(app, complaint)] = &refused[..] else { panic!("{refused:?}") };
         assert_eq!((app.as_str(), complaint.detail.as_str()), ("/nginx2", expected));
@@ -41,29 +41,63 @@ fn a_label_that_cannot_be_used_leaves_out_only_its_port() {
     );
     check(
         "BACKEND_HTTP_OPTIONS",
-        "  option forwardfor",
-        "app /nginx2: label HAPROXY_0_BACKEND_HTTP_OPTIONS: it must end with a line end",
+        ".if 1",
+        "app /nginx2: label HAPROXY_0_BACKEND_HTTP_OPTIONS: each `.if` needs one `.endif`",
     );
     check(
         "BACKEND_HTTP_OPTIONS",
-        "listen all\n",
-        "app /nginx2: label HAPROXY_0_BACKEND_HTTP_OPTIONS: the line \"listen all\" would begin another section",
-    );
-    check(
-        "BACKEND_SERVER_OPTIONS",
-        "  option x\n",
-        "app /nginx2: template HAPROXY_BACKEND_SERVER_OPTIONS: it must begin with `server {serverName} {host_ipv4}:{port}`",
+        "defaults all\n",
+        "app /nginx2: label HAPROXY_0_BACKEND_HTTP_OPTIONS: the line \"defaults all\" would begin another section",
     );
 }
 
 #[test]
-fn flags_of_paths_that_read_files_are_refused() {
-    let route =
-        Route { path: Some("-f /etc/passwd".into()), ..with_label("BACKEND_HSTS_OPTIONS", "") };
-    let refused = render(&[route], &options()).refused;
-    let expected =
-        "app /nginx2: label HAPROXY_0_PATH: the flag \"-f\" is not allowed; use -i, or none";
-    assert_eq!(refused[0].1.detail, expected);
+fn an_app_whose_id_is_no_word_has_a_rule_instead_of_an_entry_of_the_map() {
+    for id in ["a b", "a\nb c", "#a", "a;b"] {
+        let rendered = render(
+            &[Route { app: id.into(), ..nginx2() }],
+            &Options { haproxy_map: true, ..options() },
+        );
+        assert_eq!(rendered.configuration.maps[1].entries, []);
+        assert!(rendered.configuration.text().contains("use_backend nginx2_10000 if app_"));
+    }
+}
+
+#[test]
+fn servers_inherit_from_the_head_and_from_their_backend() {
+    let options = with_template(
+        "HEAD",
+        "defaults\n  default-server ssl resolvers dns\n  cookie c\nlisten x\n  default-server no\n",
+    );
+    let rendered = render(
+        &[with_label("BACKEND_HTTP_OPTIONS", "  default-server verify none # why")],
+        &options,
+    );
+    let backend = rendered.configuration.backends().next().unwrap();
+    assert_eq!(
+        (backend.default_words.as_str(), backend.accepts_servers),
+        ("ssl verify none", false)
+    );
+}
+
+#[test]
+fn a_check_has_the_path_and_the_host_of_the_original() {
+    for (protocol, path, address, lines) in [
+        ("HTTP", "?a b#c", "10.0.0.1:1", ["GET /?a%20b\n", "Host %si:%sp\n"]),
+        ("HTTPS", "up", "[::1]:1", ["GET /up\n", "Host [%si]:%sp\n"]),
+        ("MESOS_HTTP", "", "10.0.0.1:1", ["GET /\n", "Host 127.0.0.1:%sp\n"]),
+    ] {
+        let check = Some(model::AppCheck {
+            protocol: protocol.into(),
+            path: path.into(),
+            ..Default::default()
+        });
+        let text =
+            render(&[Route { check, servers: vec![server(address)], ..nginx2() }], &options())
+                .configuration
+                .text();
+        assert!(lines.iter().all(|line| text.contains(line)), "{text}");
+    }
 }
 
 #[test]
@@ -86,7 +120,7 @@ fn another_server_changes_neither_the_structure_nor_other_lines() {
             text => with_template("BACKEND_SERVER_OPTIONS", text),
         };
         let one = render(&[nginx2()], &options).configuration;
-        let servers = vec![server("10.0.0.1:1"), server("[::1]:2")];
+        let servers = vec![server("10.0.0.1:1"), server("10.0.0.2:2")];
         let other = render(&[Route { servers, ..nginx2() }], &options).configuration;
         assert_ne!(one.text(), other.text());
         assert_eq!(one.structure(), other.structure());

@@ -17,6 +17,7 @@ fn configuration(accepts_servers: bool, servers: &[(u8, Condition)]) -> Configur
     let backend = Backend {
         name: "b".to_owned(),
         accepts_servers,
+        server_words: "check inter 2s".to_owned(),
         servers: servers.iter().map(line).collect(),
         ..Backend::default()
     };

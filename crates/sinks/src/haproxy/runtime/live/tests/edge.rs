@@ -27,8 +27,7 @@ impl Edge {
         let slots = if runtime == Runtime::Slots { 3 } else { 0 };
         let edge = Edge { process, port, slots, place };
         let configuration = edge.configuration(servers);
-        let build = Arc::new(move |_: &BTreeSet<_>| configuration.clone());
-        edge.process.deploy(build, "test".into()).await.unwrap();
+        edge.process.deploy(configuration, "test".into()).await.unwrap();
         edge
     }
 

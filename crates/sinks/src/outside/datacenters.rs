@@ -1,0 +1,87 @@
+//! The names of all datacenters, and the rows of another one. Its ACLs decide (decision 0031).
+
+use super::{LIMIT, Outside, RETRY, Slot, limited};
+use catalog::{Interest, View};
+use seams::{Following, Reader};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+impl Outside {
+    pub(super) async fn names(&self, slot: &Slot) -> Result<(), String> {
+        let names = self.datacenters.iter().flat_map(seams::Datacenters::names);
+        slot.set(BTreeSet::from_iter(names).into_iter().collect());
+        sleep(RETRY).await;
+        Ok(())
+    }
+
+    pub(super) async fn rows(
+        &self,
+        slot: &Slot,
+        name: &str,
+        rows: &BTreeSet<Interest>,
+    ) -> Result<(), String> {
+        let site = self
+            .site(name)
+            .await
+            .ok_or_else(|| format!("there is no path to the datacenter {name:?}"))?;
+        let (reader, token) = (&site.access.reader, self.rights.token());
+        reader.configure_tokens(&self.label, vec![token.clone()]);
+        let watched = rows.iter().filter(|it| !matches!(it, Interest::Coordinates(_)));
+        let changes = reader
+            .subscribe(&Vec::from_iter(watched.flat_map(Interest::watches).chain([token.watch()])));
+        let view =
+            limited(self.visible(reader, rows)).await.map_err(|why| format!("{name}: {why}"))?;
+        let following = reader.following();
+        let error = (following == Following::Lost).then(|| {
+            let since = jiff::Timestamp::now() - reader.contact().1;
+            format!("{name}: no server responds; its rows of {since:.0} are used")
+        });
+        slot.change(|known| (known.view, known.error) = (Some(view), error));
+        let is_same = || {
+            self.datacenters
+                .as_ref()
+                .and_then(|it| it.site(name))
+                .is_some_and(|now| Arc::ptr_eq(&now, &site))
+        };
+        while timeout(RETRY, changes.changed()).await.is_err()
+            && reader.following() == following
+            && is_same()
+        {}
+        Ok(())
+    }
+
+    /// An agent that has just started knows no datacenter yet.
+    async fn site(&self, name: &str) -> Option<Arc<seams::Site>> {
+        let (wan, until) = (self.datacenters.as_ref()?.wan()?, Instant::now() + LIMIT);
+        loop {
+            let sites = wan.sites();
+            if let Some(site) = sites.iter().find(|site| site.name == name) {
+                return Some(Arc::clone(site));
+            }
+            timeout_at(until, wan.changed(&sites)).await.ok()?;
+        }
+    }
+
+    /// A view with these rows, as far as the sink may read them.
+    async fn visible(
+        &self,
+        reader: &Arc<dyn Reader>,
+        rows: &BTreeSet<Interest>,
+    ) -> Result<Arc<View>, String> {
+        seams::introduce(&**reader, &self.rights.token()).await;
+        let mut view = reader.view();
+        while rows.iter().any(|it| view.require(it.clone()).is_err()) {
+            view = super::hold_all(reader, rows.iter().cloned()).await?;
+        }
+        let reads_keys = rows.iter().any(|it| matches!(it, Interest::Key(_) | Interest::Kv(_)));
+        let (own, rights) =
+            (self.rights.clone(), self.rights.of(&view, reads_keys).map_err(|it| it.cause)?);
+        if let Some((right, name)) = rows.iter().find_map(|it| rights.lacks_for(it)) {
+            return Err(format!("the token needs {right} on {name:?}"));
+        }
+        tokio::task::spawn_blocking(move || own.visible(&view, &rights))
+            .await
+            .map_err(|error| error.to_string())
+    }
+}

@@ -8,6 +8,9 @@
 //! `alias` evaluates checks that depend on others; `sync` computes the changes to the catalog. All of these are pure.
 //! `event_loop` is the task that drives them, with `store` for the disk and `probe` for running checks.
 //!
+//! `prober` runs the checks of instances that are not registered with the agent, and `cloud_map` has the leader probe
+//! those of Cloud Map.
+//!
 //! Decision 0000.
 
 mod alias;

@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// A write, as stored in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// When the leader created it; raised to the time of the previous entry if it is earlier (law 3).
+    /// When the leader created it; raised to the time of the previous entry if it is earlier (invariant 3).
     pub time: Timestamp,
     /// The author of the write.
     pub author: Author,
@@ -53,7 +53,7 @@ impl Entry {
     }
 }
 
-/// Which rows of other owners an entry may change (law 1).
+/// Which rows of other owners an entry may change (invariant 1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Claim {
     /// An explicit request of a client: it may replace or remove any row.
@@ -176,7 +176,7 @@ pub enum KvCondition {
     Release(SessionId),
 }
 
-/// How much history is kept; the limit that is reached first applies (law 7).
+/// How much history is kept; the limit that is reached first applies (invariant 7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryLimits {
     /// The number of entries.

@@ -1,4 +1,4 @@
-//! The loss guard, which holds the instances of a source that suddenly lists far fewer (law 9).
+//! The loss guard, which holds the instances of a source that suddenly lists far fewer (invariant 9).
 //!
 //! A missing mount, or an orchestrator that is still loading its state, looks like a source without
 //! instances. So the loss of many instances at once must be confirmed before they are removed.

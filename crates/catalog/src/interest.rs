@@ -1,4 +1,4 @@
-//! The sets of rows that a client agent requests and holds (law 5).
+//! The sets of rows that a client agent requests and holds (invariant 5).
 
 use crate::keys::{KvRowKey, NodeKey, ServiceKey};
 use crate::tables::kv::common_length;

@@ -12,7 +12,7 @@ pub struct NodeKey {
     pub node: Folded,
 }
 
-/// The key of an instance (law 1).
+/// The key of an instance (invariant 1).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceKey {
     /// The tenant.

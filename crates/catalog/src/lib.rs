@@ -7,6 +7,16 @@
 //! `why` decides which instances are withheld from a response, and why. DNS and HTTP use it both for
 //! their responses and to explain them.
 //!
+//! Begin with `apply`; `tables/` has a file for each table, `keys` their keys, and `view` the read access.
+//! `transaction` applies several operations atomically, or evaluates them on a view; its `weight` is part of the
+//! format. `format` encodes log entries and snapshots, with golden files in its tests. `watch` lists the keys that a
+//! change touched; `reconcile` compares the catalog with the rows that an owner wants; `guard` holds instances that a
+//! source suddenly no longer lists; `same_task` finds the two rows of a task that Marathon and Mesos both list, of
+//! which clients get one; `acl` has rules and the rights of a token (decision 0028); `past` restores past states from
+//! `tables/history`, `timeline` lists their changes, and `doctor` finds wrong rows. `cloud_map` has the changes and
+//! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
+//! `query` finds and executes a prepared query, for DNS and HTTP alike.
+//!
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034.
 
 pub mod acl;

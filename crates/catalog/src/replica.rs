@@ -1,4 +1,4 @@
-//! The part of the catalog that a client agent holds, and the changes that keep it up to date (law 5).
+//! The part of the catalog that a client agent holds, and the changes that keep it up to date (invariant 5).
 //!
 //! A server needs no memory of an agent to compute its changes: the history has the keys of the rows that changed
 //! since the agent's [`Position`], and the view has the rows. So an agent continues at any server, also after a

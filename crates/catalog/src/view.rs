@@ -1,7 +1,7 @@
 //! Immutable views of the state, from which DNS and the HTTP APIs are served.
 //!
 //! A lookup has three possible results: found, absent, and *not held here*. A server holds all rows. A
-//! client agent holds only the rows that were requested from it (law 5), so every lookup can return
+//! client agent holds only the rows that were requested from it (invariant 5), so every lookup can return
 //! [`NotHeld`]; the caller then fetches the rows with `Reader::hold`.
 
 use crate::acl::Acl;

@@ -43,7 +43,7 @@ use model::{Check, Folded, Instance, Phase, Tenant, Text, escaped};
 pub struct Terms {
     /// The worst health that an instance may have.
     pub worst: Health,
-    /// Whether the instance must be running, according to its source (law 1).
+    /// Whether the instance must be running, according to its source (invariant 1).
     pub running: bool,
     /// The tags that the instance must have. No instance has an empty tag.
     pub tags: Vec<Folded>,

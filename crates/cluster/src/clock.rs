@@ -1,4 +1,4 @@
-//! The two times of a node, neither of which one wrong clock changes (law 3).
+//! The two times of a node, neither of which one wrong clock changes (invariant 3).
 //!
 //! **The time of day** is the median of the servers' wall clocks (`agreement`, `comparison`). Tokens and certificates
 //! are judged by it.

@@ -1,4 +1,4 @@
-//! Leases: on which server a source runs that is read once for the whole cluster (law 8).
+//! Leases: on which server a source runs that is read once for the whole cluster (invariant 8).
 //!
 //! A lease is a row of the catalog (`catalog/tables/leases`). Every server that configures the source
 //! compares it once a second with the servers that are alive:

@@ -271,7 +271,7 @@ pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnId
         .with_identity(move || Identity::clone(&identity.load()))
 }
 
-/// Limits the proposals in flight to fewer than the outcomes that are remembered (law 6).
+/// Limits the proposals in flight to fewer than the outcomes that are remembered (invariant 6).
 ///
 /// So the limit on their number removes no outcome while its entry, or one with an earlier timestamp,
 /// is in flight.

@@ -2,7 +2,7 @@
 //!
 //! Every entry has a request key. If the outcome of an attempt is unknown, the same entry is proposed
 //! again with the same key, here or at another leader: the state machine applies it once and returns the
-//! first outcome again (law 6). So an outcome is reported as unknown only if no leader responded in
+//! first outcome again (invariant 6). So an outcome is reported as unknown only if no leader responded in
 //! time, or if so many writes followed that the first outcome was dropped.
 
 pub(crate) mod waiting;

@@ -24,6 +24,9 @@
 //! | the data directory: lock, identity | `data_directory` |
 //! | file operations that must survive a crash | `disk` |
 //!
+//! `space` rejects writes while the disk is nearly full. `sim` runs one or three servers with a simulated clock, disk
+//! and network; other crates' tests use it through the feature `simulation`.
+//!
 //! Absent: sockets (the user of this crate implements [`Transport`]), and any knowledge of services,
 //! tokens or time. Decision 0001; the guarantees are in `docs/durability.md`.
 

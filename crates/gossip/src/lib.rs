@@ -4,6 +4,11 @@
 //! network coordinate. This crate does not interpret the tags of a member or the content of an event, and
 //! knows nothing of services or of the replicated log.
 //!
+//! `protocol` has no socket and no clock: it is foca with names, tags, suspicion and the exchange of the full state;
+//! `protocol/sim` runs hundreds of nodes in one thread. `shell` drives it on a thread of its own, `seal` encrypts, and
+//! `wire` has the format of messages. `protocol/events` spreads user events, and `vivaldi` computes the coordinate that
+//! `cluster/coordinates` writes. `keyring` has the keys, which `shell/keys` changes on all members (decision 0027).
+//!
 //! Decisions 0002, 0027, 0030, 0037.
 
 mod counts;

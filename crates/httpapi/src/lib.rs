@@ -5,6 +5,17 @@
 //! query evaluates the same function again. Consul's API is in `consul`, with a file for each family of
 //! endpoints, and our own endpoints are in `rutter`.
 //!
+//! A `dialect` defines its endpoints (`routes`), the format of its errors (`problem` has their causes), its headers,
+//! and the owner of its writes; `dialects` lists those that are served, by port. The other modules are common to all
+//! dialects: `face` finds the dialect and the endpoint, `access` the caller, `scheduler` runs expensive requests with a
+//! limited number of permits, which `admission` issues fairly, `read` evaluates reads and blocking queries, `cache`
+//! stores rendered responses and rows, `long` renders a long list while it is sent. `consul/` has Consul's API with a
+//! file for each family of endpoints (`paths` routes requests, `shapes` and `json` are for bodies, `error` for errors,
+//! `params` for query strings, `blocking` for the headers of reads), `mesos_dns/` has that of Mesos-DNS, `cloud_map/`
+//! and `route53/` those of AWS (`aws/` has their settings and signatures), and `rutter/` has our own endpoints;
+//! `read/past` is `?at=`, `read/follow` feeds streams, and `ui/` is the web page (decision 0032). A read that needs
+//! only the current view is answered in `face` without a future for its handler.
+//!
 //! Decisions 0005, 0011, 0012, 0020, 0032.
 
 mod access;

@@ -3,6 +3,10 @@
 //!
 //! Clients match on Consul's error texts, which are those of Go's standard library. So these
 //! parsers accept the same input and return the same errors. They contain no code of Go.
+//!
+//! `settings` reads configuration blocks, whose keys define their own defaults and limits. `filter` is the `?filter=`
+//! parameter: an expression is parsed, compiled for the fields of a type of row, and evaluated for each row;
+//! `httpapi/src/consul/filter.rs` has the tables of fields.
 
 pub mod base64;
 pub mod duration;

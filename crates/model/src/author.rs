@@ -31,7 +31,7 @@ pub enum Origin {
     Leader,
 }
 
-/// The component that registered a row and alone reconciles it (law 1), as one text:
+/// The component that registered a row and alone reconciles it (invariant 1), as one text:
 ///
 /// | owner | text |
 /// |---|---|
@@ -153,7 +153,7 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Identifies a proposal, so that a retry of it is recognised (law 6).
+/// Identifies a proposal, so that a retry of it is recognised (invariant 6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestKey {
     /// The client session that proposes.

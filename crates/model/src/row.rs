@@ -28,7 +28,7 @@ impl Tenant {
 pub struct Row<T> {
     /// The value, as registered.
     pub claim: T,
-    /// The component that registered it and alone reconciles it (law 1).
+    /// The component that registered it and alone reconciles it (invariant 1).
     pub owner: Owner,
     /// The index of the entry that created the row.
     pub created: Index,

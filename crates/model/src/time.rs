@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// Wall-clock time in milliseconds since 1970, set once by the leader (law 3).
+/// Wall-clock time in milliseconds since 1970, set once by the leader (invariant 3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(pub u64);
 

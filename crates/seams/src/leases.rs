@@ -18,7 +18,7 @@ pub enum RunsOn {
     Other(NodeName),
 }
 
-/// Decides for each source on which server it runs (law 8).
+/// Decides for each source on which server it runs (invariant 8).
 pub trait Leases: Send + Sync {
     /// The same leases with another writer; `None` if they are not written.
     fn written_by(&self, _writer: Arc<dyn Writer>) -> Option<Arc<dyn Leases>> {

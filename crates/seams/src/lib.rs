@@ -5,6 +5,9 @@
 //! views in a [`Projection`]. [`Consumers`] records how far those who follow the catalog have applied it. The crates
 //! `cluster` and `agent` implement these traits, and the faces depend only on the traits. [`Lifecycle`] is what an
 //! operator can request from the process; `cmd` implements it.
+//!
+//! `Waiters` wakes only the requests whose keys changed; `Marks` shows whether a cached result is still valid. `fakes`
+//! has an in-memory catalog and agent, to test a server without a cluster.
 
 mod backups;
 mod balanced;

@@ -6,7 +6,7 @@ use model::Index;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How up to date a read must be (law 4).
+/// How up to date a read must be (invariant 4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consistency {
     /// Confirmed by the leader's lease.

@@ -1,4 +1,4 @@
-//! History: the author of each recent entry, and the rows as they were before it (law 7).
+//! History: the author of each recent entry, and the rows as they were before it (invariant 7).
 //!
 //! The limits are replicated, so that all servers have the same history. Of the values of keys, only
 //! hash and size are kept.

@@ -1,4 +1,4 @@
-//! Leases: which server runs a source that is read once for the whole cluster (law 8).
+//! Leases: which server runs a source that is read once for the whole cluster (invariant 8).
 //!
 //! A lease belongs to the owner of the source's rows. Its term is the index of the entry that took it,
 //! so no two leases have the same. A reconciler writes rows of that owner only with this term as fence:

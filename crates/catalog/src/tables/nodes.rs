@@ -195,7 +195,7 @@ impl Tx<'_> {
         row.is_some_and(|row| row.owner != *self.owner && row.owner != Owner::nobody())
     }
 
-    /// Law 1, except that any writer may take over the nodes of a source.
+    /// Invariant 1, except that any writer may take over the nodes of a source.
     fn may_write_node(&self, old: &Row<Node>) -> Result<(), Refusal> {
         if old.owner.is_source() {
             return Ok(());
@@ -203,7 +203,7 @@ impl Tx<'_> {
         self.may_write(&old.owner, || format!("node {}", old.name))
     }
 
-    /// Whether an instance or a check on the node has another owner. By law 1, a reconciler does
+    /// Whether an instance or a check on the node has another owner. By invariant 1, a reconciler does
     /// not remove such a node.
     fn has_rows_of_others(&self, key: &NodeKey) -> bool {
         let owner = self.owner;

@@ -1,4 +1,4 @@
-//! The outcomes of recent requests, which retries get instead of being applied again (law 6).
+//! The outcomes of recent requests, which retries get instead of being applied again (invariant 6).
 //!
 //! Their number and age (in log time) are limited; the oldest are dropped first. The size of
 //! transaction results is limited too ([`RESULTS_KEPT`]): a retry of a transaction whose results were

@@ -215,7 +215,7 @@ impl Tx<'_> {
         }
     }
 
-    /// Law 1: a reconciler may replace rows of clients, but not those of other reconcilers.
+    /// Invariant 1: a reconciler may replace rows of clients, but not those of other reconcilers.
     pub(super) fn may_write(
         &self,
         owner: &Owner,
@@ -227,7 +227,7 @@ impl Tx<'_> {
         Ok(())
     }
 
-    /// Law 1: a reconciler removes only its own rows.
+    /// Invariant 1: a reconciler removes only its own rows.
     pub(super) fn may_remove(&self, owner: &Owner) -> bool {
         !self.reconciles || owner == self.owner
     }

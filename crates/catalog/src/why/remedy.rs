@@ -1,6 +1,6 @@
 //! What has to be done for a withheld instance to be served again.
 //!
-//! That depends on the owner of the row (law 1). No agent runs the checks of rows that were registered
+//! That depends on the owner of the row (invariant 1). No agent runs the checks of rows that were registered
 //! directly in the catalog, and no agent can end their maintenance.
 
 use super::Family;

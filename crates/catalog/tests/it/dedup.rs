@@ -1,4 +1,4 @@
-//! Tests law 6: a request that is repeated is applied once, and every repetition returns the first
+//! Tests invariant 6: a request that is repeated is applied once, and every repetition returns the first
 //! outcome.
 
 use crate::bytes::{load, save};

@@ -1,4 +1,4 @@
-//! Tests law 1: which rows an entry may write or remove, and how a reconciler corrects its own.
+//! Tests invariant 1: which rows an entry may write or remove, and how a reconciler corrects its own.
 
 use crate::bytes::{edited, load, save};
 use crate::logs::{Dice, NODES, Writer};

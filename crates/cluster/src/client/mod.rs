@@ -1,4 +1,4 @@
-//! A client agent: a member of the datacenter without a log, which holds the rows that are requested from it (law 5).
+//! A client agent: a member of the datacenter without a log, which holds the rows that are requested from it (invariant 5).
 //!
 //! It offers the same [`CatalogAccess`] as a server, so that DNS, HTTP and the checks run on it unchanged.
 //!

@@ -1,4 +1,4 @@
-//! Reads on a client agent: from the rows that it holds, after a round with its server if they must be current (law 4).
+//! Reads on a client agent: from the rows that it holds, after a round with its server if they must be current (invariant 4).
 
 use super::Shared;
 use super::link::{Reached, Round};

@@ -1,6 +1,6 @@
 //! Writes and renewals of sessions on a client agent: its server executes them.
 //!
-//! A write has a request key, so it is repeated at another server if the response is lost (law 6).
+//! A write has a request key, so it is repeated at another server if the response is lost (invariant 6).
 
 use super::Shared;
 use crate::agents::wire::{Operation, Write};

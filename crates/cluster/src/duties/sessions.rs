@@ -1,4 +1,4 @@
-//! The time to live of sessions: the leader runs the timers, and a log entry ends the session (law 3).
+//! The time to live of sessions: the leader runs the timers, and a log entry ends the session (invariant 3).
 //!
 //! A renewal resets the timer and writes nothing to the log; other servers forward it to the leader
 //! (`forward/renewals`). A new leader gives every session its full time again, so sessions survive a change of

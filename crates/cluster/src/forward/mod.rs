@@ -3,7 +3,7 @@
 //!
 //! The server that got a request from its client keeps it until it has the result: it repeats the request if
 //! the leader changes or the response is lost, and waits until its own view contains what was written.
-//! Repetitions are harmless: a write has a request key (law 6), and the others change nothing in the log.
+//! Repetitions are harmless: a write has a request key (invariant 6), and the others change nothing in the log.
 //!
 //! | to find | look in |
 //! |---|---|

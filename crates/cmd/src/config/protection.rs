@@ -1,4 +1,4 @@
-//! Rejects keys that enable protection which this version does not have (law 11).
+//! Rejects keys that enable protection which this version does not have (invariant 11).
 //!
 //! Checked after all files were read: blocks may be repeated, also in several files, and Consul uses the last value.
 

@@ -1,4 +1,4 @@
-//! Blocking queries, which wait for their result to change (law 2).
+//! Blocking queries, which wait for their result to change (invariant 2).
 //!
 //! A read returns the catalog keys that its result depends on. If the request has an index that is not older
 //! than the result's, it waits until one of those keys changes, evaluates the read again, and responds only

@@ -1,9 +1,9 @@
-//! The events of ECS. Their parser is private to `sources`, so its files are included here.
+//! The events of ECS. Their parser is private to `ecs`, so its files are included here.
 
 #[allow(dead_code, reason = "most documents come from the SDK")]
-#[path = "../../crates/sources/src/ecs/documents.rs"]
+#[path = "../../integrations/ecs/src/documents.rs"]
 mod documents;
-#[path = "../../crates/sources/src/ecs/events.rs"]
+#[path = "../../integrations/ecs/src/events.rs"]
 mod events;
 
 use events::Event;

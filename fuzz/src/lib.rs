@@ -32,8 +32,8 @@ mod config;
 mod ecs;
 mod files;
 mod filters;
-#[allow(dead_code, reason = "names are looked up in `sources`")]
-#[path = "../../crates/sources/src/hosts.rs"]
+#[allow(dead_code, reason = "names are looked up in `mesos`")]
+#[path = "../../integrations/mesos/src/hosts.rs"]
 mod hosts;
 mod lists;
 mod log;
@@ -43,7 +43,7 @@ mod memory;
 mod packets;
 mod peers;
 mod registrations;
-#[path = "../../crates/sources/src/task.rs"]
+#[path = "../../integrations/mesos/src/task.rs"]
 mod task;
 mod templates;
 mod world;

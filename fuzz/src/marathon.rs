@@ -1,20 +1,20 @@
-//! What Marathon sends, read by the sources of `sources`.
+//! What Marathon sends, read by the sources of `mesos`.
 
-#[allow(dead_code, reason = "actions are carried out in `sources`")]
-#[path = "../../crates/sources/src/marathon/events.rs"]
+#[allow(dead_code, reason = "actions are carried out in `mesos`")]
+#[path = "../../integrations/mesos/src/marathon/events.rs"]
 mod actions;
-#[allow(dead_code, reason = "what is read is published in `sources`")]
-#[path = "../../crates/sources/src/marathon/app.rs"]
+#[allow(dead_code, reason = "what is read is published in `mesos`")]
+#[path = "../../integrations/mesos/src/marathon/app.rs"]
 mod app;
-#[path = "../../crates/sources/src/marathon/definition.rs"]
+#[path = "../../integrations/mesos/src/marathon/definition.rs"]
 mod definition;
-#[path = "../../crates/sources/src/marathon/pods.rs"]
+#[path = "../../integrations/mesos/src/marathon/pods.rs"]
 mod pods;
-#[path = "../../crates/sources/src/marathon/ports.rs"]
+#[path = "../../integrations/mesos/src/marathon/ports.rs"]
 mod ports;
-#[path = "../../crates/sources/src/marathon/shapes.rs"]
+#[path = "../../integrations/mesos/src/marathon/shapes.rs"]
 mod shapes;
-#[path = "../../crates/sources/src/marathon/sse.rs"]
+#[path = "../../integrations/mesos/src/marathon/sse.rs"]
 mod sse;
 
 use sse::{Event, Parser};

@@ -1,30 +1,30 @@
-//! What a Mesos master sends, by the sources of `sources`: what it links besides is not built for the fuzzer.
+//! What a Mesos master sends, by the sources of `mesos`: what it links besides is not built for the fuzzer.
 #![allow(dead_code, reason = "what the source does between reads is not called here")]
 
-#[path = "../../crates/sources/src/mesos/cluster.rs"]
+#[path = "../../integrations/mesos/src/mesos/cluster.rs"]
 mod cluster;
-#[path = "../../crates/sources/src/mesos/ids.rs"]
+#[path = "../../integrations/mesos/src/mesos/ids.rs"]
 mod ids;
-#[path = "../../crates/sources/src/mesos/listing.rs"]
+#[path = "../../integrations/mesos/src/mesos/listing.rs"]
 mod listing;
-#[path = "../../crates/sources/src/mesos/loose.rs"]
+#[path = "../../integrations/mesos/src/mesos/loose.rs"]
 mod loose;
-#[path = "../../crates/sources/src/mesos/masters.rs"]
-#[allow(clippy::module_inception, reason = "it has this name in `sources`")]
+#[path = "../../integrations/mesos/src/mesos/masters.rs"]
+#[allow(clippy::module_inception, reason = "it has this name in `mesos`")]
 mod masters;
-#[path = "../../crates/sources/src/mesos/members.rs"]
+#[path = "../../integrations/mesos/src/mesos/members.rs"]
 mod members;
-#[path = "../../crates/sources/src/mesos/objects.rs"]
+#[path = "../../integrations/mesos/src/mesos/objects.rs"]
 mod objects;
-#[path = "../../crates/sources/src/mesos/records.rs"]
+#[path = "../../integrations/mesos/src/mesos/records.rs"]
 mod records;
-#[path = "../../crates/sources/src/mesos/split.rs"]
+#[path = "../../integrations/mesos/src/mesos/split.rs"]
 mod split;
-#[path = "../../crates/sources/src/mesos/state.rs"]
+#[path = "../../integrations/mesos/src/mesos/state.rs"]
 mod state;
-#[path = "../../crates/sources/src/mesos/task.rs"]
+#[path = "../../integrations/mesos/src/mesos/task.rs"]
 mod task;
-#[path = "../../crates/sources/src/mesos/tasks.rs"]
+#[path = "../../integrations/mesos/src/mesos/tasks.rs"]
 mod tasks;
 pub mod zookeeper;
 

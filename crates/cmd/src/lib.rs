@@ -5,6 +5,7 @@
 //! | commands and flags | `cli` |
 //! | configuration: as typed, and resolved | `config` |
 //! | the order in which parts start and end | `wiring` |
+//! | the list of integrations | `integrations` |
 //! | which ports are bound | `sockets` |
 //! | leave, reload, SIGHUP | `process` |
 //! | the watches of the configuration | `watches` |
@@ -17,6 +18,7 @@ mod cli;
 mod config;
 mod data_directory;
 mod identity;
+mod integrations;
 mod keyring;
 mod logs;
 mod metrics;
@@ -27,7 +29,6 @@ mod pid;
 mod process;
 mod sample;
 mod secure;
-mod signals;
 mod snapshots;
 mod sockets;
 mod tls;

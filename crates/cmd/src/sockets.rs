@@ -20,7 +20,7 @@ pub struct Sockets {
     /// For the APIs of AWS.
     pub cloud_map: Vec<TcpListener>,
     /// For the APIs of nixy and bamboo.
-    pub templates: Vec<(sinks::template::Api, TcpListener)>,
+    pub templates: Vec<(template::Api, TcpListener)>,
     /// For DNS.
     pub dns: dns::Sockets,
     /// For other servers and for agents; `None` on a client agent.
@@ -54,7 +54,7 @@ impl Sockets {
         let cloud_map = own.cloud_map.as_ref().map_or(Vec::new(), |block| block.http(config));
         let cloud_map: Result<Vec<_>, _> = cloud_map.into_iter().map(net::listen).collect();
         let cloud_map = cloud_map.context("HTTP of cloud_map (port, listener)")?;
-        let templates = sinks::template::apis(&own.sinks).map(|api| {
+        let templates = template::apis(&own.sinks).map(|api| {
             let socket = net::listen(api.address);
             let socket = socket.with_context(|| format!("HTTP of sink {:?} (listen)", api.sink))?;
             Ok((api, socket))

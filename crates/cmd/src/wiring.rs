@@ -19,8 +19,9 @@ use crate::config::{Config, Inputs, Loaded, Own};
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
 use crate::sockets::{Sockets, local_addresses};
-use crate::{identity, logs, nofile, pages, pid, sample, signals};
+use crate::{identity, logs, nofile, pages, pid, sample};
 use anyhow::{Context, anyhow};
+use client::signals;
 use cluster::Client;
 use faces::HttpSockets;
 use httpapi::{Identity, Settings};
@@ -442,15 +443,16 @@ fn start_cloud_map_health(
 /// The sinks of this process, not started yet. Their programs reach the HTTP API at one of these addresses.
 fn start_sinks(
     config: &Config,
-    (http, apis): (&[SocketAddr], &[(sinks::template::Api, TcpListener)]),
+    (http, apis): (&[SocketAddr], &[(template::Api, TcpListener)]),
     (datacenters, certificates): (&Datacenters, Arc<dyn seams::Certificates>),
     (sources, tokens): (&Arc<sources::Running>, seams::AgentTokens),
 ) -> std::io::Result<Arc<sinks::Running>> {
     let sources: Arc<dyn seams::Sources> = Arc::<sources::Running>::clone(sources);
     let access = datacenters.here();
     let apis = apis.iter().map(|(api, socket)| Ok((api.clone(), socket.local_addr()?)));
-    let templates = sinks::template::Shared::new(sinks::template::Agent {
-        identity: sinks::template::Identity {
+    let mut shared = http::Extensions::new();
+    let templates = template::Shared::new(template::Agent {
+        identity: template::Identity {
             node: config.node.name.to_string(),
             datacenter: config.datacenter.to_string(),
         },
@@ -458,9 +460,10 @@ fn start_sinks(
         sources: Some(Arc::clone(&sources)),
         apis: apis.collect::<std::io::Result<_>>()?,
     });
+    shared.insert(templates);
     let tools = sinks::Tools {
         http: reachable(http),
-        templates,
+        shared,
         tokens: sinks::Tokens::new(tokens),
         node: config.node.name.clone(),
         address: Some(config.advertise),

@@ -1,28 +1,23 @@
 //! What follows the catalog outside of it.
 //!
 //! A sink makes something outside match the newest view ([`seams::Sink`]); `running` has the loop that all sinks use. To
-//! add a sink: a file beside `haproxy` and a line in [`SINKS`]; the configuration, its complaints and `rutter sinks`
+//! add a sink: a crate in `integrations` with its [`Plug`]; the configuration, its complaints and `rutter sinks`
 //! follow.
+//!
+//! How far each sink and the DNS table have applied the catalog is recorded in `seams/consumers`, which `rutter
+//! converge` waits for.
 
 mod gauges;
-mod haproxy;
 mod meters;
-mod mutex;
-mod netlink;
-mod outside;
+pub mod mutex;
+pub mod netlink;
+pub mod outside;
 mod plug;
-mod rights;
+pub mod rights;
 mod running;
-pub mod template;
-mod vip;
 
-pub use haproxy::standalone;
 pub use meters::{Meters, Reload, ServerState, Way};
 pub use outside::{Known, Need};
 pub use plug::{Configured, Plug, Tools, conflicts};
 pub use rights::Tokens;
 pub use running::Running;
-pub use vip::vip_names;
-
-/// Every sink.
-pub const SINKS: &[Plug] = &[haproxy::PLUG, template::PLUG, vip::PLUG];

@@ -55,6 +55,7 @@ pub struct Request {
 /// A received message.
 #[derive(Debug, Clone, Copy)]
 pub struct Message<'a> {
+    /// Its type.
     pub kind: u16,
     flags: u16,
     /// The fixed header of the protocol, then attributes.
@@ -82,10 +83,12 @@ impl Request {
         self.bytes[start..start + 4].copy_from_slice(&length.to_ne_bytes());
     }
 
+    /// Adds an attribute.
     pub fn bytes(&mut self, kind: u16, value: &[u8]) -> &mut Self {
         self.attribute(kind, |request| request.bytes.extend(value))
     }
 
+    /// Adds an attribute with a string.
     pub fn text(&mut self, kind: u16, value: &str) -> &mut Self {
         self.attribute(kind, |request| request.bytes.extend(value.bytes().chain([0])))
     }
@@ -121,6 +124,7 @@ impl Message<'_> {
 }
 
 impl Socket {
+    /// Opens one for a part of the kernel.
     pub fn open(protocol: SockProtocol) -> io::Result<Self> {
         let socket = unbound(protocol)?;
         socket::bind(socket.as_raw_fd(), &NetlinkAddr::new(0, 0))?;
@@ -262,6 +266,7 @@ pub fn address(value: &[u8]) -> Option<IpAddr> {
     short.or_else(|_| <[u8; 16]>::try_from(value).map(IpAddr::from)).ok()
 }
 
+/// The bytes of an address.
 pub fn octets(address: IpAddr) -> Vec<u8> {
     match address {
         IpAddr::V4(address) => address.octets().into(),

@@ -79,7 +79,7 @@ struct Slot(Need, watch::Sender<Arc<Found>>);
 
 impl Need {
     /// The cause of a complaint about it.
-    pub(crate) fn cause(&self) -> &'static str {
+    pub fn cause(&self) -> &'static str {
         match self {
             Need::Datacenters | Need::Rows(_) => "datacenter cannot be read",
             Need::Roots | Need::Leaf(_) => "certificate cannot be obtained",
@@ -89,6 +89,7 @@ impl Need {
 }
 
 impl Outside {
+    /// For the sink with these settings.
     pub fn new(tools: &Tools, settings: &Settings) -> Outside {
         let Tools { datacenters, certificates, label, .. } = tools.clone();
         Outside { datacenters, certificates, rights: tools.tokens.of_sink(settings), label }
@@ -160,6 +161,7 @@ impl Slot {
 }
 
 impl Follows {
+    /// Follows nothing yet.
     pub fn new(outside: Outside) -> Follows {
         let (found, seen) = watch::channel(Arc::default());
         Follows { outside, tasks: BTreeMap::new(), found, seen }

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 /// A kind of sink.
+#[derive(Clone, Copy)]
 pub struct Plug {
     /// The first label of its block.
     pub kind: &'static str,
@@ -17,6 +18,10 @@ pub struct Plug {
     pub keys: &'static [Key],
     /// Those whose values two sinks of this kind cannot share, such as the file that is written.
     pub exclusive: fn(&Settings) -> Vec<Key>,
+    /// Whether those values are also compared as paths, and with those of other kinds.
+    pub compares_paths: bool,
+    /// Why there can be only one sink of this kind, if that is so.
+    pub only_one: Option<&'static str>,
     /// Validates the values beyond the limits of the keys. Returns the errors.
     pub check: fn(&Settings) -> Vec<String>,
     /// Makes the sink; it does nothing until it is applied.
@@ -44,8 +49,8 @@ pub struct Tools {
     pub label: String,
     /// The metrics of the sink.
     pub meters: Meters,
-    /// What the sinks for templates share.
-    pub templates: crate::template::Shared,
+    /// What the sinks of one kind share, by its type.
+    pub shared: http::Extensions,
 }
 
 /// A sink as configured by its block.
@@ -57,11 +62,9 @@ pub fn conflicts(sinks: &[Configured]) -> Vec<String> {
     for (index, sink) in sinks.iter().enumerate() {
         let (kind, name) = (sink.plug.kind, &sink.name);
         for other in sinks[..index].iter().filter(|other| other.plug.kind == kind) {
-            if kind == crate::vip::PLUG.kind {
-                conflicts.push(format!(
-                    "sink {kind:?} {name:?}: {:?} serves all virtual IPs; remove one",
-                    other.name
-                ));
+            if let Some(why) = sink.plug.only_one {
+                conflicts
+                    .push(format!("sink {kind:?} {name:?}: {:?} {why}; remove one", other.name));
             }
             let keys = (other.plug.exclusive)(&other.settings);
             let own = (sink.plug.exclusive)(&sink.settings).into_iter();
@@ -88,9 +91,9 @@ fn shared_files(sinks: &[Configured]) -> Vec<String> {
         for key in (sink.plug.exclusive)(&sink.settings) {
             let (kind, value) = (sink.plug.kind, sink.settings.text(&key));
             let (other, spelled) = *writers.entry(Path::new(value)).or_insert((sink, value));
-            let has_template = [kind, other.plug.kind].contains(&crate::template::PLUG.kind);
+            let compares = sink.plug.compares_paths || other.plug.compares_paths;
             let is_other = kind != other.plug.kind || spelled != value;
-            if has_template && is_other && value.contains('/') {
+            if compares && is_other && value.contains('/') {
                 conflicts.push(format!(
                     "sink {kind:?} {:?}: {} {value:?} is also that of {:?}; give each its own",
                     sink.name, key.name, other.name

@@ -37,19 +37,20 @@ impl Tokens {
         Tokens { agent, filtered: Arc::default() }
     }
 
-    pub(crate) fn of_sink(&self, settings: &Settings) -> Rights {
+    /// The rights of the sink with these settings.
+    pub fn of_sink(&self, settings: &Settings) -> Rights {
         Rights { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
     }
 }
 
 impl Rights {
     /// The token in the sink's settings.
-    pub(crate) fn own(&self) -> &Token {
+    pub fn own(&self) -> &Token {
         &self.own
     }
 
     /// The sink's token at the moment.
-    pub(crate) fn token(&self) -> Token {
+    pub fn token(&self) -> Token {
         if self.own.is_anonymous() {
             self.tokens.agent.get(TokenUse::Default)
         } else {
@@ -58,13 +59,13 @@ impl Rights {
     }
 
     /// Completes when the agent's tokens change after this call.
-    pub(crate) fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
         self.tokens.agent.changed()
     }
 
     /// The sink's rights in a view. A token that can read nothing is taken for a mistake, so that the sink keeps what
     /// it has instead of removing everything.
-    pub(crate) fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Complaint> {
+    pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Complaint> {
         let rights = view.authorizer(&self.token());
         let any = |resource| rights.allows_any(resource, Access::Read);
         let cause = match any(Resource::Service) && any(Resource::Node)
@@ -80,7 +81,7 @@ impl Rights {
     }
 
     /// A view with only the rows that these rights include. It may read all rows, so it is for a thread that may block.
-    pub(crate) fn visible(&self, view: &Arc<View>, rights: &Authorizer) -> Arc<View> {
+    pub fn visible(&self, view: &Arc<View>, rights: &Authorizer) -> Arc<View> {
         if !rights.is_enforced() {
             return Arc::clone(view);
         }

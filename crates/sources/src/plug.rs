@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// A kind of source.
+#[derive(Clone, Copy)]
 pub struct Plug {
     /// The first label of its block.
     pub kind: &'static str,
@@ -75,21 +76,5 @@ impl Adapter for Plug {
 
     fn check(&self, settings: &Settings) -> Vec<String> {
         (self.check)(settings)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::SOURCES;
-
-    #[test]
-    fn the_manual_has_each_key_with_its_default() {
-        for plug in SOURCES {
-            let page = format!("../../docs/manual/source-{}.md", plug.kind);
-            let page = std::fs::read_to_string(&page).expect(&page);
-            for row in plug.keys.iter().map(|key| key.row()) {
-                assert!(page.contains(&row), "source-{}.md lacks {row}", plug.kind);
-            }
-        }
     }
 }

@@ -363,6 +363,4 @@ pub fn check(settings: &Settings) -> Vec<String> {
 }
 
 #[cfg(test)]
-pub mod stand_in;
-#[cfg(test)]
 mod tests;

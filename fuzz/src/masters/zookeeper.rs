@@ -1,8 +1,8 @@
 //! What a server of ZooKeeper sends.
 
-#[path = "../../../crates/sources/src/mesos/zookeeper/contenders.rs"]
+#[path = "../../../integrations/mesos/src/mesos/zookeeper/contenders.rs"]
 mod contenders;
-#[path = "../../../crates/sources/src/mesos/zookeeper/protocol.rs"]
+#[path = "../../../integrations/mesos/src/mesos/zookeeper/protocol.rs"]
 mod protocol;
 
 /// A message without its length, as the response to each request.

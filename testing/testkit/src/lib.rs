@@ -1,8 +1,9 @@
-//! What the tests of several crates share: other programs, ports, and DNS messages.
+//! What the tests of several crates share: other programs, ports, DNS messages, and an HTTP server.
 //!
 //! A test may share its process with others (`cargo test`) or have its own (nextest), so nothing here relies on either.
 
 pub mod dns;
+pub mod stand_in;
 
 use std::fmt::Display;
 use std::net::{TcpListener, UdpSocket};

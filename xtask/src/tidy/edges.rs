@@ -1,7 +1,7 @@
 //! Compares the dependencies between crates with the table in `ARCHITECTURE.md`.
 //!
 //! A row is `| name | what it holds | what it may use | IO, clock |` under a heading that begins with `| crate | holds
-//! | may use`. The third cell has names in backticks, or the word `all`.
+//! | may use`. The third cell has names in backticks, or the words `all` or `shared`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,10 @@ use super::checkout::{Checkout, Crate};
 use super::{Complaint, PURE_CRATES};
 
 const MAP: &str = "ARCHITECTURE.md";
+
+/// What the word `shared` stands for.
+const SHARED: &str =
+    "`integration` `client` `sources` `sinks` `seams` `catalog` `model` `lang` `net`";
 
 /// Libraries that give a pure crate a runtime, sockets, a clock or random numbers.
 const RUNTIMES: &[&str] = &[
@@ -131,7 +135,7 @@ fn table(map: &str) -> BTreeMap<String, (usize, MayUse)> {
             let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
             let [name, _holds, may_use, ..] = cells[..] else { continue };
             let name = name.trim_matches('`').to_owned();
-            rows.insert(name, (index + 1, MayUse::read(may_use)));
+            rows.insert(name, (index + 1, MayUse::read(&may_use.replace("shared", SHARED))));
         }
     }
     rows

@@ -1,4 +1,4 @@
-//! Checks the walks through the code in `ARCHITECTURE.md`: each name to search for must exist.
+//! Checks the walks through the code in `docs/walks.md`: each name to search for must exist.
 //!
 //! A row is `| step | file | search for |` under this heading. A file is named `crate/path`, without `src` and `.rs`;
 //! the names to search for must be defined in it.
@@ -6,7 +6,7 @@
 use super::Complaint;
 use super::checkout::Checkout;
 
-const MAP: &str = "ARCHITECTURE.md";
+const MAP: &str = "docs/walks.md";
 
 /// The keywords before a name in its definition.
 const DEFINITIONS: &[&str] =
@@ -43,8 +43,11 @@ fn broken_row(checkout: &Checkout, line: &str) -> Option<String> {
     let Some((krate, path)) = file.trim_matches('`').split_once('/') else {
         return Some("a file is `crate/path`".into());
     };
-    let candidates =
-        [format!("crates/{krate}/src/{path}.rs"), format!("crates/{krate}/src/{path}/mod.rs")];
+    let candidates = [
+        format!("crates/{krate}/src/{path}.rs"),
+        format!("crates/{krate}/src/{path}/mod.rs"),
+        format!("integrations/{krate}/src/{path}.rs"),
+    ];
     let Some(text) = candidates.iter().find_map(|path| checkout.texts.get(path)) else {
         return Some(format!("there is no file {file}"));
     };
@@ -79,12 +82,12 @@ mod tests {
     #[test]
     fn a_name_must_be_defined_in_its_file() {
         check("| It is found. | `m/a` | `find`, `ROUTES` |", &[]);
-        let message = "ARCHITECTURE.md:5: `m/a` defines no `fin` [walk]";
+        let message = "docs/walks.md:5: `m/a` defines no `fin` [walk]";
         check("| It is found. | `m/a` | `fin` |", &[message]);
         check(
             "| It is found. | `m/b` | `find` |",
-            &["ARCHITECTURE.md:5: there is no file `m/b` [walk]"],
+            &["docs/walks.md:5: there is no file `m/b` [walk]"],
         );
-        check("| It is found. | `m/a` |", &["ARCHITECTURE.md:5: a row has three cells [walk]"]);
+        check("| It is found. | `m/a` |", &["docs/walks.md:5: a row has three cells [walk]"]);
     }
 }

@@ -13,12 +13,12 @@ mod role;
 mod templated;
 mod token;
 
-use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::{kv, output};
 use api::{Noun, Printing};
 use clap::{Args, Subcommand};
+use client::Query;
 use lang::quote;
 use serde_json::json;
 

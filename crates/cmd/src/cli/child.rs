@@ -5,7 +5,7 @@ mod process_tree;
 pub use process_tree::ProcessTree;
 
 use super::failure::Failure;
-use crate::signals::Stop;
+use client::signals::Stop;
 use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
 use std::process::ExitStatus;

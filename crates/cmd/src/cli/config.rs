@@ -1,12 +1,12 @@
 //! `rutter config`: writes, reads, lists and deletes config entries. The agent validates and normalises them.
 
-use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::kv;
 use super::output::{self, items};
 use crate::config::entries::json;
 use clap::{Args, Subcommand};
+use client::{Query, path};
 use hyper::Method;
 use lang::json::Json;
 

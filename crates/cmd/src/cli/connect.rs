@@ -1,10 +1,10 @@
 //! `rutter connect ca`: reads and changes the configuration of the cluster's certificate authority.
 
-use super::client::{Client, Query};
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::output;
 use clap::{Args, Subcommand};
+use client::{Client, Query};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 

@@ -1,11 +1,11 @@
 //! `rutter converge`: waits until everything that follows the catalog has applied it.
 
-use super::client::Query;
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, cell, items};
 use super::status;
 use clap::Args;
+use client::Query;
 use serde_json::Value;
 use std::time::Duration;
 

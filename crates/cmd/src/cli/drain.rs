@@ -1,11 +1,11 @@
 //! `rutter drain`: takes the instances of a service on a node out of use in order.
 
-use super::client::{Client, Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, cell, items};
 use super::status;
 use clap::Args;
+use client::{Client, Query, path};
 use http::Method;
 use serde_json::Value;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! `rutter event`.
 
-use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::output;
 use clap::Args;
+use client::{Query, path};
 use regex::Regex;
 
 /// Fires an event.

@@ -1,12 +1,12 @@
 //! `rutter flapping`: lists the instances that are withheld because they flap, or releases some.
 
-use super::client::{Client, Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, cell, items};
 use super::status;
 use catalog::damping::CHECK_NAME;
 use clap::Args;
+use client::{Client, Query, path};
 use http::Method;
 use serde_json::Value;
 

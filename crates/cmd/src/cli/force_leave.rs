@@ -1,9 +1,9 @@
 //! `rutter force-leave`.
 
-use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use clap::Args;
+use client::{Query, path};
 
 /// Marks a failed member as left.
 #[derive(Args)]

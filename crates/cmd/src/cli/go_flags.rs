@@ -5,6 +5,7 @@
 //! store, a program to run), the first positional argument ends the flags.
 
 use clap::{Arg, ArgAction, Command};
+use client::flags::go_bool;
 use std::ffi::OsString;
 
 /// Rewrites arguments for clap: `-bind x` becomes `--bind=x`, and `--` is inserted where flags end.
@@ -110,11 +111,6 @@ pub fn one_dash(help: &str) -> String {
         }
     };
     help.lines().map(line).collect::<Vec<_>>().join("\n")
-}
-
-/// Parses a boolean as Go does (`1`, `t`, `TRUE` …).
-pub fn go_bool(text: &str) -> Result<bool, String> {
-    lang::number::parse_bool(text).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

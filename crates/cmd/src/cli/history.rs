@@ -4,12 +4,12 @@
 
 mod text;
 
-use super::client::{Query, path};
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output::{Format, items};
 use super::status;
 use clap::Args;
+use client::{Query, path};
 use httpapi::At;
 use jiff::Zoned;
 use jiff::tz::TimeZone;

@@ -1,10 +1,10 @@
 //! `rutter info`.
 
-use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format};
 use clap::Args;
+use client::Query;
 use serde_json::Value;
 
 /// Prints statistics of the agent.

@@ -1,10 +1,10 @@
 //! `rutter join`.
 
-use super::client::{Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
 use clap::Args;
+use client::{Query, path};
 
 /// Makes the agent join a cluster.
 #[derive(Args)]

@@ -2,11 +2,11 @@
 //!
 //! Source: Consul, `command/keyring`, whose output this is.
 
-use super::client::{Client, ClientError, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, cell, escaped, items};
 use clap::Args;
+use client::{Client, ClientError, Query};
 use http::Method;
 use serde_json::{Value, json};
 use std::fmt::Write;

@@ -1,10 +1,10 @@
 //! `rutter leave`.
 
-use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
 use clap::Args;
+use client::Query;
 
 /// Makes the agent leave the cluster and exit.
 #[derive(Args)]

@@ -1,10 +1,10 @@
 //! `rutter maint`.
 
-use super::client::{Client, Query, path};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, cell};
 use clap::Args;
+use client::{Client, Query, path};
 use serde_json::Value;
 
 /// The id of the check that keeps a node in maintenance.

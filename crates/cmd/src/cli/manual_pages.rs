@@ -27,7 +27,11 @@ fn write(command: &clap::Command, directory: &Path) -> std::io::Result<()> {
     let mut text = Vec::new();
     page.render(&mut text)?;
     let text = String::from_utf8_lossy(&text).into_owned();
-    let text = if super::drop_in::is_command(command.get_name()) { text } else { one_dash(&text) };
+    let text = if crate::integrations::programs().any(|it| it.command == command.get_name()) {
+        text
+    } else {
+        one_dash(&text)
+    };
     std::fs::write(directory.join(page.get_filename()), text)?;
     let below = command.get_subcommands().filter(|below| !below.is_hide_set());
     below.filter(|below| below.get_name() != "help").try_for_each(|below| write(below, directory))

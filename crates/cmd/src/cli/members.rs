@@ -1,10 +1,10 @@
 //! `rutter members`.
 
-use super::client::Query;
 use super::failure::{Failure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell};
 use clap::Args;
+use client::Query;
 use regex::Regex;
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};

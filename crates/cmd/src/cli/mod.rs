@@ -8,7 +8,6 @@ mod acl;
 mod agent;
 mod catalog;
 pub mod child;
-pub mod client;
 mod completion;
 mod config;
 mod connect;
@@ -16,15 +15,11 @@ mod converge;
 mod dev;
 mod doctor;
 mod drain;
-mod drop_in;
 mod entrypoint;
 mod event;
-mod failure;
-mod flags;
 mod flapping;
 mod force_leave;
 mod go_flags;
-mod haproxy;
 mod history;
 mod import;
 mod info;
@@ -41,30 +36,27 @@ mod manual_pages;
 mod members;
 mod monitor;
 mod operator;
-mod output;
-mod register_ecs_task;
 mod reload;
 mod rtt;
 mod services;
 mod sinks;
 mod snapshot;
 mod sources;
-mod status;
-mod template;
 mod tls;
 mod validate;
 mod version;
-mod vip;
 pub mod watch;
 mod why;
 
+use crate::integrations;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use client::{failure, flags, output, status};
 use failure::Outcome;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use go_flags::go_bool;
+use flags::go_bool;
 pub use version::{BUILD_DATE, CONSUL_VERSION};
 
 /// The exit code for an unknown command, as Consul's.
@@ -115,8 +107,6 @@ enum Command {
     Flapping(flapping::Flapping),
     /// Mark a failed member as left
     ForceLeave(force_leave::ForceLeave),
-    /// Show a HAProxy that the agent controls
-    Haproxy(haproxy::Haproxy),
     /// List what changed, when and by whom
     History(history::History),
     /// Take over the data or the configuration of another program
@@ -150,8 +140,6 @@ enum Command {
     Monitor(monitor::Monitor),
     /// Inspect and change the servers of the cluster
     Operator(operator::Operator),
-    /// Register the ECS task that this runs in, in a service of Cloud Map
-    RegisterEcsTask(register_ecs_task::RegisterEcsTask),
     /// Make the agent reload its configuration
     Reload(reload::Reload),
     /// Estimate the round-trip time between two nodes
@@ -164,16 +152,12 @@ enum Command {
     Snapshot(snapshot::Snapshot),
     /// List the sources that import services into the catalog, with their errors
     Sources(sources::Sources),
-    /// Render a template once, into its file or to the standard output
-    Template(template::Template),
     /// Create a certificate authority and certificates as files
     Tls(tls::Tls),
     /// Check configuration files without starting an agent
     Validate(validate::ValidateFlags),
     /// Print the version
     Version(version::Version),
-    /// List, explain and test virtual IPs
-    Vip(vip::Vip),
     /// Watch for changes and run a program on each
     Watch(watch::Watch),
     /// Explain why the instances of a service are returned or withheld
@@ -198,7 +182,6 @@ impl Command {
             Command::Event(command) => client::run(command.run()),
             Command::Flapping(command) => client::run(command.run()),
             Command::ForceLeave(command) => client::run(command.run()),
-            Command::Haproxy(command) => client::run(command.run()),
             Command::History(command) => client::run(command.run()),
             Command::Import(command) => client::run(command.run()),
             Command::Info(command) => client::run(command.run()),
@@ -215,18 +198,15 @@ impl Command {
             Command::Members(command) => client::run(command.run()),
             Command::Monitor(command) => client::run(command.run()),
             Command::Operator(command) => client::run(command.run()),
-            Command::RegisterEcsTask(command) => client::run(command.run()),
             Command::Reload(command) => client::run(command.run()),
             Command::Rtt(command) => client::run(command.run()),
             Command::Services(command) => client::run(command.run()),
             Command::Sinks(command) => client::run(command.run()),
             Command::Snapshot(command) => client::run(command.run()),
             Command::Sources(command) => client::run(command.run()),
-            Command::Template(command) => command.run(),
             Command::Tls(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as),
-            Command::Vip(command) => command.run(),
             Command::Watch(command) => client::run(command.run()),
             Command::Why(command) => client::run(command.run()),
         }
@@ -245,7 +225,7 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     }
     let is_in_image = arguments.get(1).is_some_and(|argument| argument == entrypoint::WORD);
     let arguments = if is_in_image { entrypoint::command_line(arguments) } else { arguments };
-    if let Some(outcome) = drop_in::run(&invoked_as, &arguments) {
+    if let Some(outcome) = run_program(&invoked_as, &arguments) {
         return end(outcome);
     }
     if let Some(change) = completion::requested_change(&arguments) {
@@ -255,9 +235,13 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     let arguments = go_flags::translate(&tree, arguments);
     let first = arguments.get(1).and_then(|argument| argument.to_str());
     let is_known_command = first.is_some_and(|name| tree.find_subcommand(name).is_some());
-    let parsed = tree
-        .try_get_matches_from(arguments)
-        .and_then(|matches| Arguments::from_arg_matches(&matches));
+    let matches = tree.try_get_matches_from(arguments);
+    if let Ok(Some((name, given))) = matches.as_ref().map(clap::ArgMatches::subcommand)
+        && let Some(command) = integrations::commands().find(|it| it.name == name)
+    {
+        return end((command.run)(given));
+    }
+    let parsed = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     match parsed {
         Ok(Arguments { mut command }) => {
             if let Command::Agent(flags) = &mut command {
@@ -272,8 +256,32 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
 /// All commands with their flags, under the name by which the program was invoked.
 fn tree(invoked_as: &str) -> clap::Command {
     let name = if invoked_as == "consul" { "consul" } else { "rutter" };
-    let tree = go_flags::with_go_rules(Arguments::command(), name).name(name).bin_name(name);
-    tree.subcommands(drop_in::commands().filter(|_| name == "rutter"))
+    let added = integrations::commands()
+        .map(|it| (it.define)(clap::Command::new(it.name)).about(it.about).long_about(None));
+    // With one order for all, the help lists them by name.
+    let all = Arguments::command().subcommands(added).mut_subcommands(|it| it.display_order(0));
+    let tree = go_flags::with_go_rules(all, name).name(name).bin_name(name);
+    tree.subcommands(
+        integrations::programs()
+            .filter(|_| name == "rutter")
+            .map(|it| (it.definition)().name(it.command)),
+    )
+}
+
+/// Runs the replacement of a program that its name or the first argument selects; `None` if there is none.
+fn run_program(invoked_as: &str, arguments: &[OsString]) -> Option<Outcome> {
+    if let Some(program) =
+        integrations::programs().find(|it| [it.file, it.command].contains(&invoked_as))
+    {
+        return Some((program.run)(invoked_as.to_owned(), arguments[1..].to_vec()));
+    }
+    let (command, arguments) = match arguments.get(1..)? {
+        [help, command] if help == "help" => (command, vec!["--help".into()]),
+        [command, arguments @ ..] => (command, arguments.to_vec()),
+        [] => return None,
+    };
+    let program = integrations::programs().find(|it| command == it.command)?;
+    Some((program.run)(format!("rutter {}", program.command), arguments))
 }
 
 fn end(outcome: Outcome) -> ExitCode {

@@ -1,12 +1,12 @@
 //! `rutter monitor`.
 
 use super::child;
-use super::client::{Client, ClientError, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
 use bytes::Bytes;
 use clap::Args;
+use client::{Client, ClientError, Query};
 use http::Method;
 
 /// Prints the log of an agent.

@@ -1,10 +1,10 @@
 //! `rutter reload`.
 
-use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
 use clap::Args;
+use client::Query;
 
 /// Makes the agent reload its configuration.
 #[derive(Args)]

@@ -1,10 +1,10 @@
 //! `rutter rtt`.
 
-use super::client::{Client, Query};
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, items, text};
 use clap::Args;
+use client::{Client, Query};
 use model::{Coordinate, Folded, NodeCoordinate};
 use serde_json::Value;
 

@@ -1,11 +1,11 @@
 //! `rutter sinks`: lists the sinks that update other programs from the catalog, and their errors.
 
-use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell, items};
 use super::status;
 use clap::Args;
+use client::Query;
 use serde_json::Value;
 
 /// Lists the sinks of the agent with their state and errors.

@@ -1,12 +1,12 @@
 //! `rutter snapshot`: saves, inspects and restores backups of the catalog.
 
-use super::client::{Client, ClientError, Query};
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output::{self, Format, items};
 use crate::snapshots::{Unverified, inspect};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
+use client::{Client, ClientError, Query};
 use cluster::Archive;
 use http::Method;
 use serde_json::{Value, json};

@@ -1,11 +1,11 @@
 //! `rutter sources`: lists the sources that import services into the catalog, and their errors.
 
-use super::client::Query;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell, items};
 use super::status;
 use clap::Args;
+use client::Query;
 use serde_json::Value;
 
 /// The most parts of a source in the table.

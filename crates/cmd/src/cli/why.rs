@@ -4,12 +4,12 @@
 
 mod explanation;
 
-use super::client::path;
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output::{self, Format, items};
 use anstream::{AutoStream, ColorChoice};
 use clap::{Args, ValueEnum};
+use client::path;
 use serde_json::Value;
 use std::fmt;
 

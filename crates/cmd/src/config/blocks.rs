@@ -46,7 +46,7 @@ pub struct Own {
 impl Own {
     /// Adds the directory zones to the settings of DNS, if a sink serves virtual IPs.
     pub fn add_vip_names(&self, config: &mut super::Config) -> Result<(), dns::BadDomain> {
-        if let Some((ranges, cluster_id)) = sinks::vip_names(&self.sinks) {
+        if let Some((ranges, cluster_id)) = vip::vip_names(&self.sinks) {
             let directory = dns::Directory { ranges, cluster_id, address: config.advertise };
             config.dns.schemes.extend(directory.schemes()?);
         }
@@ -61,7 +61,7 @@ impl Own {
             (self.cloud_map.is_some() || has_ecs, Interest::CloudMap(Tenant::DEFAULT)),
             (
                 self.mesos_dns.is_some()
-                    || self.sinks.iter().any(|sink| sink.plug.kind != sinks::template::PLUG.kind),
+                    || self.sinks.iter().any(|sink| sink.plug.kind != template::PLUG.kind),
                 Interest::Registry(Tenant::DEFAULT),
             ),
         ];
@@ -116,8 +116,8 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
             cloud_map::BLOCK => keep(CloudMap::read(tree.clone()), &mut cloud_map),
             own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut snapshot),
             own::FLAP_DAMPING => keep(super::flap_damping::read(tree.clone()), &mut damping),
-            own::SINK => read_adapters(sinks::SINKS, member, &mut sinks),
-            _ => read_adapters(sources::SOURCES, member, &mut sources),
+            own::SINK => read_adapters(&crate::integrations::SINKS, member, &mut sinks),
+            _ => read_adapters(&crate::integrations::SOURCES, member, &mut sources),
         });
     }
     let conflicts = sinks::conflicts(&sinks).into_iter();

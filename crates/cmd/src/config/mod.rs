@@ -1,7 +1,7 @@
 //! Configuration: as written ([`Raw`]), and resolved ([`Config`]).
 //!
 //! A key is applied, or accepted with a warning because its feature does not exist yet, or rejected, because it is
-//! unknown or enables protection that this version does not have (law 11).
+//! unknown or enables protection that this version does not have (invariant 11).
 
 mod acl;
 mod addresses;

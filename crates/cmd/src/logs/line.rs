@@ -100,7 +100,7 @@ impl<'l> Line<'l> {
     pub fn now(level: Level, target: &'l str, mut fields: Fields) -> Line<'l> {
         let module = match target.split("::").next().unwrap_or_default() {
             env!("CARGO_CRATE_NAME") => "process",
-            krate => krate,
+            krate => crate::integrations::module(krate).unwrap_or(krate),
         };
         let message = Cow::Owned(std::mem::take(&mut fields.message));
         Line { time: Timestamp::now(), level, module, message, fields }

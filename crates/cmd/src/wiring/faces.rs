@@ -20,7 +20,7 @@ pub struct HttpSockets {
     /// For the APIs of AWS.
     pub cloud_map: Vec<TcpListener>,
     /// For the APIs of nixy and bamboo.
-    pub templates: Vec<(sinks::template::Api, TcpListener)>,
+    pub templates: Vec<(template::Api, TcpListener)>,
 }
 
 impl HttpSockets {

@@ -17,6 +17,8 @@ static PLUG: Plug = Plug {
     about: "a test",
     keys: &[SIZE, crate::rights::TOKEN],
     exclusive: |_| Vec::new(),
+    compares_paths: false,
+    only_one: None,
     check: |_| Vec::new(),
     open,
 };

@@ -18,7 +18,7 @@ impl Default for Backoff {
 
 impl Backoff {
     /// The wait after one more failure.
-    pub fn next(&mut self) -> Duration {
+    pub fn next_wait(&mut self) -> Duration {
         // Without random numbers, the wait is the longest.
         self.after(getrandom::u32().unwrap_or(u32::MAX))
     }
@@ -46,7 +46,7 @@ mod tests {
         assert_eq!(longest, [1, 2, 4, 8, 16, 30, 30]);
         assert_eq!(backoff.after(0), LONGEST / 2);
         backoff.reset();
-        let next = backoff.next();
+        let next = backoff.next_wait();
         assert!(FIRST / 2 <= next && next <= FIRST, "{next:?}");
     }
 }

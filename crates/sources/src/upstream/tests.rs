@@ -1,6 +1,5 @@
 //! Tests with servers on loopback.
 
-use super::stand_in::StandIn;
 use super::*;
 use aws_lc_rs::encoding::{AsDer, Pkcs8V1Der};
 use aws_lc_rs::rsa::{KeyPair, KeySize};
@@ -9,6 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use std::fs;
 use std::sync::Mutex;
+use testkit::stand_in::StandIn;
 
 /// The settings of a block with these lines.
 fn settings(lines: &str) -> Settings {

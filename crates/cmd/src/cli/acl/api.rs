@@ -2,11 +2,11 @@
 
 use super::given;
 use super::print::Style;
-use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, items, text};
 use clap::Args;
+use client::{Client, ClientError, Query, path};
 use http::Method;
 use lang::quote;
 use model::acl::{ANONYMOUS, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY};

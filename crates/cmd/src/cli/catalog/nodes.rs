@@ -1,11 +1,11 @@
 //! `rutter catalog nodes`.
 
 use super::{meta, no_arguments};
-use crate::cli::client::path;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format, cell, items};
 use clap::Args;
+use client::path;
 use serde_json::Value;
 
 /// Lists the nodes of a datacenter.

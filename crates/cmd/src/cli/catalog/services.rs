@@ -1,11 +1,11 @@
 //! `rutter catalog services`.
 
 use super::{meta, no_arguments};
-use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format, cell, items};
 use clap::Args;
+use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -5,10 +5,11 @@
 
 use super::DevFlags;
 use crate::banner::say;
-use crate::cli::client::{Client, Query, Settings, Tls, Transport};
 use crate::cli::output::eprint;
-use crate::{sample, signals};
+use crate::sample;
 use anyhow::{Context, anyhow, bail, ensure};
+use client::signals;
+use client::{Client, Query, Settings, Tls, Transport};
 use net::child::{Guarded, Message, OURSELVES};
 use serde_json::{Value, json};
 use std::fs::{self, DirBuilder};

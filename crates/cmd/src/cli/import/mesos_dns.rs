@@ -13,7 +13,7 @@ use clap::Args;
 use lang::hcl::quote;
 use lang::settings::Complaint;
 use lang::tree::{Member, Place, Tree, Value};
-use sources::{Configured, SOURCES};
+use sources::Configured;
 use std::path::PathBuf;
 use typed::Typed;
 
@@ -139,7 +139,13 @@ fn source_lines(typed: &Typed) -> Result<Vec<String>, Vec<Complaint>> {
         }
         _ => {}
     }
-    let read = Configured::read(SOURCES, "mesos", "main", Place::default(), block(members))?;
+    let read = Configured::read(
+        mesos::INTEGRATION.sources,
+        "mesos",
+        "main",
+        Place::default(),
+        block(members),
+    )?;
     Ok(read.settings.changed(read.plug.keys))
 }
 

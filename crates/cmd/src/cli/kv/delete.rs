@@ -1,11 +1,11 @@
 //! `rutter kv delete`.
 
 use super::one_argument;
-use crate::cli::client::path;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
+use client::path;
 use http::Method;
 
 /// Deletes a key, or all keys with a prefix.

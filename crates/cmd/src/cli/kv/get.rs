@@ -2,11 +2,11 @@
 
 use super::one_argument;
 use super::pair::{Pair, for_each_row};
-use crate::cli::client::{Client, ClientError, Query, Response, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, items};
 use clap::Args;
+use client::{Client, ClientError, Query, Response, path};
 
 /// Prints the value of a key, or lists keys.
 #[derive(Args)]

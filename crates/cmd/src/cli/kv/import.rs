@@ -8,13 +8,13 @@ use super::entry::Entry;
 use super::entry_reader::EntryReader;
 use super::progress::Progress;
 use super::strip_leading_slash;
-use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
 use std::io::Stderr;
 

@@ -1,11 +1,11 @@
 //! Keys with their values and metadata, as returned by the agent.
 
 use super::list_splitter::ListSplitter;
-use crate::cli::client::{Client, ClientError, Query, Response, path};
 use crate::cli::output::items;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use client::{Client, ClientError, Query, Response, path};
 use http::{Method, StatusCode};
 use serde_json::Value;
 use std::time::Duration;

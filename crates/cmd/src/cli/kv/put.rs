@@ -1,11 +1,11 @@
 //! `rutter kv put`.
 
 use super::{read_data, strip_leading_slash};
-use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
+use client::{Query, path};
 
 /// Writes a key.
 #[derive(Args)]

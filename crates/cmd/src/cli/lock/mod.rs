@@ -11,12 +11,12 @@ mod semaphore;
 mod session;
 
 use super::child::{self, Forwarded, ProcessTree};
-use super::client::Client;
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output;
-use crate::signals::Stop;
 use clap::{ArgAction, Args};
+use client::Client;
+use client::signals::Stop;
 use guard::Guard;
 use lease::GRACE;
 use mutex::Mutex;

@@ -5,9 +5,9 @@
 
 use super::session::Session;
 use super::{pause, wait_time};
-use crate::cli::client::{ClientError, path};
 use crate::cli::kv::Pair;
 use bytes::Bytes;
+use client::{ClientError, path};
 use http::Method;
 use std::time::Duration;
 use tokio::time::Instant;

@@ -5,9 +5,9 @@
 
 use super::session::Session;
 use super::{join_key, wait_time};
-use crate::cli::client::{ClientError, path};
 use crate::cli::kv::Pair;
 use bytes::Bytes;
+use client::{ClientError, path};
 use http::Method;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

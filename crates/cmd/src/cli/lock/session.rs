@@ -1,9 +1,9 @@
 //! The session of a lock. It is renewed so often that a few failed renewals do no harm.
 
 use super::lease::{self, Lease};
-use crate::cli::client::{Client, ClientError, Query, path};
 use crate::cli::kv::Pair;
 use bytes::Bytes;
+use client::{Client, ClientError, Query, path};
 use http::Method;
 use serde_json::json;
 use std::convert::Infallible;

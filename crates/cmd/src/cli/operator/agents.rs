@@ -1,11 +1,11 @@
 //! `rutter operator agents` and `rutter operator shut-out`.
 
-use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::output::{self, Format, cell, items};
 use crate::cli::status;
 use clap::Args;
+use client::{Query, path};
 use http::Method;
 use serde_json::{Value, json};
 

@@ -1,10 +1,10 @@
 //! `rutter operator allow-join`.
 
-use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::output;
 use clap::Args;
+use client::Query;
 
 /// Lets other servers join a server whose data is from a version without clusters.
 #[derive(Args)]

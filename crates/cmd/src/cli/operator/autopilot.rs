@@ -2,12 +2,12 @@
 //!
 //! Source: Consul, `command/operator/autopilot`, whose output this is.
 
-use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::go_bool;
 use crate::cli::output::{self, Format, cell, items};
 use clap::{Args, Subcommand};
+use client::Query;
 use serde_json::Value;
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";

@@ -1,10 +1,10 @@
 //! `rutter operator health`.
 
-use crate::cli::client::Query;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ClientFlags;
 use crate::cli::output::{self, Format, cell, items};
 use clap::Args;
+use client::Query;
 use serde_json::Value;
 
 /// The exit code if something needs attention; 1 means that the agent could not be queried.

@@ -1,10 +1,10 @@
 //! `rutter operator history`: shows or changes how much history the cluster keeps.
 
-use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::{output, status};
 use clap::Args;
+use client::Query;
 use http::Method;
 
 /// Shows or changes how much history the cluster keeps.

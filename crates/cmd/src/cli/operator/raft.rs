@@ -1,11 +1,11 @@
 //! `rutter operator raft`.
 
 use super::recover::Recover;
-use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output::{self, Format, cell, items};
 use clap::{Args, Subcommand};
+use client::Query;
 use http::Method;
 use serde_json::Value;
 

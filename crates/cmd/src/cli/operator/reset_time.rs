@@ -1,10 +1,10 @@
 //! `rutter operator reset-time`.
 
-use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ClientFlags;
 use crate::cli::{output, status};
 use clap::Args;
+use client::Query;
 
 /// Sets the cluster's time to that of the servers' clocks.
 #[derive(Args)]

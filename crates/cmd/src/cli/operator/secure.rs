@@ -2,11 +2,11 @@
 
 mod tokens;
 
-use crate::cli::client::{Client, ClientError, Query};
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::flags::ClientFlags;
 use crate::cli::output;
 use clap::Args;
+use client::{Client, ClientError, Query};
 use serde_json::Value;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;

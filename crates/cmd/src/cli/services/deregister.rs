@@ -1,11 +1,11 @@
 //! `rutter services deregister`.
 
 use super::files;
-use crate::cli::client::{Query, path};
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
+use client::{Query, path};
 use std::path::PathBuf;
 
 /// Deregisters services from the local agent.

@@ -1,11 +1,11 @@
 //! `rutter services register`.
 
 use super::files;
-use crate::cli::client::Query;
 use crate::cli::failure::Outcome;
 use crate::cli::flags::ConnectionFlags;
 use crate::cli::output;
 use clap::Args;
+use client::Query;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 

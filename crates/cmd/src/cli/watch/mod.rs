@@ -8,12 +8,12 @@ mod plan;
 pub use plan::{Follower, Plan, Subject};
 
 use super::child::{self, Forwarded};
-use super::client::Client;
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::output;
 use bytes::Bytes;
 use clap::{ArgAction, Args};
+use client::Client;
 use http::Method;
 use serde_json::Value;
 use std::process::Stdio;

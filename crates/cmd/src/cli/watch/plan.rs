@@ -2,9 +2,9 @@
 //!
 //! The command and the watches of the configuration share this.
 
-use crate::cli::client::{ClientError, Query, Response, path};
 use crate::cli::go_bool;
 use clap::Args;
+use client::{ClientError, Query, Response, path};
 use http::StatusCode;
 use serde_json::Value;
 use std::fmt;

@@ -188,7 +188,7 @@ mod tests {
         let crate::config::Loaded { mut config, mut own, .. } = loaded.expect("it is valid");
         assert!(wanted(&config, &own, None).is_some());
         config.dev = false;
-        for plug in sources::SOURCES {
+        for plug in &*crate::integrations::SOURCES {
             let (name, settings) = ("main".to_owned(), Settings::default());
             own.sources = vec![sources::Configured { plug, name, settings }];
             assert_eq!(wanted(&config, &own, None).is_some(), plug.kind == "ecs", "{}", plug.kind);

@@ -10,7 +10,7 @@ use super::report::{Difference, Report, Topic};
 use super::round::Import;
 use super::row::{Id, Part, is_empty, text};
 use super::system::{AT_ONCE, Error};
-use crate::cli::client::path;
+use client::path;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use lang::url::query_escape;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@
 use super::inventory::{Inventory, KINDS, LIVENESS, is_check, items};
 use super::row::{Id, Part, Row, text};
 use super::system::{AT_ONCE, Error, Listing, System};
-use crate::cli::client::path;
+use client::path;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::Value;
 use std::cell::RefCell;

@@ -1,9 +1,9 @@
 //! The flags for the connection to Consul. The `CONSUL_*` variables are those of rutter's agent, and are not used here.
 
 use super::system::System;
-use crate::cli::client::{Client, Settings, Tls, Transport};
 use crate::cli::flags::read_token;
 use clap::Args;
+use client::{Client, Settings, Tls, Transport};
 use std::path::PathBuf;
 
 /// The variable with the token.

@@ -12,7 +12,7 @@ use super::system::Error;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::output::{self, Format};
 use crate::cli::status::HAS_COMPLAINTS;
-use crate::signals::Stop;
+use client::signals::Stop;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
 use std::time::Duration;

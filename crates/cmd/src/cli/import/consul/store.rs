@@ -3,7 +3,7 @@
 use super::record::{Phase, Record, Update};
 use super::row::{Part, text};
 use super::system::{Error, System};
-use crate::cli::client::Query;
+use client::Query;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value};
 

@@ -1,6 +1,6 @@
 //! The HTTP API of one of the two systems.
 
-use crate::cli::client::{Client, ClientError, Query, Response};
+use client::{Client, ClientError, Query, Response};
 use http::{Method, StatusCode};
 use serde_json::Value;
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! The management token of `operator secure`, and the rules with which clients without a token go on working.
 
 use super::{cause, has_status, repeat};
-use crate::cli::client::{Client, Query};
 use crate::cli::failure::Failure;
 use crate::cli::flags::ClientFlags;
 use crate::cli::output;
+use client::{Client, Query};
 use serde_json::json;
 use std::io;
 use std::path::Path;

@@ -1,0 +1,269 @@
+//! The flags of every command that queries an agent, and the environment variables behind them.
+//!
+//! A flag overrides its variable. Source: Consul, "Consul Commands (CLI)", environment variables.
+
+use super::failure::Failure;
+use super::output;
+
+use crate::{Client, Query, Settings, Tls, Transport};
+use clap::Args;
+use std::path::{Path, PathBuf};
+
+const HEADING: &str = "Connection";
+
+/// The agent's address and the credentials to use.
+#[derive(Args, Debug, Clone, Default)]
+#[command(next_help_heading = HEADING)]
+pub struct ClientFlags {
+    /// Address of the agent: HOST:PORT, http://…, https://… or unix:///PATH (CONSUL_HTTP_ADDR;
+    /// default 127.0.0.1:8500)
+    #[arg(long, value_name = "ADDRESS")]
+    http_addr: Option<String>,
+    /// Token to authenticate with (CONSUL_HTTP_TOKEN)
+    #[arg(long, value_name = "SECRET")]
+    token: Option<String>,
+    /// File that contains the token (CONSUL_HTTP_TOKEN_FILE)
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// File of CA certificates to verify the agent's certificate with (CONSUL_CACERT)
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// Directory of CA certificate files (CONSUL_CAPATH)
+    #[arg(long, value_name = "DIR")]
+    ca_path: Option<PathBuf>,
+    /// File with the client certificate (CONSUL_CLIENT_CERT)
+    #[arg(long, value_name = "FILE")]
+    client_cert: Option<PathBuf>,
+    /// File with the client certificate's key (CONSUL_CLIENT_KEY)
+    #[arg(long, value_name = "FILE")]
+    client_key: Option<PathBuf>,
+    /// Server name to verify in the agent's certificate (CONSUL_TLS_SERVER_NAME)
+    #[arg(long, value_name = "NAME")]
+    tls_server_name: Option<String>,
+    /// Namespace to send with requests; only the default one exists (CONSUL_NAMESPACE)
+    #[arg(long, value_name = "NAME", alias = "ns")]
+    namespace: Option<String>,
+    /// Partition to send with requests; only the default one exists (CONSUL_PARTITION)
+    #[arg(long, value_name = "NAME")]
+    partition: Option<String>,
+}
+
+/// The agent, the datacenter to query, and whether stale reads are allowed.
+#[derive(Args, Debug, Clone, Default)]
+#[command(next_help_heading = HEADING)]
+pub struct ConnectionFlags {
+    /// Those of all commands.
+    #[command(flatten)]
+    pub client: ClientFlags,
+    /// Datacenter to query; default: the agent's own
+    #[arg(long, value_name = "NAME")]
+    pub datacenter: Option<String>,
+    /// Allow any server to respond, even with stale data
+    #[arg(long)]
+    pub stale: bool,
+}
+
+impl ConnectionFlags {
+    /// A client configured by the flags and the environment.
+    pub fn client(&self) -> Result<Client, Failure> {
+        self.client.client()
+    }
+
+    /// The query parameters of a read.
+    pub fn query(&self) -> Query {
+        self.write().with_flag("stale", self.stale)
+    }
+
+    /// The query parameters of a write, which is never stale.
+    pub fn write(&self) -> Query {
+        Query::new().with_some("dc", self.datacenter.as_deref())
+    }
+}
+
+impl ClientFlags {
+    /// A client configured by the flags and the environment.
+    pub fn client(&self) -> Result<Client, Failure> {
+        connect(self.settings(&variable))
+    }
+
+    /// The same without a token, whatever the flags and the environment say.
+    pub fn client_without_token(&self) -> Result<Client, Failure> {
+        let flags = ClientFlags { token: None, token_file: None, ..self.clone() };
+        let env = |name: &str| variable(name).filter(|_| !name.starts_with("CONSUL_HTTP_TOKEN"));
+        connect(flags.settings(&env))
+    }
+
+    /// The same with another token.
+    pub fn client_with_token(&self, secret: &str) -> Result<Client, Failure> {
+        ClientFlags { token: Some(secret.to_owned()), token_file: None, ..self.clone() }.client()
+    }
+
+    /// The given flags as words for a shell, each after a space, perhaps with another file for the token. A secret is
+    /// replaced by a placeholder.
+    pub fn for_shell(&self, token_file: Option<&Path>) -> String {
+        let token_file = token_file.or(self.token_file.as_deref());
+        let text = |path: Option<&Path>| path.map(|path| path.display().to_string());
+        let flags = [
+            ("token-file", text(token_file)),
+            ("token", (token_file.is_none() && self.token.is_some()).then(|| "SECRET".to_owned())),
+            ("http-addr", self.http_addr.clone()),
+            ("ca-file", text(self.ca_file.as_deref())),
+            ("ca-path", text(self.ca_path.as_deref())),
+            ("client-cert", text(self.client_cert.as_deref())),
+            ("client-key", text(self.client_key.as_deref())),
+            ("tls-server-name", self.tls_server_name.clone()),
+        ];
+        let word = |name, value: String| match value
+            .chars()
+            .all(|it| it.is_alphanumeric() || "-_./:".contains(it))
+        {
+            true => format!(" -{name}={value}"),
+            false => format!(" -{name}='{}'", value.replace('\'', r"'\''")),
+        };
+        flags.into_iter().filter_map(|(name, value)| Some(word(name, value?))).collect()
+    }
+
+    /// The client's settings; `env` looks up an environment variable.
+    fn settings(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
+        let or = |flag: &Option<String>, name: &str| {
+            flag.clone().filter(|value| !value.is_empty()).or_else(|| env(name))
+        };
+        let file = |flag: &Option<PathBuf>, name: &str| {
+            flag.clone().or_else(|| env(name).map(PathBuf::from))
+        };
+        let boolean = |name: &str| env(name).and_then(|text| parse_env_bool(name, &text));
+        let address = or(&self.http_addr, "CONSUL_HTTP_ADDR");
+        let address = address.unwrap_or_else(|| "127.0.0.1:8500".to_owned());
+        let encrypted = boolean("CONSUL_HTTP_SSL").unwrap_or(false);
+        let auth = env("CONSUL_HTTP_AUTH").map(|given| match given.split_once(':') {
+            Some((user, password)) => (user.to_owned(), password.to_owned()),
+            None => (given, String::new()),
+        });
+        let server_name = or(&self.tls_server_name, "CONSUL_TLS_SERVER_NAME");
+        Ok(Settings {
+            transport: Transport::parse(&address, encrypted)?,
+            token: self.token(env)?,
+            explain_token: None,
+            auth,
+            namespace: or(&self.namespace, "CONSUL_NAMESPACE"),
+            partition: or(&self.partition, "CONSUL_PARTITION"),
+            tls: Tls {
+                ca_file: file(&self.ca_file, "CONSUL_CACERT"),
+                ca_path: file(&self.ca_path, "CONSUL_CAPATH"),
+                client_cert: file(&self.client_cert, "CONSUL_CLIENT_CERT"),
+                client_key: file(&self.client_key, "CONSUL_CLIENT_KEY"),
+                server_name,
+                verify: boolean("CONSUL_HTTP_SSL_VERIFY").unwrap_or(true),
+            },
+        })
+    }
+
+    /// A client that also sends the token of the environment, if a flag has replaced that.
+    pub fn explaining_client(&self) -> Result<Client, Failure> {
+        let explain_token = ClientFlags::default().token(&variable).ok().flatten();
+        connect(self.settings(&variable).map(|settings| Settings { explain_token, ..settings }))
+    }
+
+    /// The first of `-token-file`, `-token`, `CONSUL_HTTP_TOKEN_FILE` and `CONSUL_HTTP_TOKEN` that is set.
+    fn token(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Option<String>, String> {
+        if let Some(file) = &self.token_file {
+            return read_token(file).map(Some);
+        }
+        if let Some(token) = self.token.clone().filter(|token| !token.is_empty()) {
+            return Ok(Some(token));
+        }
+        match env("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty()) {
+            Some(file) => read_token(Path::new(&file)).map(Some),
+            None => Ok(env("CONSUL_HTTP_TOKEN")),
+        }
+    }
+}
+
+/// The value of an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn connect(settings: Result<Settings, String>) -> Result<Client, Failure> {
+    let client = settings.and_then(Client::new);
+    client.map_err(|error| Failure::from(format!("Error connecting to Consul agent: {error}")))
+}
+
+/// Reads a token from a file. An empty file is an error: the request would run as anonymous.
+pub fn read_token(file: &Path) -> Result<String, String> {
+    let shown = file.display();
+    let read = std::fs::read_to_string(file).map_err(|error| {
+        format!("Error loading token file {shown}: {}", output::file_error(&error))
+    })?;
+    match read.trim() {
+        "" => Err(format!("Error loading token file {shown}: it is empty")),
+        token => Ok(token.to_owned()),
+    }
+}
+
+/// Parses a boolean environment variable; an invalid value is ignored with a warning.
+fn parse_env_bool(name: &str, text: &str) -> Option<bool> {
+    let read = go_bool(text);
+    if read.is_err() {
+        output::eprint(&format!("could not parse {name}: {} is not a boolean", lang::quote(text)));
+    }
+    read.ok()
+}
+
+/// Parses a boolean as Go does (`1`, `t`, `TRUE` …).
+pub fn go_bool(text: &str) -> Result<bool, String> {
+    lang::number::parse_bool(text).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(flags: &ClientFlags, env: &[(&str, &str)]) -> Settings {
+        let find = |name: &str| {
+            env.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+        };
+        flags.settings(&find).expect("is taken")
+    }
+
+    #[track_caller]
+    fn check(flag: Option<&str>, env: &[(&str, &str)], expected: &str) {
+        let flags = ClientFlags { http_addr: flag.map(str::to_owned), ..ClientFlags::default() };
+        assert_eq!(settings(&flags, env).transport.url("/x"), expected);
+    }
+
+    #[test]
+    fn a_flag_overrides_the_environment_and_that_the_default() {
+        check(None, &[], "http://127.0.0.1:8500/x");
+        check(None, &[("CONSUL_HTTP_ADDR", "10.0.0.1:1")], "http://10.0.0.1:1/x");
+        check(Some("a:2"), &[("CONSUL_HTTP_ADDR", "10.0.0.1:1")], "http://a:2/x");
+        check(None, &[("CONSUL_HTTP_SSL", "1")], "https://127.0.0.1:8500/x");
+        check(Some("http://a:2"), &[("CONSUL_HTTP_SSL", "true")], "https://a:2/x");
+        check(None, &[("CONSUL_HTTP_SSL", "maybe")], "http://127.0.0.1:8500/x");
+    }
+
+    #[test]
+    fn token_sources_have_an_order_of_precedence() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("token");
+        std::fs::write(&file, " from-file\n").expect("written");
+        let path = file.display().to_string();
+        let flags = |token: Option<&str>, token_file: Option<PathBuf>| ClientFlags {
+            token: token.map(str::to_owned),
+            token_file,
+            ..ClientFlags::default()
+        };
+        let env = [("CONSUL_HTTP_TOKEN", "env"), ("CONSUL_HTTP_TOKEN_FILE", path.as_str())];
+        let token = |flags, env| settings(&flags, env).token;
+        assert_eq!(token(flags(None, None), &env[..1]).as_deref(), Some("env"));
+        assert_eq!(token(flags(None, None), &env).as_deref(), Some("from-file"));
+        assert_eq!(token(flags(Some("flag"), None), &env).as_deref(), Some("flag"));
+        assert_eq!(token(flags(Some("flag"), Some(file)), &[]).as_deref(), Some("from-file"));
+        let missing = flags(None, Some("missing".into())).settings(&|_| None);
+        let error = missing.map(|_| ()).unwrap_err();
+        assert_eq!(error, "Error loading token file missing: open: no such file or directory");
+        let named = |name: &str| (name == "CONSUL_HTTP_TOKEN_FILE").then(|| "missing".to_owned());
+        let missing = flags(None, None).settings(&named);
+        assert_eq!(missing.map(|_| ()).unwrap_err(), error);
+    }
+}

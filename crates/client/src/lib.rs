@@ -1,0 +1,390 @@
+//! What all commands share: the HTTP client, flags, output and signals.
+//!
+//! Each request has a timeout and, by default, its own connection; redirects are followed.
+//!
+//! Scripts match on its error messages, so they are those of Go's HTTP client: `Get "URL": dial tcp
+//! 127.0.0.1:8500: connect: connection refused`, `Unexpected response code: 500 (BODY)`.
+
+mod connect;
+pub mod failure;
+pub mod flags;
+
+mod idle;
+pub mod output;
+mod query;
+mod redirect;
+mod response;
+pub mod signals;
+pub mod status;
+mod tls;
+mod transport;
+
+pub use query::{Query, path};
+pub use response::Response;
+use response::ResponseStream;
+pub use tls::Tls;
+pub use transport::Transport;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use failure::Failure;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
+use http::{Method, Request, StatusCode};
+use http_body_util::Full;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use idle::{Connection, Idle};
+use redirect::{MAX_REDIRECTS, Target};
+use serde_json::Value;
+use std::sync::Once;
+use std::time::Duration;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+/// The timeout for opening a connection.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The header that requests, and returns, why a response may be incomplete.
+const HIDDEN: &str = "x-rutter-hidden";
+
+/// The agent's address, and what is sent with each request.
+pub struct Settings {
+    /// The agent's address.
+    pub transport: Transport,
+    /// The token for `X-Consul-Token`.
+    pub token: Option<String>,
+    /// A second token, which may learn why the first is refused.
+    pub explain_token: Option<String>,
+    /// User and password for a proxy in front of the agent.
+    pub auth: Option<(String, String)>,
+    /// The query parameter `ns`.
+    pub namespace: Option<String>,
+    /// The query parameter `partition`.
+    pub partition: Option<String>,
+    /// The TLS settings, used for `https` only.
+    pub tls: Tls,
+}
+
+/// An HTTP client for one agent.
+pub struct Client {
+    settings: Settings,
+    config: Option<tls::Config>,
+    idle: Option<Idle>,
+    /// A command says only once that its results may be incomplete.
+    noted: Once,
+}
+
+/// Why a request failed; the messages are those of Consul's client.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum ClientError {
+    /// The request was not sent, because the agent cannot be reached.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The request was sent, but no complete response came; a write may have been applied.
+    #[error("{0}")]
+    NoResponse(String),
+    /// The agent returned an error status.
+    #[error("Unexpected response code: {code} ({body})")]
+    ErrorStatus {
+        /// The status code.
+        code: u16,
+        /// The body, which explains the error.
+        body: String,
+    },
+    /// The response cannot be parsed.
+    #[error("{0}")]
+    InvalidResponse(String),
+}
+
+impl Client {
+    /// Creates a client and reads its certificate files.
+    pub fn new(settings: Settings) -> Result<Client, String> {
+        let config = match settings.transport.is_encrypted() {
+            true => Some(tls::Config::read(&settings.tls)?),
+            false => None,
+        };
+        Ok(Client { settings, config, idle: None, noted: Once::new() })
+    }
+
+    /// Makes the client reuse connections. Thousands of requests would otherwise use up the local ports.
+    pub fn reusing_connections(self) -> Client {
+        Client { idle: Some(Idle::default()), ..self }
+    }
+
+    /// For a command whose own output says that results may be hidden.
+    pub fn without_notice(self) -> Client {
+        self.noted.call_once(|| {});
+        self
+    }
+
+    /// Sends a request; a status other than 2xx is an error.
+    pub async fn request(
+        &self,
+        method: Method,
+        path: &str,
+        query: &Query,
+        body: impl Into<Bytes>,
+    ) -> Result<Response, ClientError> {
+        let response = self.send(method, path, query, body.into()).await?;
+        if response.status.is_success() { Ok(response) } else { Err(response.status_error()) }
+    }
+
+    /// The agent's URL without a path; empty for a Unix socket.
+    pub fn url(&self) -> String {
+        match &self.settings.transport {
+            Transport::Unix(_) => String::new(),
+            tcp @ Transport::Tcp { .. } => tcp.url(""),
+        }
+    }
+
+    /// Sends a GET request.
+    pub async fn get(&self, path: &str, query: &Query) -> Result<Response, ClientError> {
+        self.request(Method::GET, path, query, Bytes::new()).await
+    }
+
+    /// Sends a GET request and parses the body.
+    pub async fn get_json(&self, path: &str, query: &Query) -> Result<Value, ClientError> {
+        self.get(path, query).await?.json()
+    }
+
+    /// Sends a GET request; `None` for 404.
+    pub async fn find(&self, path: &str, query: &Query) -> Result<Option<Response>, ClientError> {
+        let response = self.send(Method::GET, path, query, Bytes::new()).await?;
+        match response.status {
+            StatusCode::NOT_FOUND => Ok(None),
+            status if status.is_success() => Ok(Some(response)),
+            _ => Err(response.status_error()),
+        }
+    }
+
+    /// Sends a PUT request.
+    pub async fn put(
+        &self,
+        path: &str,
+        query: &Query,
+        body: impl Into<Bytes>,
+    ) -> Result<Response, ClientError> {
+        self.request(Method::PUT, path, query, body).await
+    }
+
+    /// Reports an unreachable agent or an unknown token, as Consul's commands do first. Needs no permission.
+    pub async fn check_agent(&self) -> Result<(), Failure> {
+        match self.get("/v1/agent/self", &Query::new()).await {
+            Err(error) if !error.lacks_agent_read() => {
+                Err(format!("Error querying Consul agent: {error}").into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The agent's node and datacenter, for a token that may read the agent or any service, node or key.
+    pub async fn identity(&self) -> Result<[String; 2], ClientError> {
+        match self.get_json("/v1/agent/self", &Query::new()).await {
+            Ok(agent) => Ok(["NodeName", "Datacenter"]
+                .map(|key| output::text(&agent["Config"][key]).to_owned())),
+            Err(error) if error.lacks_agent_read() => {
+                let rows = self.get("/v1/rutter/rows", &Query::new()).await.ok();
+                let header = |name| Some(rows.as_ref()?.header(name)?.to_owned());
+                header("x-rutter-node")
+                    .zip(header("x-rutter-datacenter"))
+                    .map(Into::into)
+                    .ok_or(error)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Sends a request and returns the response, whatever its status.
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        query: &Query,
+        body: Bytes,
+    ) -> Result<Response, ClientError> {
+        let mut stream = self.begin(method, path, query, body).await?;
+        let response = stream.read_to_end().await?;
+        if let Some(idle) = &self.idle {
+            idle.keep(stream.connection);
+        }
+        Ok(response)
+    }
+
+    /// Sends a request and returns once the response's headers have come, whatever its status.
+    pub async fn begin(
+        &self,
+        method: Method,
+        path: &str,
+        query: &Query,
+        body: Bytes,
+    ) -> Result<ResponseStream, ClientError> {
+        let limit = query.timeout();
+        let mut query = query.clone();
+        let Settings { namespace, partition, .. } = &self.settings;
+        query.add_some("ns", namespace.as_deref());
+        query.add_some("partition", partition.as_deref());
+        // The path may have parameters already.
+        let text = query.text().replacen('?', if path.contains('?') { "&" } else { "?" }, 1);
+        let mut target = self.settings.transport.target(&format!("{path}{text}"));
+        let mut is_sent = false;
+        let sending = self.follow(method.clone(), &mut target, &mut is_sent, body);
+        let result = match timeout(limit, sending).await {
+            Ok(result) => result,
+            Err(_) => Err("net/http: timeout awaiting response headers".to_owned()),
+        };
+        if let Some(notice) =
+            result.as_ref().ok().and_then(|it| it.headers.get(HIDDEN)?.to_str().ok())
+        {
+            self.noted.call_once(|| output::eprint(&format!("Note: {notice}")));
+        }
+        result.map_err(|error| {
+            let error = format!("{} \"{}\": {error}", go_name(&method), target.url());
+            if is_sent { ClientError::NoResponse(error) } else { ClientError::Unreachable(error) }
+        })
+    }
+
+    /// Sends a request and follows redirects. `target` is updated to the last URL requested, for error messages.
+    async fn follow(
+        &self,
+        mut method: Method,
+        target: &mut Target,
+        is_sent: &mut bool,
+        mut body: Bytes,
+    ) -> Result<ResponseStream, String> {
+        for _ in 0..=MAX_REDIRECTS {
+            let response = self.exchange(method.clone(), target, is_sent, body.clone()).await?;
+            let next = redirect::next(target, &method, response.status, &response.headers)?;
+            let Some((to, by, repeats)) = next else { return Ok(response) };
+            (*target, method) = (to, by);
+            if !repeats {
+                body = Bytes::new();
+            }
+        }
+        Err(format!("stopped after {MAX_REDIRECTS} redirects"))
+    }
+
+    async fn connect(&self, to: &Target) -> Result<Connection, String> {
+        let read;
+        let config = match &self.config {
+            Some(config) => Some(config),
+            None if to.transport.is_encrypted() => {
+                read = tls::Config::read(&self.settings.tls)?;
+                Some(&read)
+            }
+            None => None,
+        };
+        let config = config.filter(|_| to.transport.is_encrypted());
+        let stream = timeout(DIAL_TIMEOUT, connect::open(&to.transport, config));
+        let stream =
+            stream.await.map_err(|_| format!("{}: i/o timeout", to.transport.dial_text()))??;
+        let opened = http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
+        let (sender, connection) = opened.await.map_err(|error| connect::go_message(&error))?;
+        let task = AbortOnDropHandle::new(tokio::spawn(connection));
+        Ok(Connection { to: to.transport.clone(), sender, task })
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        to: &Target,
+        is_sent: &mut bool,
+        body: Bytes,
+    ) -> Result<ResponseStream, String> {
+        let mut connection = match self.idle.as_ref().and_then(|idle| idle.take(&to.transport)) {
+            Some(connection) => connection,
+            None => self.connect(to).await?,
+        };
+        let request = self.build_request(method, to, body)?;
+        *is_sent = true;
+        match connection.sender.send_request(request).await {
+            Ok(response) => {
+                let (head, body) = response.into_parts();
+                let (status, headers) = (head.status, head.headers);
+                Ok(ResponseStream { status, headers, body, connection })
+            }
+            // The connection's error is more specific than the request's.
+            Err(error) => match connection.task.await {
+                Ok(Err(cause)) => Err(connect::go_message(&cause)),
+                _ => Err(connect::go_message(&error)),
+            },
+        }
+    }
+
+    fn build_request(
+        &self,
+        method: Method,
+        to: &Target,
+        body: Bytes,
+    ) -> Result<Request<Full<Bytes>>, String> {
+        let builder = Request::builder().method(method).uri(&to.path);
+        let builder = builder
+            .header(HOST, to.transport.host_header())
+            .header(USER_AGENT, concat!("rutter/", env!("CARGO_PKG_VERSION")))
+            .header(HIDDEN, "report")
+            .header(ACCEPT, "*/*");
+        let mut request = builder.body(Full::new(body)).map_err(|error| error.to_string())?;
+        let headers = request.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+        if let Some(token) = self.settings.token.as_ref().filter(|_| to.is_trusted) {
+            headers.insert("x-consul-token", secret_header(token, "token")?);
+            if let Some(other) =
+                self.settings.explain_token.as_ref().filter(|other| *other != token)
+            {
+                headers.insert("x-rutter-explain-token", secret_header(other, "token")?);
+            }
+        }
+        if let Some((user, password)) = self.settings.auth.as_ref().filter(|_| to.is_trusted) {
+            let basic = format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
+            headers.insert(AUTHORIZATION, secret_header(&basic, "CONSUL_HTTP_AUTH")?);
+        }
+        Ok(request)
+    }
+}
+
+fn secret_header(text: &str, what: &str) -> Result<HeaderValue, String> {
+    let mut value = HeaderValue::from_str(text)
+        .map_err(|_| format!("the {what} contains characters that are not allowed in a header"))?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// The method as Go's client prints it: `Get`.
+fn go_name(method: &Method) -> String {
+    let lower = method.as_str().to_ascii_lowercase();
+    let (first, rest) = lower.split_at(1);
+    format!("{}{rest}", first.to_ascii_uppercase())
+}
+
+impl ClientError {
+    fn lacks_agent_read(&self) -> bool {
+        matches!(self, ClientError::ErrorStatus { code: 403, body } if body.contains("'agent:read'"))
+    }
+
+    /// Whether a retry may succeed: the agent did not respond, or with a server error.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            ClientError::Unreachable(_) | ClientError::NoResponse(_) => true,
+            ClientError::ErrorStatus { code, .. } => *code >= 500,
+            ClientError::InvalidResponse(_) => false,
+        }
+    }
+
+    /// Whether a write that failed with this error may have been applied.
+    pub fn may_have_been_applied(&self) -> bool {
+        matches!(self, ClientError::NoResponse(_))
+    }
+}
+
+/// Runs a command's requests to completion.
+pub fn run<T>(requests: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+    let result = runtime.block_on(requests);
+    // Does not wait for blocking tasks, such as a DNS lookup or a read of stdin.
+    runtime.shutdown_background();
+    result
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,124 @@
+//! `source "docker"`: the running containers of this node's Docker daemon, by the conventions of Registrator.
+//!
+//! | file | does |
+//! |---|---|
+//! | `events` | reads the daemon's events |
+//! | `follow` | lists the containers, and inspects those that lists and events name |
+//! | `known` | keeps the containers, and makes the set of all their instances |
+//! | `container` | parses what the daemon reports of a container |
+//! | `attributes` | reads its `SERVICE_*` variables and labels |
+//! | `endpoints` | decides at which address and port it is reached |
+//! | `instances`, `checks` | convert it to instances with checks |
+//!
+//! Decision 0023.
+
+mod attributes;
+mod checks;
+mod container;
+mod endpoints;
+mod events;
+mod follow;
+mod instances;
+mod known;
+
+use follow::Containers;
+use integration::Integration;
+use lang::settings::{Key, Settings};
+use model::NodeName;
+use net::docker::Daemon;
+use seams::Source;
+use sources::tokens::TOKEN;
+use sources::{Plug, Scope, Tools};
+use std::net::IpAddr;
+use std::time::Duration;
+
+const HOST: Key = Key::text_or(
+    "host",
+    "the daemon, as `unix://PATH` or `tcp://HOST:PORT`, instead of that of `DOCKER_HOST` or `/var/run/docker.sock`",
+    "",
+);
+const NETWORKS: Key = Key::texts_or(
+    "networks",
+    "Docker networks in which clients reach containers directly, the preferred one first; `*` is any",
+    &[],
+);
+const EXPLICIT: Key =
+    Key::truth("explicit", "whether only ports with a `SERVICE_NAME` become instances", false);
+const TAGS: Key = Key::texts_or("tags", "tags that all instances get", &[]);
+const HOST_SCRIPTS: Key = Key::truth(
+    "host_scripts",
+    "whether `SERVICE_CHECK_SCRIPT` is run, which lets every image run programs as the agent",
+    false,
+);
+const INTERVAL: Key = Key::duration(
+    "interval",
+    "how often all containers are read again, in case an event was missed",
+    Duration::from_secs(30),
+    Duration::from_secs(1),
+    Duration::from_secs(3600),
+);
+const TIMEOUT: Key = Key::duration(
+    "timeout",
+    "how long the daemon may take for a response",
+    Duration::from_secs(10),
+    Duration::from_secs(1),
+    Duration::from_secs(300),
+);
+
+/// What it adds to the program.
+pub const INTEGRATION: Integration = Integration { sources: &[PLUG], ..Integration::new("docker") };
+
+/// The source.
+const PLUG: Plug = Plug {
+    kind: "docker",
+    about: "the containers of a Docker daemon",
+    scope: Scope::Node,
+    keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT, TOKEN],
+    check: |settings| daemon(settings).err().into_iter().collect(),
+    open,
+};
+
+/// How containers become instances.
+#[derive(Debug, Clone)]
+struct Rules {
+    node: NodeName,
+    /// The address that the node advertises.
+    address: IpAddr,
+    networks: Vec<String>,
+    is_explicit: bool,
+    tags: Vec<String>,
+    runs_host_scripts: bool,
+    /// Whether the agent's Docker checks use the daemon of this source.
+    is_daemon_of_checks: bool,
+}
+
+fn daemon(settings: &Settings) -> Result<Daemon, String> {
+    match settings.text(&HOST) {
+        "" => Daemon::from_environment(),
+        host => Daemon::parse(host).map_err(|why| format!("host: {why}")),
+    }
+}
+
+fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
+    let daemon = daemon(settings).expect("the settings were checked");
+    let rules = Rules {
+        node: tools.node,
+        address: tools.address,
+        networks: settings.texts(&NETWORKS).to_vec(),
+        is_explicit: settings.truth(&EXPLICIT),
+        tags: settings.texts(&TAGS).to_vec(),
+        runs_host_scripts: settings.truth(&HOST_SCRIPTS),
+        is_daemon_of_checks: Daemon::from_environment().is_ok_and(|own| is_same(&own, &daemon)),
+    };
+    let (interval, timeout) = (settings.duration(&INTERVAL), settings.duration(&TIMEOUT));
+    Box::new(Containers { daemon, rules, interval, timeout })
+}
+
+/// Whether two addresses are those of one daemon. `/var/run` is a link to `/run`.
+fn is_same(one: &Daemon, other: &Daemon) -> bool {
+    let shown = |daemon: &Daemon| daemon.to_string().replace("///var/run/", "///run/");
+    shown(one) == shown(other)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,98 @@
+//! `source "ecs"`: the tasks of Amazon ECS, as instances of Cloud Map.
+//!
+//! Polls are the truth, and events make changes known earlier. `aws` calls AWS, `follow` drives it, `queue` and `inbox`
+//! receive events. Only these need the cargo feature `ecs`.
+//!
+//! The rest is pure: `documents` and `events` are the input, `cluster` and `lookups` keep it, `task` and `mapping`
+//! interpret it, `instances` and `known` make the set, and `schedule` decides what is read when.
+//!
+//! Decision 0021.
+
+#![cfg_attr(
+    not(feature = "ecs"),
+    allow(dead_code, reason = "the core is compiled and tested without its only caller")
+)]
+
+#[cfg(feature = "ecs")]
+mod aws;
+mod cluster;
+mod documents;
+mod events;
+#[cfg(feature = "ecs")]
+mod follow;
+#[cfg(feature = "ecs")]
+mod inbox;
+mod instances;
+mod known;
+mod lookups;
+mod mapping;
+#[cfg(feature = "ecs")]
+mod queue;
+#[cfg(feature = "ecs")]
+mod read;
+mod register;
+mod schedule;
+mod settings;
+mod task;
+
+use integration::{Command, Integration};
+use lang::settings::Settings;
+use seams::Source;
+use settings::Config;
+use sources::{Plug, Scope, Tools};
+
+/// What it adds to the program.
+pub const INTEGRATION: Integration = Integration {
+    sources: &[PLUG],
+    commands: &[Command::of::<register::RegisterEcsTask>(
+        "register-ecs-task",
+        "Register the ECS task that this runs in, in a service of Cloud Map",
+    )],
+    ..Integration::new("ecs")
+};
+
+/// The source.
+const PLUG: Plug = Plug {
+    kind: "ecs",
+    about: "the tasks of Amazon ECS",
+    scope: Scope::Cluster,
+    keys: settings::KEYS,
+    check,
+    open,
+};
+
+const NOT_BUILT: &str = "this program was built without the client of ECS; \
+    `cargo install --locked --path .` builds it in, and so does `cargo build --features ecs`";
+
+fn check(settings: &Settings) -> Vec<String> {
+    let (_, mut wrong) = Config::read(settings);
+    if cfg!(not(feature = "ecs")) {
+        wrong.push(NOT_BUILT.to_owned());
+    }
+    wrong
+}
+
+#[cfg(feature = "ecs")]
+fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
+    // `check` has reported what is wrong.
+    let (mut config, _) = Config::read(settings);
+    config.rules.consul_name = tools.consul_name;
+    Box::new(follow::Ecs { config, catalog: tools.catalog })
+}
+
+#[cfg(not(feature = "ecs"))]
+fn open(_: &Settings, _: Tools) -> Box<dyn Source> {
+    unreachable!("`check` refuses each block")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_is_refused_unless_the_client_is_built() {
+        let wrong = check(&Settings::defaults(settings::KEYS));
+        assert_eq!(wrong.is_empty(), cfg!(feature = "ecs"));
+        assert!(wrong.iter().all(|why| why.contains("--features ecs")), "{wrong:?}");
+    }
+}

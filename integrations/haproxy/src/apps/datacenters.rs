@@ -1,0 +1,92 @@
+//! The apps of several datacenters. Each is taken from the first in which one of its tasks gets traffic.
+
+use super::Apps;
+use crate::app::{App, Condition};
+use crate::settings::{DATACENTERS, Options};
+use catalog::{Held, Interest, View};
+use lang::settings::Settings;
+use model::{Folded, Tenant};
+use seams::Complaint;
+use sinks::outside::{Follows, Need, Needs, Outside};
+use std::sync::Arc;
+
+/// A datacenter, without a name if it is the own one, and its rows.
+pub type Place = (Option<String>, Arc<View>);
+
+/// The datacenters of a sink.
+pub struct Datacenters {
+    /// In the order of preference; `None` is the own one.
+    names: Vec<Option<String>>,
+    follows: Follows,
+}
+
+impl Datacenters {
+    /// Requests nothing yet.
+    pub fn new(settings: &Settings, outside: &Outside) -> Datacenters {
+        let names = settings
+            .texts(&DATACENTERS)
+            .iter()
+            .map(|name| (!outside.is_own(name)).then(|| name.to_lowercase()));
+        let names = Some(Vec::from_iter(names)).filter(|it| !it.is_empty()).unwrap_or(vec![None]);
+        Datacenters { names, follows: Follows::new(outside.clone()) }
+    }
+
+    /// Their rows; the last known ones of those that do not respond come last. Only the first call waits for them.
+    pub async fn views(&mut self, own: &Arc<View>) -> Result<Vec<Place>, Complaint> {
+        let need = |name: &String| {
+            (Need::Rows(name.clone()), [Interest::Registry(Tenant::DEFAULT)].into())
+        };
+        let found =
+            self.follows.fetch(&Needs::from_iter(self.names.iter().flatten().map(need))).await;
+        let known = |name: &Option<String>| found.get(&Need::Rows(name.clone()?));
+        let view = |name: &Option<String>| {
+            if name.is_none() { Some(own) } else { known(name)?.view.as_ref() }
+        };
+        let mut places = Vec::from_iter(
+            self.names.iter().filter_map(|name| Some((name.clone(), Arc::clone(view(name)?)))),
+        );
+        places.sort_by_key(|(name, _)| known(name).is_some_and(|it| it.error.is_some()));
+        self.complaints().pop().filter(|_| places.is_empty()).map_or(Ok(places), Err)
+    }
+
+    /// Why some are missing or old.
+    pub fn complaints(&self) -> Vec<Complaint> {
+        self.follows.complaints()
+    }
+
+    /// Reads them again with the sink's token.
+    pub fn rights_changed(&mut self) {
+        self.follows.restart();
+    }
+
+    /// Resolves when the rows of another datacenter have changed. Can be dropped at any time.
+    pub async fn changed(&mut self) {
+        self.follows.changed().await;
+    }
+}
+
+/// The name of a node in another datacenter, where it may be the same as that of one here.
+pub fn distant(node: &Folded, datacenter: &str) -> Folded {
+    Folded::new(&format!("{}@{datacenter}", node.as_str()))
+}
+
+/// The apps of all these.
+pub fn apps(places: &[Place], options: &Options) -> Held<Apps> {
+    let mut all = Apps::default();
+    for (name, view) in places {
+        let Apps { mut apps, complaints } = super::apps(view, options)?;
+        if let Some(name) = name {
+            apps.iter_mut()
+                .flat_map(|app| &mut app.tasks)
+                .for_each(|task| task.instance.node = distant(&task.instance.node, name));
+        }
+        all.apps.extend(apps);
+        all.complaints.extend(complaints);
+    }
+    let is_idle = |app: &App| app.tasks.iter().all(|task| task.condition != Condition::Ready);
+    all.apps.sort_by(|one, other| {
+        one.id.cmp(&other.id).then_with(|| is_idle(one).cmp(&is_idle(other)))
+    });
+    all.apps.dedup_by(|later, first| later.id == first.id);
+    Ok(all)
+}

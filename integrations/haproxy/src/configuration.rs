@@ -1,0 +1,265 @@
+//! The rendered configuration: its text, and the parts of it that can change without a reload.
+
+use super::app::Condition;
+use catalog::InstanceKey;
+use model::Text;
+use sha1::{Digest, Sha1};
+use std::borrow::Cow;
+use std::fmt::Write;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// A whole configuration. One that differs little from another shares the rest with it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Configuration {
+    /// The name of the sink.
+    pub name: String,
+    /// The most connections that fit the limit of open files. A change of it alone needs no reload.
+    pub maxconn: usize,
+    /// Whether the first section gets no description and no `maxconn`, because it is a whole head.
+    pub has_whole_head: bool,
+    /// The sections in their order. The first is `global`.
+    pub sections: Vec<Arc<Section>>,
+    /// The map files.
+    pub maps: Arc<Vec<Map>>,
+    /// The ports that HAProxy opens.
+    pub binds: Arc<Vec<Bind>>,
+}
+
+/// A section, or several that always change together.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Section {
+    /// The text without the lines of servers. Any change of it needs a reload.
+    pub text: String,
+    /// The servers that follow the text, if this is a backend.
+    pub backend: Option<Backend>,
+}
+
+/// A backend with its servers.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Backend {
+    /// The name.
+    pub name: String,
+    /// The id of the app.
+    pub app: Text,
+    /// Whether servers can be added without a reload: not with cookies or a static balance.
+    pub accepts_servers: bool,
+    /// The words that all servers have in common, as in [`ServerLine::words`]. A change of them needs a reload.
+    pub server_words: String,
+    /// The words of `default-server`, which HAProxy does not apply to a server that is added at run time.
+    pub default_words: String,
+    /// Whether the text has the lines of the servers already, so that each change of them needs a reload.
+    pub is_static: bool,
+    /// The names of the servers in the text, which are no tasks.
+    pub own_servers: Vec<String>,
+    /// The number of spare servers, which have the names `slot1`, `slot2` and so on.
+    pub slots: usize,
+    /// The servers in the order of the file; those that leave are not in the file.
+    pub servers: Vec<ServerLine>,
+}
+
+/// A server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServerLine {
+    /// The name, which contains the address and port: a server that moves is another server.
+    pub name: String,
+    /// Where it is reached.
+    pub address: SocketAddr,
+    /// The words after the address, such as `check inter 60s fall 4`, without `disabled`.
+    pub words: String,
+    /// Its condition.
+    pub condition: Condition,
+    /// Its row in the catalog.
+    pub instance: InstanceKey,
+}
+
+/// A map file.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Map {
+    /// The name of the file, such as `domain2backend.map`.
+    pub name: &'static str,
+    /// The keys with their backends.
+    pub entries: Vec<(String, String)>,
+}
+
+/// A port that HAProxy opens.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Bind {
+    /// The address as in the configuration, such as `*:10000`.
+    pub address: String,
+    /// The app that it is opened for; `None` for a shared port.
+    pub app: Option<Text>,
+}
+
+impl Configuration {
+    /// The text of the file.
+    ///
+    /// `show info` of a HAProxy that has loaded it has `description: rutter NAME STRUCTURE`.
+    pub fn text(&self) -> String {
+        let length: usize = self.sections.iter().map(|section| section.length()).sum();
+        let mut out = String::with_capacity(length + 100);
+        for (index, section) in self.sections.iter().enumerate() {
+            out.push_str(&section.text);
+            if index == 0 && !self.has_whole_head {
+                let name = super::templates::quote::join([self.name.as_str()]);
+                let _ = writeln!(out, "  description rutter {name} {}", self.structure());
+                let _ = writeln!(out, "  maxconn {}\n", self.maxconn);
+            }
+            if let Some(backend) = &section.backend {
+                backend.write(&mut out);
+            }
+        }
+        out
+    }
+
+    /// The backends, in the order of the file.
+    pub fn backends(&self) -> impl Iterator<Item = &Backend> {
+        self.sections.iter().filter_map(|section| section.backend.as_ref())
+    }
+
+    /// A hash of everything whose change needs a reload: not of the servers, their state or the entries of maps.
+    pub fn structure(&self) -> String {
+        let mut hash = Sha1::new();
+        for section in &self.sections {
+            hash.update(section.text.as_bytes());
+            if let Some(backend) = &section.backend {
+                // No text contains a zero byte, so that it separates both.
+                hash.update([0]);
+                hash.update(backend.server_words.as_bytes());
+            }
+            hash.update([0]);
+        }
+        hex(&hash.finalize()[..8])
+    }
+}
+
+/// The bytes as hexadecimal digits.
+pub fn hex(bytes: &[u8]) -> String {
+    let mut out = String::with_capacity(2 * bytes.len());
+    for byte in bytes {
+        let _ = write!(out, "{byte:02x}");
+    }
+    out
+}
+
+impl Section {
+    /// Whether they differ at most in servers, so that HAProxy needs no reload.
+    pub fn has_structure_of(&self, other: &Section) -> bool {
+        fn words(section: &Section) -> Option<&str> {
+            section.backend.as_ref().map(|backend| backend.server_words.as_str())
+        }
+        self.text == other.text && words(self) == words(other)
+    }
+
+    /// About how many bytes it has in the file.
+    fn length(&self) -> usize {
+        let server = |server: &ServerLine| server.name.len() + server.words.len() + 48;
+        let backend = |backend: &Backend| {
+            let slots = backend.slots * (backend.server_words.len() + 48);
+            backend.servers.iter().map(server).sum::<usize>() + slots
+        };
+        self.text.len() + self.backend.as_ref().map(backend).unwrap_or_default()
+    }
+}
+
+impl Backend {
+    /// All words of a server, with those that it has by default.
+    pub fn words_of<'s>(&self, server: &'s ServerLine) -> Cow<'s, str> {
+        match self.default_words.as_str() {
+            "" => Cow::Borrowed(&server.words),
+            default => Cow::Owned(format!("{default} {}", server.words)),
+        }
+    }
+
+    fn write(&self, out: &mut String) {
+        let in_file =
+            |server: &&ServerLine| server.condition != Condition::Leaving && !self.is_static;
+        for server in self.servers.iter().filter(in_file) {
+            let _ = write!(out, "  server {} {}", server.name, server.address);
+            write_words(out, &server.words, server.condition == Condition::Draining);
+        }
+        for slot in 1..=self.slots {
+            let _ = write!(out, "  server slot{slot} 127.0.0.1:1");
+            write_words(out, &self.server_words, true);
+        }
+    }
+}
+
+fn write_words(out: &mut String, words: &str, is_disabled: bool) {
+    if !words.is_empty() {
+        out.push(' ');
+        out.push_str(words);
+    }
+    out.push_str(if is_disabled { " disabled\n" } else { "\n" });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rows;
+
+    fn server(port: u16, condition: Condition) -> ServerLine {
+        ServerLine {
+            name: format!("10_0_0_1_{port}"),
+            address: SocketAddr::from(([10, 0, 0, 1], port)),
+            words: "check inter 2s".to_owned(),
+            condition,
+            instance: rows::key("n", "i"),
+        }
+    }
+
+    fn configuration() -> Configuration {
+        let servers = vec![
+            server(1, Condition::Ready),
+            server(2, Condition::Draining),
+            server(3, Condition::Leaving),
+        ];
+        let backend = Backend {
+            server_words: "check inter 2s".to_owned(),
+            slots: 1,
+            servers,
+            ..Backend::default()
+        };
+        Configuration {
+            name: "my edge".to_owned(),
+            maxconn: 100,
+            sections: vec![
+                Arc::new(Section { text: "global\n".to_owned(), backend: None }),
+                Arc::new(Section { text: "backend b\n".to_owned(), backend: Some(backend) }),
+            ],
+            ..Configuration::default()
+        }
+    }
+
+    #[test]
+    fn the_text_has_the_servers_that_stay_and_the_slots() {
+        let configuration = configuration();
+        let expected = format!(
+            "global\n  description rutter my\\ edge {}\n  maxconn 100\n\nbackend b\n  server 10_0_0_1_1 10.0.0.1:1 check inter \
+             2s\n  server 10_0_0_1_2 10.0.0.1:2 check inter 2s disabled\n  server slot1 127.0.0.1:1 check inter 2s disabled\n",
+            configuration.structure()
+        );
+        assert_eq!(configuration.text(), expected);
+    }
+
+    #[test]
+    fn the_structure_changes_only_with_what_needs_a_reload() {
+        let check = |is_new: bool, change: fn(&mut Configuration)| {
+            let mut changed = configuration();
+            change(&mut changed);
+            assert_ne!(changed, configuration());
+            assert_eq!(changed.structure() != configuration().structure(), is_new, "{changed:?}");
+        };
+        fn backend(configuration: &mut Configuration) -> &mut Backend {
+            Arc::make_mut(&mut configuration.sections[1]).backend.as_mut().unwrap()
+        }
+        check(false, |c| backend(c).servers.clear());
+        check(false, |c| backend(c).servers[0].condition = Condition::Draining);
+        check(false, |c| backend(c).slots = 8);
+        check(false, |c| c.maxconn = 50);
+        check(false, |c| Arc::make_mut(&mut c.maps).push(Map::default()));
+        check(true, |c| backend(c).server_words.clear());
+        check(true, |c| Arc::make_mut(&mut c.sections[0]).text.push('\n'));
+        check(true, |c| c.sections.truncate(1));
+    }
+}

@@ -1,0 +1,92 @@
+//! The HTTP servers of a command that keeps running: Marathon-LB's paths behind port 9090, and servicerouter's callback.
+
+use super::updates::{Request, Shared};
+use crate::standalone::processes;
+use http::StatusCode;
+use http::header::{CONTENT_TYPE, HeaderValue};
+use net::http::{Body, Limits, Response, ResponseFuture, Service, Traffic};
+use serde_json::Value;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// The most connections of a server. Its clients are one HAProxy or one Marathon.
+const MOST_CONNECTIONS: usize = 200;
+
+/// The longest event that is read. Those that matter have less than a kilobyte.
+const LONGEST_EVENT: usize = 1 << 20;
+
+/// The paths of port 9090 that HAProxy passes on.
+pub struct Admin {
+    pub config: PathBuf,
+    pub shared: Arc<Shared>,
+}
+
+/// Receives the events that Marathon posts.
+pub struct Callback(pub Arc<Shared>);
+
+/// Opens the port for [`Admin`]: the one in the present file if it is free, so that a restart needs no reload.
+pub fn admin_port(config: &Path) -> std::io::Result<TcpListener> {
+    let text = std::fs::read_to_string(config).unwrap_or_default();
+    let last = text.lines().find_map(|line| line.strip_prefix("  server rutter 127.0.0.1:"));
+    let bind = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+    bind(last.and_then(|port| port.parse().ok()).unwrap_or(0)).or_else(|_| bind(0))
+}
+
+/// Serves a port for as long as the runtime exists.
+pub fn serve(listener: TcpListener, service: impl Service) -> Result<(), String> {
+    let limits = Limits { connections: MOST_CONNECTIONS, ..Limits::default() };
+    let listeners = vec![(listener, Arc::new(service) as Arc<dyn Service>)];
+    let served = net::http::serve(listeners, limits, Traffic::default(), CancellationToken::new());
+    served.map(drop).map_err(|error| format!("cannot serve HTTP: {error}"))
+}
+
+impl Service for Admin {
+    fn call(&self, request: net::http::Request) -> ResponseFuture {
+        let file = |path: &Path| std::fs::read_to_string(path).unwrap_or_default();
+        let page = match request.head.uri.path() {
+            "/_mlb_signal/hup" => {
+                self.shared.request(Request::Everything);
+                "Marathon is read again.\n".to_owned()
+            }
+            "/_mlb_signal/usr1" => {
+                self.shared.request(Request::Reload);
+                "HAProxy is reloaded.\n".to_owned()
+            }
+            "/_haproxy_getconfig" => file(&self.config),
+            "/_haproxy_getvhostmap" => file(&self.config.with_file_name("domain2backend.map")),
+            "/_haproxy_getappmap" => file(&self.config.with_file_name("app2backend.map")),
+            "/_haproxy_getpids" => {
+                let pids = processes(&self.config).into_iter().rev().map(|pid| pid.to_string());
+                pids.collect::<Vec<_>>().join(" ") + "\n"
+            }
+            "/_haproxy_getcomplaints" => self.shared.complaints(),
+            _ => return Box::pin(async { text(StatusCode::NOT_FOUND, "Not found\n".to_owned()) }),
+        };
+        Box::pin(async { text(StatusCode::OK, page) })
+    }
+}
+
+impl Service for Callback {
+    fn call(&self, mut request: net::http::Request) -> ResponseFuture {
+        let shared = Arc::clone(&self.0);
+        Box::pin(async move {
+            let body = request.body(LONGEST_EVENT).await.unwrap_or_default();
+            let event: Value = serde_json::from_slice(&body).unwrap_or_default();
+            match event["eventType"].as_str() {
+                Some("status_update_event") => shared.request(Request::Read),
+                Some(_) => {}
+                None => return text(StatusCode::BAD_REQUEST, "This is no event\n".to_owned()),
+            }
+            text(StatusCode::OK, "Got it\n".to_owned())
+        })
+    }
+}
+
+fn text(status: StatusCode, text: String) -> Response {
+    let mut response = Response::new(Body::whole(text));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    response
+}

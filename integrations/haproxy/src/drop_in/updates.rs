@@ -1,0 +1,253 @@
+//! Reads Marathon and updates HAProxy: once, or after each event and signal.
+//!
+//! A request only sets a flag, so all that arrive during an update cause one more.
+
+use crate::standalone::{self, Router, UpdateError};
+use client::failure::{Failure, Outcome};
+use client::output;
+use client::signals;
+use mesos::{AppsConfigured, MarathonClient, MarathonEvents};
+use seams::Complaint;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout_at};
+use tracing::{debug, error, info, warn};
+
+/// After so long without an event, Marathon-LB reads everything.
+pub const RESYNC: Duration = Duration::from_secs(300);
+
+/// The first wait after a failure, and its growth.
+const FIRST_WAIT: Duration = Duration::from_secs(3);
+const GROWTH: f64 = 1.5;
+
+/// After a stream that has lasted so long, the waits begin anew.
+const STEADY: Duration = Duration::from_secs(600);
+
+/// How often a HAProxy that this process runs is looked for.
+const SUPERVISION: Duration = Duration::from_secs(2);
+
+/// How long an update may go on after a signal to end.
+const LAST_UPDATE: Duration = Duration::from_secs(5);
+
+/// What can be requested of the loop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Request {
+    /// To read Marathon and update HAProxy.
+    Read,
+    /// The same, with another chance for the apps that HAProxy has rejected.
+    Everything,
+    /// To reload HAProxy with the present file.
+    Reload,
+}
+
+/// What the loop shares with those who make requests.
+#[derive(Default)]
+pub struct Shared {
+    requests: Mutex<BTreeSet<Request>>,
+    requested: Notify,
+    complaints: Mutex<BTreeSet<Complaint>>,
+}
+
+/// Marathon, and the router that follows it.
+pub struct Updates {
+    pub marathon: MarathonClient,
+    pub shared: Arc<Shared>,
+    configured: AppsConfigured,
+    router: Arc<Mutex<Router>>,
+}
+
+/// Runs a command to its end. Its error is logged, because the log may be all that is read of a service.
+pub fn run(command: impl Future<Output = Result<(), String>>) -> Outcome {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+    let result = runtime.block_on(command);
+    runtime.shutdown_timeout(LAST_UPDATE);
+    result.map_err(|error| {
+        error!("{error}");
+        Failure::silent(1)
+    })
+}
+
+/// The error for a Marathon that cannot be read.
+pub fn unread(why: String) -> String {
+    format!("Marathon cannot be read, so the configuration is unchanged: {why}")
+}
+
+impl Shared {
+    /// Makes the loop do something soon.
+    pub fn request(&self, request: Request) {
+        lock(&self.requests).insert(request);
+        self.requested.notify_one();
+    }
+
+    /// What is wrong with apps, a line for each cause.
+    pub fn complaints(&self) -> String {
+        let complaints = lock(&self.complaints);
+        complaints.iter().map(|it| format!("{}: {}\n", it.cause, it.detail)).collect()
+    }
+
+    /// Logs the complaints that are new.
+    fn report(&self, complaints: BTreeSet<Complaint>) {
+        let mut known = lock(&self.complaints);
+        complaints.difference(&known).for_each(|new| warn!("{}: {}", new.cause, new.detail));
+        *known = complaints;
+    }
+
+    /// Requests a read after each event, for ever. The waits between connections grow up to `longest`.
+    pub async fn follow(
+        &self,
+        open: impl AsyncFn() -> Result<MarathonEvents, String>,
+        longest: Duration,
+    ) {
+        let mut wait = FIRST_WAIT;
+        loop {
+            let began = Instant::now();
+            let why = match open().await {
+                Ok(events) => self.receive(events).await,
+                Err(why) => why,
+            };
+            if began.elapsed() > STEADY {
+                wait = FIRST_WAIT;
+            }
+            // So that the routers of a cluster do not all return at once.
+            let share = f64::from(getrandom::u32().unwrap_or(u32::MAX)) / f64::from(u32::MAX);
+            let pause = wait.min(longest).mul_f64(share);
+            warn!(error = %why, wait_s = pause.as_secs(), "events cannot be received");
+            sleep(pause).await;
+            wait = wait.mul_f64(GROWTH).min(longest);
+        }
+    }
+
+    async fn receive(&self, mut events: MarathonEvents) -> String {
+        info!("receiving events");
+        loop {
+            // Also at the beginning, for what has happened while there was no stream.
+            self.request(Request::Read);
+            if let Err(why) = events.changed().await {
+                return why;
+            }
+        }
+    }
+}
+
+impl Updates {
+    /// Nothing is read yet.
+    pub fn new(marathon: MarathonClient, configured: AppsConfigured, router: Router) -> Updates {
+        let router = Arc::new(Mutex::new(router));
+        Updates { marathon, shared: Arc::default(), configured, router }
+    }
+
+    /// Prints the configuration, unless the file has it already.
+    pub async fn print(&mut self) -> Result<(), String> {
+        let (apps, complaints) = self.marathon.apps(self.configured).await.map_err(unread)?;
+        let mut router = lock(&self.router);
+        let text = router.preview(&apps).map_err(|error| error.to_string())?;
+        self.shared.report(complaints.iter().chain(router.complaints()).cloned().collect());
+        match text {
+            Some(text) => output::print_bytes(text.as_bytes()),
+            None => info!("configuration unchanged"),
+        }
+        Ok(())
+    }
+
+    /// Reads Marathon and updates HAProxy.
+    pub async fn update(&mut self) -> Result<(), String> {
+        let began = Instant::now();
+        let (apps, complaints) = self.marathon.apps(self.configured).await.map_err(unread)?;
+        let (shared, count) = (Arc::clone(&self.shared), apps.len());
+        let updated = self.with_router(move |router| {
+            let outcome = router.update(&apps);
+            shared.report(complaints.iter().chain(router.complaints()).cloned().collect());
+            outcome
+        });
+        let outcome = updated.await?;
+        let elapsed_s = format!("{:.3}", began.elapsed().as_secs_f64());
+        match outcome {
+            standalone::Outcome::Unchanged => debug!(apps = count, "configuration unchanged"),
+            standalone::Outcome::Written => {
+                info!(apps = count, %elapsed_s, "configuration written; there is no HAProxy to reload");
+            }
+            standalone::Outcome::Reloaded => {
+                info!(apps = count, %elapsed_s, "configuration written and HAProxy reloaded");
+            }
+        }
+        Ok(())
+    }
+
+    /// Serves requests and reads everything after each `period`, until a signal ends the process. `beside` runs meanwhile.
+    pub async fn keep(
+        &mut self,
+        period: Duration,
+        beside: impl Future<Output = ()>,
+    ) -> Result<(), String> {
+        let listening = |error| format!("cannot receive signals: {error}");
+        let mut stop = signals::Stop::listen().map_err(listening)?;
+        let mut hangup = signals::Reload::listen().map_err(listening)?;
+        let mut user = signal(SignalKind::user_defined1()).map_err(listening)?;
+        let shared = Arc::clone(&self.shared);
+        let signals = async {
+            loop {
+                tokio::select! {
+                    () = hangup.next() => shared.request(Request::Everything),
+                    _ = user.recv() => shared.request(Request::Reload),
+                    signal = stop.next() => break info!(%signal, "ending"),
+                }
+            }
+        };
+        let working = async { tokio::join!(self.serve(period), beside) };
+        tokio::select! {
+            () = signals => Ok(()),
+            _ = working => unreachable!("requests are served for ever"),
+        }
+    }
+
+    async fn serve(&mut self, period: Duration) {
+        let (mut due, mut wait) = (Instant::now(), FIRST_WAIT);
+        let mut last_failure = None;
+        loop {
+            let woken = due.min(Instant::now() + SUPERVISION);
+            let _ = timeout_at(woken, self.shared.requested.notified()).await;
+            let requests = std::mem::take(&mut *lock(&self.shared.requests));
+            let is_thorough = requests.contains(&Request::Everything) || due <= Instant::now();
+            if is_thorough {
+                lock(&self.router).forget_refusals();
+            }
+            if is_thorough || requests.contains(&Request::Read) {
+                let is_done = self.update().await.inspect_err(|error| error!("{error}")).is_ok();
+                due = Instant::now() + if is_done { period } else { wait.min(period) };
+                wait = if is_done { FIRST_WAIT } else { wait.mul_f64(GROWTH).min(RESYNC) };
+            }
+            if requests.contains(&Request::Reload) {
+                let _ =
+                    self.with_router(Router::reload).await.inspect_err(|error| error!("{error}"));
+            }
+            if self.with_router(|router| Ok(router.review())).await == Ok(true) {
+                self.shared.request(Request::Read);
+            }
+            let supervised = self.with_router(Router::supervise).await;
+            match &supervised {
+                Ok(true) => info!("HAProxy started"),
+                Err(error) if last_failure.as_ref() != Some(error) => error!("{error}"),
+                _ => {}
+            }
+            last_failure = supervised.err();
+        }
+    }
+
+    async fn with_router<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Router) -> Result<T, UpdateError> + Send + 'static,
+    ) -> Result<T, String> {
+        let router = Arc::clone(&self.router);
+        let done = tokio::task::spawn_blocking(move || work(&mut lock(&router))).await;
+        done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+}
+
+/// A panic elsewhere leaves the data valid: each change of it is one step.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,58 @@
+//! `sink "haproxy"`: a HAProxy that routes to the instances of the catalog, configured by labels as Marathon-LB's.
+//!
+//! | step | module | pure |
+//! |---|---|---|
+//! | settings of the block | `settings` | yes |
+//! | view → apps with their tasks | `apps` | yes |
+//! | apps and labels → routes | `routes` | yes |
+//! | routes and templates → configuration | `render` | yes |
+//! | configuration → a valid file, a reload | `process` | no |
+//! | the definitions that HAProxy refuses, and their next chance | `refusals` | no |
+//! | configuration → changes of the running HAProxy | `runtime` | no |
+//! | all of it, for each view | `sink` | no |
+//! | the same without a catalog, for the commands that replace Marathon-LB | `standalone` | no |
+//! | those commands, and `rutter haproxy` | `drop_in`, `cli` | no |
+
+mod app;
+mod apps;
+mod cli;
+mod configuration;
+mod drop_in;
+#[cfg(test)]
+mod fixtures;
+mod labels;
+mod process;
+mod refusals;
+mod render;
+mod route;
+mod routes;
+#[cfg(test)]
+mod rows;
+mod runtime;
+mod settings;
+mod sink;
+mod standalone;
+mod templates;
+
+use integration::{Command, Integration};
+use sinks::Plug;
+
+/// What it adds to the program.
+pub const INTEGRATION: Integration = Integration {
+    sinks: &[PLUG],
+    programs: drop_in::PROGRAMS,
+    commands: &[Command::of::<cli::Haproxy>("haproxy", "Show a HAProxy that the agent controls")],
+    ..Integration::new("haproxy")
+};
+
+/// `sink "haproxy"`.
+const PLUG: Plug = Plug {
+    kind: "haproxy",
+    about: "routes to the instances whose labels select it, by a HAProxy that is changed without reloads",
+    keys: settings::KEYS,
+    exclusive: settings::exclusive,
+    compares_paths: false,
+    only_one: None,
+    check: settings::check,
+    open: sink::open,
+};

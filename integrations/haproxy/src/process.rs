@@ -1,0 +1,307 @@
+//! The HAProxy process and its configuration file.
+//!
+//! | part | module |
+//! |---|---|
+//! | which HAProxy runs with the file | `running` |
+//! | start and reload | `reload`, with the commands of `master` |
+//! | the file and its maps on disk | `file` |
+//! | validation, and the apps at fault | `attempts`, with `validate` and `trial`; `culprits` |
+//! | ports in use, missing certificates | `ports` and `listening`, `certificates`, `bind_lines` |
+//! | renewed certificates | `renewal` |
+//! | when the next reload may begin | `pace` |
+//!
+//! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
+//! disk is one that HAProxy accepts.
+
+mod attempts;
+pub mod bind_lines;
+pub mod candidate;
+pub mod certificates;
+pub mod culprits;
+mod deploy;
+mod file;
+mod listening;
+mod master;
+mod pace;
+mod ports;
+mod program;
+pub mod reload;
+mod renewal;
+pub mod run_directory;
+pub mod running;
+pub mod status;
+#[cfg(test)]
+pub mod tests;
+pub mod trial;
+pub mod user;
+pub mod validate;
+
+use super::configuration::Configuration;
+use bind_lines::Unusable;
+use certificates::Copies;
+use culprits::Subject;
+use file::{Target, Version};
+use nix::sys::resource::{Resource, getrlimit};
+use pace::Pace;
+use reload::Launch;
+use renewal::Loaded;
+use seams::Complaint;
+use sinks::mutex::lock;
+use status::LastReload;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+/// How HAProxy is found and started.
+#[derive(Debug, Clone)]
+pub struct Setup {
+    /// The configuration file.
+    pub config: PathBuf,
+    /// Whether a file that publishes something else may be replaced.
+    pub replaces_others: bool,
+    /// The program.
+    pub program: String,
+    /// Whether HAProxy is started if none runs with this file.
+    pub start: bool,
+    /// The directory for sockets; `None` for one that is derived from the file's path.
+    pub run_dir: Option<PathBuf>,
+    /// The shortest time between two reloads.
+    pub reload_interval: Duration,
+}
+
+/// A configuration that HAProxy has loaded.
+#[derive(Debug, Clone)]
+pub struct Deployed {
+    /// As it was built.
+    pub configuration: Configuration,
+
+    /// What else is wrong, such as ports that another process uses.
+    pub complaints: Vec<Complaint>,
+    /// How long it took, without the time until the reload was allowed.
+    pub took: Duration,
+}
+
+/// The HAProxy that runs with one configuration file. Clones are the same one.
+#[derive(Debug, Clone)]
+pub struct Process(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    launch: Launch,
+    /// The directory for sockets, if it is set.
+    run_dir: Option<PathBuf>,
+    replaces_others: bool,
+    start: bool,
+    copies: Copies,
+    pace: Mutex<Pace>,
+    /// Held while files or the process change.
+    changing: Mutex<()>,
+    state: Mutex<State>,
+}
+
+/// How long a socket may take to accept a connection.
+const SOCKET_LIMIT: Duration = Duration::from_secs(1);
+
+/// What is known since the last deploy.
+#[derive(Debug, Default)]
+struct State {
+    last: Option<LastReload>,
+    /// What was left out of the file because HAProxy could not use it.
+    unusable: Option<Unusable>,
+    /// The certificates that HAProxy has.
+    certificates: Option<Loaded>,
+    /// The version of the file that we wrote.
+    written: Option<Version>,
+    /// Whether HAProxy could not be reloaded, because it hung or had too many old workers.
+    is_blocked: bool,
+    /// Whether HAProxy did not run and was not to be started.
+    is_missing: bool,
+    trials: trial::Trials,
+}
+
+impl Process {
+    /// Creates the directory for sockets. Does not look for HAProxy yet.
+    pub fn open(setup: Setup) -> Result<Process, Complaint> {
+        let run_directory = run_directory::create(setup.run_dir.as_deref(), &setup.config)
+            .map_err(|detail| Complaint { cause: "HAProxy's directory cannot be used", detail })?;
+        Ok(Process(Arc::new(Inner {
+            copies: Copies::new(run_directory.join("certificates")),
+            launch: Launch { program: setup.program, config: setup.config, run_directory },
+            run_dir: setup.run_dir,
+            replaces_others: setup.replaces_others,
+            start: setup.start,
+            pace: Mutex::new(Pace::new(setup.reload_interval)),
+            changing: Mutex::new(()),
+            state: Mutex::default(),
+        })))
+    }
+
+    /// The directory for sockets and other files of this HAProxy; nobody else can read it.
+    pub fn run_directory(&self) -> &Path {
+        &self.0.launch.run_directory
+    }
+
+    /// The path of the runtime socket that the configuration must open.
+    pub fn socket(&self) -> PathBuf {
+        self.0.socket()
+    }
+
+    /// The most open files that HAProxy can have; it does not start with a configuration that needs more.
+    pub fn open_files(&self) -> usize {
+        let running = running::find(&self.0.launch.config);
+        let limit = running.and_then(|running| running::open_files(running.pid));
+        let own = || getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(_, hard)| hard);
+        usize::try_from(limit.unwrap_or_else(own)).unwrap_or(usize::MAX)
+    }
+
+    /// Whether HAProxy's workers can have its own user instead of root.
+    pub fn has_own_user(&self) -> bool {
+        let running = running::find(&self.0.launch.config).filter(|running| running.is_master);
+        user::is_possible(running.map_or(std::process::id().cast_signed(), |running| running.pid))
+    }
+
+    /// Notes a change that needs a reload, so that changes which follow each other are loaded together.
+    pub fn changed(&self) {
+        lock(&self.0.pace).changed(Instant::now());
+    }
+
+    /// Makes HAProxy load the newest configuration: validates it, writes it, and starts or reloads HAProxy.
+    ///
+    /// First waits until a reload is allowed; a future that is dropped meanwhile does nothing. Afterwards it goes on to its
+    /// end. An error means that the last good configuration is still in use.
+    pub async fn deploy<S: Subject + 'static>(
+        &self,
+        mut subject: S,
+        reason: String,
+    ) -> Result<(Deployed, S), Complaint> {
+        loop {
+            let wait = lock(&self.0.pace).wait(Instant::now());
+            if wait.is_zero() {
+                break;
+            }
+            tokio::time::sleep(wait).await;
+        }
+        let process = self.clone();
+        self.in_background(move || Ok((process.0.deploy(&mut subject, reason)?, subject))).await?
+    }
+
+    /// Whether HAProxy would load a configuration. Changes nothing, and blocks.
+    pub fn accepts(&self, configuration: Configuration) -> bool {
+        let _changing = lock(&self.0.changing);
+        let Ok(target) = self.0.target() else { return false };
+        let mut attempts = attempts::Attempts::new(
+            &self.0,
+            &target,
+            running::find(&self.0.launch.config).as_ref(),
+        );
+        let verdict = attempts.run(configuration);
+        target.discard(&attempts.last.files);
+        verdict == Ok(Ok(()))
+    }
+
+    /// Starts HAProxy with the last configuration if it does not run, so that there is traffic before the newest one is
+    /// known. Does nothing if there is none yet.
+    pub async fn start_last(&self) -> Result<(), Complaint> {
+        let process = self.clone();
+        let start = move || {
+            let _changing = lock(&process.0.changing);
+            process.0.start_last(false).unwrap_or(Ok(()))
+        };
+        let started = self.in_background(start).await?;
+        started.map_err(|detail| Complaint { cause: "HAProxy not started", detail })
+    }
+
+    /// Writes the configuration without a reload, after its changes were made in the running HAProxy.
+    ///
+    /// Returns false if it has other changes too or a deploy runs; then the file is written by the next deploy.
+    pub async fn write(&self, configuration: Arc<Configuration>) -> Result<bool, Complaint> {
+        let process = self.clone();
+        self.in_background(move || process.0.write(&configuration)).await?
+    }
+
+    async fn in_background<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Complaint> {
+        tokio::task::spawn_blocking(work).await.map_err(|error| Complaint {
+            cause: "HAProxy not updated",
+            detail: format!("{}: {error}", self.0.launch.config.display()),
+        })
+    }
+
+    /// Why another deploy is useful although nothing was changed: something happened to HAProxy or its file, or what the
+    /// last deploy lacked is there now. Blocks for some milliseconds.
+    pub fn outdated(&self) -> Option<&'static str> {
+        let inner = &*self.0;
+        let Ok(_changing) = inner.changing.try_lock() else { return None };
+        let Some(running) = running::find(&inner.launch.config) else {
+            return inner.start.then_some("HAProxy has ended");
+        };
+        let state = lock(&inner.state);
+        let (is_blocked, is_missing) = (state.is_blocked, state.is_missing);
+        let (unusable, written) = (state.unusable.clone(), state.written);
+        drop(state);
+        let has_deployed = unusable.is_some();
+        let Unusable { ports, certificates } = unusable.unwrap_or_default();
+        let present = file::version(&inner.launch.config);
+        let is_other_file = present.is_none() || written.is_some() && present != written;
+        let has_other_certificate = || {
+            certificates.iter().any(|(path, bad)| bad.has_changed(path))
+                || inner.has_old_certificates()
+        };
+        if is_missing {
+            Some("HAProxy runs now")
+        } else if has_deployed && master::is_gone(&inner.socket(), SOCKET_LIMIT) {
+            Some("HAProxy's socket is gone")
+        } else if is_other_file {
+            Some("the configuration file was changed or removed")
+        } else if ports.keys().any(|port| ports::is_free(*port)) {
+            Some("a port is free that was in use")
+        } else if has_other_certificate() {
+            Some("a certificate has changed")
+        } else if is_blocked && deploy::is_ready(&running).is_ok() {
+            Some("HAProxy can be reloaded again")
+        } else {
+            None
+        }
+    }
+
+    /// Makes HAProxy use certificates that were renewed, and returns their paths. Blocks for some milliseconds.
+    ///
+    /// Where that needs a reload, [`Process::outdated`] has the reason afterwards.
+    pub fn renew_certificates(&self) -> Vec<PathBuf> {
+        self.0.renew_certificates()
+    }
+}
+
+impl Inner {
+    fn socket(&self) -> PathBuf {
+        self.launch.run_directory.join("haproxy.sock")
+    }
+
+    /// Creates the directory for sockets again if it was removed: without it, HAProxy ends at a reload.
+    fn restore_run_directory(&self) -> Result<(), Complaint> {
+        if self.launch.run_directory.is_dir() {
+            return Ok(());
+        }
+        let created = run_directory::create(self.run_dir.as_deref(), &self.launch.config);
+        let cause = "HAProxy's directory cannot be used";
+        match created {
+            Ok(directory) if directory == self.launch.run_directory => Ok(()),
+            Ok(_) => {
+                let directory = self.launch.run_directory.display();
+                let detail = format!("{directory}: it was removed; create it again");
+                Err(Complaint { cause, detail })
+            }
+            Err(detail) => Err(Complaint { cause, detail }),
+        }
+    }
+
+    fn target(&self) -> Result<Target, Complaint> {
+        Target::open(&self.launch.config).map_err(not_written)
+    }
+}
+
+fn not_written(detail: String) -> Complaint {
+    Complaint { cause: "configuration file not written", detail }
+}

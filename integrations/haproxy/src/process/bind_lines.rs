@@ -1,0 +1,191 @@
+//! The `bind` lines of a configuration, and their change where HAProxy could not use them as they are.
+//!
+//! HAProxy rejects a whole file for one certificate that is missing, and a reload for one port that is in use. So such a
+//! line becomes a comment, which keeps the numbers of the other lines.
+
+use super::certificates::BadCertificate;
+use crate::templates::quote::{join, words};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+/// A `bind` line.
+#[derive(Debug, PartialEq, Eq)]
+pub struct BindLine {
+    /// The index of the line.
+    line: usize,
+    words: Vec<String>,
+    /// The addresses with ports that it opens; none for sockets in the file system.
+    pub opens: Vec<SocketAddr>,
+}
+
+impl BindLine {
+    /// Its words, with `bind`.
+    pub fn words(&self) -> &[String] {
+        &self.words
+    }
+
+    /// The paths of its certificates.
+    pub fn certificates(&self) -> impl Iterator<Item = &str> {
+        self.words.windows(2).filter(|pair| pair[0] == "crt").map(|pair| pair[1].as_str())
+    }
+}
+
+/// What HAProxy cannot use.
+#[derive(Debug, Clone, Default)]
+pub struct Unusable {
+    /// Ports that cannot be opened, with the reason.
+    pub ports: BTreeMap<SocketAddr, String>,
+    /// Certificates that are missing or invalid.
+    pub certificates: BTreeMap<String, BadCertificate>,
+}
+
+/// A line that was left out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Omitted {
+    /// Its address as in the configuration, such as `*:80`.
+    pub address: String,
+    /// Why.
+    pub reason: String,
+}
+
+/// The `bind` lines of a configuration.
+pub fn bind_lines(text: &str) -> Vec<BindLine> {
+    text.lines().enumerate().filter_map(|(line, text)| read(line, text)).collect()
+}
+
+/// The text without what HAProxy cannot use, and the lines that were left out.
+pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String, Vec<Omitted>) {
+    let mut lines: Vec<Cow<'_, str>> = text.lines().map(Cow::Borrowed).collect();
+    let mut omitted = Vec::new();
+    for bind in binds {
+        match change(&bind, unusable) {
+            Ok(None) => {}
+            Ok(Some(words)) => {
+                lines[bind.line] = format!("  {}", join(words.iter().map(String::as_str))).into();
+            }
+            Err(reason) => {
+                let address = bind.words[1].clone();
+                lines[bind.line] = format!(
+                    "  # {}: not opened, {}",
+                    address.escape_debug(),
+                    reason.escape_debug()
+                )
+                .into();
+                omitted.push(Omitted { address, reason });
+            }
+        }
+    }
+    let mut changed = lines.join("\n");
+    changed.push('\n');
+    (changed, omitted)
+}
+
+/// The line's words with copies of certificates if some cannot be used, or why it cannot be used at all.
+fn change(bind: &BindLine, unusable: &Unusable) -> Result<Option<Vec<String>>, String> {
+    if let Some(reason) = bind.opens.iter().find_map(|address| unusable.ports.get(address)) {
+        return Err(reason.clone());
+    }
+    if !bind.certificates().any(|path| unusable.certificates.contains_key(path)) {
+        return Ok(None);
+    }
+    let mut changed = Vec::new();
+    let mut words = bind.words.iter();
+    while let Some(word) = words.next() {
+        let path = if word == "crt" { words.next() } else { None };
+        let Some(path) = path else {
+            changed.push(word.clone());
+            continue;
+        };
+        match unusable.certificates.get(path).map(|bad| &bad.copy) {
+            None => changed.extend([word.clone(), path.clone()]),
+            Some(Some(copy)) => changed.extend([word.clone(), copy.display().to_string()]),
+            Some(None) => {}
+        }
+    }
+    if !changed.iter().any(|word| word == "crt") {
+        let paths: Vec<&str> = bind.certificates().collect();
+        return Err(format!("it has no certificate: {} cannot be used", paths.join(", ")));
+    }
+    Ok(Some(changed))
+}
+
+fn read(line: usize, text: &str) -> Option<BindLine> {
+    if !text.trim_start().starts_with("bind") {
+        return None;
+    }
+    let words = words(text).ok()?;
+    let [keyword, address, options @ ..] = words.as_slice() else { return None };
+    // With this option, HAProxy can open addresses that the host does not have.
+    let is_foreign = options.iter().any(|word| word == "transparent");
+    let opens = address.split(',').filter(|_| !is_foreign).filter_map(socket_address).collect();
+    (keyword == "bind").then_some(BindLine { line, words, opens })
+}
+
+/// Reads `*:80`, `:80`, `10.0.0.1:80`, `:::80` and `[::]:80`.
+fn socket_address(address: &str) -> Option<SocketAddr> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = host.strip_prefix("ipv4@").or_else(|| host.strip_prefix("ipv6@")).unwrap_or(host);
+    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let host = match host {
+        "" | "*" => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        "::" => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+        host => host.parse().ok()?,
+    };
+    Some(SocketAddr::new(host, port.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::certificates::Copies;
+    use super::*;
+
+    #[test]
+    fn addresses_are_read_as_haproxy_reads_them() {
+        let check = |text: &str, expected: Option<&str>| {
+            assert_eq!(
+                socket_address(text),
+                expected.map(|address| address.parse().unwrap()),
+                "{text}"
+            );
+        };
+        check("*:80", Some("0.0.0.0:80"));
+        check(":80", Some("0.0.0.0:80"));
+        check("10.0.0.1:80", Some("10.0.0.1:80"));
+        check(":::80", Some("[::]:80"));
+        check("[::1]:80", Some("[::1]:80"));
+        check("ipv4@1.2.3.4:80", Some("1.2.3.4:80"));
+        check("/run/a.sock", None);
+        check("abns@a", None);
+        check("*:80-90", None);
+    }
+
+    #[track_caller]
+    fn check(line: &str, unusable: &Unusable, expected: &str) {
+        let text = format!("frontend a\n{line}\n  mode http\n");
+        let (changed, omitted) = without(&text, bind_lines(&text), unusable);
+        let lines: Vec<&str> = changed.lines().collect();
+        assert_eq!((lines.len(), lines[1]), (3, expected), "{line}");
+        assert_eq!(omitted.len(), usize::from(expected.starts_with("  #")));
+    }
+
+    #[test]
+    fn a_line_that_haproxy_cannot_use_becomes_a_comment() {
+        let place = tempfile::tempdir().unwrap();
+        let copies = Copies::new(place.path().to_owned());
+        let mut certificates = copies.bad(["/a b", "/c"].into_iter(), &BTreeMap::new());
+        certificates.get_mut("/c").unwrap().copy = Some("/run/c.pem".into());
+        let ports = BTreeMap::from([("0.0.0.0:80".parse().unwrap(), "nginx\n uses it".into())]);
+        let unusable = Unusable { ports, certificates };
+        check("  bind *:81", &unusable, "  bind *:81");
+        check("  bind *:80 ssl crt /d", &unusable, "  # *:80: not opened, nginx\\n uses it");
+        check("  bind *:1 ssl crt /c crt /d", &unusable, "  bind *:1 ssl crt /run/c.pem crt /d");
+        check(
+            r#"  bind *:1 ssl crt "/a b" crt /d alpn h2"#,
+            &unusable,
+            "  bind *:1 ssl crt /d alpn h2",
+        );
+        let omitted = "  # *:1: not opened, it has no certificate: /a b cannot be used";
+        check(r"  bind *:1 ssl crt /a\ b", &unusable, omitted);
+    }
+}

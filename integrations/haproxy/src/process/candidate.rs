@@ -1,0 +1,163 @@
+//! A configuration as it would be written, and the apps that its lines belong to.
+
+use super::bind_lines::{BindLine, Omitted, Unusable, bind_lines, without};
+use super::culprits::Fault;
+use super::renewal::Loaded;
+use super::validate::Rejection;
+use crate::configuration::Configuration;
+use crate::templates::section;
+use model::Text;
+use seams::Complaint;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The longest line that is quoted in a complaint, in bytes.
+const MAX_LINE: usize = 200;
+
+/// The texts of the configuration file and of its maps.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Files {
+    /// The text of the configuration.
+    pub text: String,
+    /// The texts of the maps, by the names of their files.
+    pub maps: BTreeMap<String, String>,
+}
+
+/// A configuration as it would be written.
+#[derive(Debug, Default)]
+pub struct Candidate {
+    /// As it was built.
+    pub configuration: Configuration,
+    /// Without what HAProxy cannot use now.
+    pub files: Files,
+    /// What that is.
+    pub unusable: Unusable,
+    /// All certificates that the configuration names.
+    pub certificates: BTreeSet<String>,
+    /// Their versions before HAProxy read them.
+    pub versions: Loaded,
+    omitted: Vec<Omitted>,
+}
+
+impl Candidate {
+    /// Leaves out what HAProxy cannot use.
+    pub fn new(
+        configuration: Configuration,
+        find: impl FnOnce(&[BindLine]) -> Unusable,
+    ) -> Candidate {
+        let text = configuration.text();
+        let binds = bind_lines(&text);
+        let unusable = find(&binds);
+        let certificates =
+            binds.iter().flat_map(BindLine::certificates).map(str::to_owned).collect();
+        let (text, omitted) = without(&text, binds, &unusable);
+        let maps = configuration.maps.iter().map(|map| {
+            let lines = map.entries.iter().map(|(key, backend)| format!("{key} {backend}\n"));
+            (map.name.to_owned(), lines.collect())
+        });
+        Candidate {
+            files: Files { text, maps: maps.collect() },
+            unusable,
+            certificates,
+            versions: Loaded::default(),
+            omitted,
+            configuration,
+        }
+    }
+
+    /// Whether a file opens the same ports in the same way.
+    pub fn has_binds_of(&self, text: &str) -> bool {
+        bind_lines(&self.files.text)
+            .iter()
+            .map(BindLine::words)
+            .eq(bind_lines(text).iter().map(BindLine::words))
+    }
+
+    /// What is missing in the files, and why.
+    pub fn complaints(&self) -> Vec<Complaint> {
+        let apps: BTreeMap<&str, &Text> = self
+            .configuration
+            .binds
+            .iter()
+            .filter_map(|bind| Some((bind.address.as_str(), bind.app.as_ref()?)))
+            .collect();
+        let omitted = self.omitted.iter().map(|Omitted { address, reason }| {
+            let whose =
+                apps.get(address.as_str()).map_or("shared".to_owned(), |app| format!("app {app}:"));
+            Complaint {
+                cause: "port not opened",
+                detail: format!("{whose} port {address}: {reason}"),
+            }
+        });
+        let certificates = self.unusable.certificates.iter().map(|(path, bad)| {
+            let result = match bad.copy {
+                Some(_) => "a copy of its last good version is in use",
+                None => "it is left out",
+            };
+            Complaint {
+                cause: "certificate cannot be used",
+                detail: format!("{path}: {}; {result}", bad.reason),
+            }
+        });
+        omitted.chain(certificates).collect()
+    }
+
+    /// The apps by the names of their backends.
+    fn backends(&self) -> BTreeMap<&str, &Text> {
+        let backends = self.configuration.backends();
+        backends.map(|backend| (backend.name.as_str(), &backend.app)).collect()
+    }
+
+    /// Finds the apps whose lines HAProxy rejects.
+    pub fn fault(&self, rejection: &Rejection) -> Fault {
+        let backends = self.backends();
+        let lines: Vec<&str> = self.files.text.lines().collect();
+        let mut apps: BTreeMap<Text, String> = BTreeMap::new();
+        let of_lines = rejection.lines.iter().filter_map(|(number, message)| {
+            let at = number.checked_sub(1)?;
+            Some((app_of_line(&lines, at, &backends)?, with_line(message, lines.get(at)?)))
+        });
+        // Such as `Proxy 'shop_web_10110': …`.
+        let of_others = rejection.others.iter().filter_map(|message| {
+            Some((
+                *message.split('\'').skip(1).step_by(2).find_map(|name| backends.get(name))?,
+                message.clone(),
+            ))
+        });
+        for (app, message) in of_lines.chain(of_others) {
+            apps.entry(app.clone()).or_insert(message);
+        }
+        Fault { apps, text: rejection.text() }
+    }
+}
+
+/// Adds the line to a message about it, which often does not name the value that is wrong.
+fn with_line(message: &str, line: &str) -> String {
+    let line = line.trim();
+    // The lines of users have their passwords.
+    if line.len() > MAX_LINE || line.starts_with("user") {
+        return message.to_owned();
+    }
+    format!("{message} in the line: {line}")
+}
+
+/// The app of a line: that of its section, or in a shared section that of the next backend that is named.
+fn app_of_line<'a>(
+    lines: &[&str],
+    at: usize,
+    backends: &BTreeMap<&str, &'a Text>,
+) -> Option<&'a Text> {
+    let name = lines.get(..=at)?.iter().rev().find_map(|line| section_name(line))?;
+    let name = name.strip_prefix("user_").unwrap_or(name);
+    if let Some(app) = backends.get(name) {
+        return Some(app);
+    }
+    let rest = lines[at + 1..].iter().take_while(|line| section_name(line).is_none());
+    let mut words =
+        lines[at..=at].iter().chain(rest).flat_map(|line| line.split_ascii_whitespace());
+    words.find_map(|word| backends.get(word).copied())
+}
+
+/// The name of the section that begins with the line; empty if it has none.
+fn section_name(line: &str) -> Option<&str> {
+    section(line).map(|_| line.split_ascii_whitespace().nth(1).unwrap_or_default())
+}

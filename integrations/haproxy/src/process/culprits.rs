@@ -1,0 +1,268 @@
+//! Which apps make a configuration fail. Pure (decision 0040).
+//!
+//! An app is blamed only if the configuration works without it and fails with it. HAProxy's messages only say where to
+//! look first.
+
+use crate::configuration::Configuration;
+use model::Text;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How often the apps that HAProxy names are left out before all are searched. Some errors hide the later ones.
+const MOST_HINTS: usize = 3;
+
+/// How often apps are refused for one configuration. Each brings back an older definition, or gives a port to another app.
+const MOST_ROUNDS: usize = 32;
+
+/// The ids of apps.
+pub type Apps = BTreeSet<Text>;
+
+/// What a configuration is made of.
+pub trait Subject: Send {
+    /// The newest configuration. The other methods refer to it until this is called again.
+    fn newest(&mut self) -> Configuration;
+
+    /// The same without these apps.
+    fn without(&self, apps: &Apps) -> Configuration;
+
+    /// Takes the definition of an app out of the next ones.
+    fn refuse(&mut self, app: &Text, reason: &str);
+
+    /// Whether HAProxy has run with this definition. Of two apps that exclude each other, such a one stays.
+    fn is_established(&self, _app: &Text) -> bool {
+        false
+    }
+
+    /// The labels of an app without which a configuration `works` that lacks the apps `without`.
+    fn labels_at_fault(
+        &self,
+        _app: &Text,
+        _without: &Apps,
+        _works: &mut dyn FnMut(Configuration) -> bool,
+    ) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// Why a configuration fails.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Fault {
+    /// The apps that HAProxy's messages name, with these messages.
+    pub apps: BTreeMap<Text, String>,
+    /// All messages.
+    pub text: String,
+}
+
+/// Whether a configuration works.
+pub type Verdict = Result<(), Fault>;
+
+/// Why no configuration was found that works.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Failure {
+    /// It fails without any app.
+    Shared(String),
+    /// HAProxy could not be used.
+    Other(String),
+}
+
+/// Refuses apps until the newest configuration works, which is then the last one that was tried.
+pub fn isolate(
+    subject: &mut dyn Subject,
+    attempt: &mut dyn FnMut(Configuration) -> Result<Verdict, String>,
+) -> Result<(), Failure> {
+    for _ in 0..MOST_ROUNDS {
+        let newest = subject.newest();
+        let all: Apps = newest.backends().map(|backend| backend.app.clone()).collect();
+        let Err(fault) = attempt(newest).map_err(Failure::Other)? else { return Ok(()) };
+        let (old, new): (Vec<_>, Vec<_>) =
+            all.iter().cloned().partition(|app| subject.is_established(app));
+        let mut search = Search {
+            established: old.len(),
+            order: [old, new].concat(),
+            known: [(Apps::new(), Err(fault))].into(),
+            attempt: &mut |without| attempt(subject.without(without)),
+        };
+        let found = search.run()?;
+        let culprits = Apps::from_iter(found.keys().cloned());
+        let mut works = |configuration| attempt(configuration) == Ok(Ok(()));
+        for (app, cause) in found {
+            // By itself, an app is tried much faster.
+            let own = Apps::from([app.clone()]);
+            let mut places =
+                [&all, &culprits].into_iter().map(|others| others - &own).filter_map(|without| {
+                    let labels = (!works(subject.without(&without)))
+                        .then(|| subject.labels_at_fault(&app, &without, &mut works));
+                    labels.filter(|labels| !labels.is_empty())
+                });
+            let labels = places.next().map(|labels| format!("label {}: ", labels.join(" or ")));
+            subject.refuse(
+                &app,
+                &format!("HAProxy refuses it: {}{cause}", labels.unwrap_or_default()),
+            );
+        }
+    }
+    Err(Failure::Other(format!("other apps are at fault after each of {MOST_ROUNDS} searches")))
+}
+
+/// The search in one configuration that fails.
+struct Search<'a> {
+    /// All apps, the established ones first.
+    order: Vec<Text>,
+    established: usize,
+    /// The verdicts that may be needed again, by the apps that were left out.
+    known: BTreeMap<Apps, Verdict>,
+    attempt: &'a mut dyn FnMut(&Apps) -> Result<Verdict, String>,
+}
+
+impl Search<'_> {
+    /// The apps without which it works and with any of which it fails, each with the cause.
+    fn run(&mut self) -> Result<BTreeMap<Text, String>, Failure> {
+        let mut out = self.named()?;
+        let mut valid = 0;
+        while let Err(fault) = self.verdict(&out)? {
+            valid = self.next_failing(&out, valid, &fault)?;
+            out.insert(self.order[valid - 1].clone());
+        }
+        // An app may have failed only because one that it refers to was missing.
+        loop {
+            let (count, mut causes) = (out.len(), BTreeMap::new());
+            for app in out.clone() {
+                out.remove(&app);
+                if let Err(Fault { mut apps, text }) = self.verdict(&out)? {
+                    causes.insert(app.clone(), apps.remove(&app).unwrap_or(text));
+                    out.insert(app);
+                }
+            }
+            if out.len() == count {
+                return Ok(causes);
+            }
+        }
+    }
+
+    fn verdict(&mut self, without: &Apps) -> Result<Verdict, Failure> {
+        if !self.known.contains_key(without) {
+            self.known.insert(without.clone(), (self.attempt)(without).map_err(Failure::Other)?);
+        }
+        Ok(self.known[without].clone())
+    }
+
+    /// The apps that HAProxy names, if it works without them; otherwise none. Established ones count only if all are.
+    fn named(&mut self) -> Result<Apps, Failure> {
+        let first = if self.established < self.order.len() { self.established } else { 0 };
+        let mut out = Apps::new();
+        for _ in 0..=MOST_HINTS {
+            let Err(fault) = self.verdict(&out)? else { return Ok(out) };
+            out.extend(fault.apps.into_keys().filter(|app| self.order[first..].contains(app)));
+        }
+        Ok(Apps::new())
+    }
+
+    /// The number of first apps with which it fails, while it works with one less. It works with `valid`, unless that is 0.
+    fn next_failing(
+        &mut self,
+        out: &Apps,
+        mut valid: usize,
+        fault: &Fault,
+    ) -> Result<usize, Failure> {
+        let named = self.order.iter().position(|app| fault.apps.contains_key(app));
+        let mut hints = [self.established].into_iter().chain(named).chain(named.map(|at| at + 1));
+        let mut invalid = self.order.len();
+        let mut with_first = |count: usize| {
+            (self.attempt)(&out.iter().chain(&self.order[count..]).cloned().collect())
+                .map_err(Failure::Other)
+        };
+        while invalid - valid > 1 {
+            let middle =
+                hints.find(|it| valid < *it && *it < invalid).unwrap_or(valid.midpoint(invalid));
+            if with_first(middle)?.is_ok() { valid = middle } else { invalid = middle }
+        }
+        if valid == 0 {
+            with_first(0)?.map_err(|shared| Failure::Shared(shared.text))?;
+        }
+        if valid == invalid {
+            return Err(Failure::Other(format!("HAProxy's verdict changes: {}", fault.text)));
+        }
+        Ok(invalid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    fn name(number: usize) -> Text {
+        format!("{number:04}").into()
+    }
+
+    /// The apps that are blamed, and the number of attempts. `judge` gets the apps of a configuration, and fails with those
+    /// that it names.
+    fn blamed(
+        (established, count): (usize, usize),
+        judge: impl Fn(&[usize]) -> Option<Vec<usize>>,
+    ) -> Result<(Vec<usize>, usize), Failure> {
+        let mut attempts = 0;
+        let attempt = &mut |without: &Apps| {
+            attempts += 1;
+            let named =
+                judge(&Vec::from_iter((0..count).filter(|it| !without.contains(&name(*it)))));
+            let fault = |named: Vec<usize>| Fault {
+                apps: named.into_iter().map(|it| (name(it), "named".into())).collect(),
+                text: "no".into(),
+            };
+            Ok(named.map(fault).map_or(Ok(()), Err))
+        };
+        let found = Search {
+            order: (0..count).map(name).collect(),
+            established,
+            known: BTreeMap::new(),
+            attempt,
+        }
+        .run()?;
+        Ok((found.keys().map(|it| it.parse().unwrap()).collect(), attempts))
+    }
+
+    #[test]
+    fn one_app_among_1000_is_found_with_a_logarithmic_number_of_attempts() {
+        for bad in [0, 1, 499, 500, 777, 999] {
+            let check = |named: fn(usize, &[usize]) -> Vec<usize>, most| {
+                let (found, attempts) =
+                    blamed((0, 1000), |apps| apps.contains(&bad).then(|| named(bad, apps)))
+                        .unwrap();
+                assert!(found == [bad] && attempts <= most, "{bad}: {found:?} after {attempts}");
+            };
+            check(|bad, _| vec![bad], 2);
+            check(|_, _| Vec::new(), 13);
+            check(|_, apps| vec![apps[apps.len() - 1]], 17);
+        }
+    }
+
+    #[test]
+    fn of_two_apps_that_exclude_each_other_the_established_one_stays() {
+        let judge = |apps: &[usize]| (apps.contains(&2) && apps.contains(&8)).then(|| vec![2]);
+        assert_eq!(blamed((5, 10), judge).unwrap().0, [8]);
+    }
+
+    #[test]
+    fn a_fault_outside_of_apps_blames_none() {
+        for count in [0, 1, 9] {
+            assert_eq!(
+                blamed((0, count), |apps| Some(apps.to_vec())),
+                Err(Failure::Shared("no".into()))
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn exactly_the_bad_apps_are_blamed_whoever_is_named(
+            bad in prop::collection::btree_set(0..30usize, 0..20),
+            named in prop::collection::vec(0..30usize, 0..5),
+            (user, used, established) in (0..30usize, 0..30usize, 0..=30usize),
+        ) {
+            let lacks = |apps: &[usize]| apps.contains(&user) && !apps.contains(&used);
+            let judge = |apps: &[usize]| (lacks(apps) || apps.iter().any(|it| bad.contains(it))).then(|| named.clone());
+            let expected = (0..30).filter(|it| bad.contains(it) || *it == user && bad.contains(&used));
+            prop_assert_eq!(blamed((established, 30), judge).unwrap().0, Vec::from_iter(expected));
+        }
+    }
+}

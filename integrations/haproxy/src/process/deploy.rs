@@ -1,0 +1,270 @@
+//! The steps from a new configuration to a HAProxy that has loaded it.
+
+use super::attempts::Attempts;
+use super::bind_lines::{BindLine, Unusable};
+use super::candidate::{Candidate, Files};
+use super::culprits::Subject;
+use super::file::{self, Target};
+use super::master;
+use super::not_written;
+use super::pace::MAX_OLD_WORKERS;
+use super::reload::{self, Replaced};
+use super::renewal::Loaded;
+use super::running::{self, Running};
+use super::status::LastReload;
+use super::trial::Trials;
+use super::{Deployed, Inner, SOCKET_LIMIT, ports};
+use crate::configuration::Configuration;
+use seams::Complaint;
+use sinks::mutex::lock;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime};
+use tracing::warn;
+
+impl Inner {
+    /// Blocks until HAProxy has loaded the newest configuration.
+    pub fn deploy(&self, subject: &mut dyn Subject, reason: String) -> Result<Deployed, Complaint> {
+        let _changing = lock(&self.changing);
+        let began = Instant::now();
+        lock(&self.pace).begin(began);
+        let running = reload::find_started(&self.launch.config);
+        let result = self.load(subject, running.as_ref()).map_err(|mut complaint| {
+            match self.start_last(running.is_some()) {
+                None => {}
+                Some(Ok(())) => {
+                    complaint.detail += "; HAProxy was started with the last configuration";
+                }
+                Some(Err(why)) => complaint.detail += &format!("; HAProxy does not run: {why}"),
+            }
+            complaint
+        });
+        let took = began.elapsed();
+        let outcome = result.as_ref().map(|_| ()).map_err(|complaint| complaint.detail.clone());
+        lock(&self.state).last = Some(LastReload { reason, at: SystemTime::now(), took, outcome });
+        result.map(|deployed| Deployed { took, ..deployed })
+    }
+
+    /// Starts HAProxy with the file on disk if it has ended, and returns whether it could be started. A file that rutter did
+    /// not write is used only if HAProxy had it before.
+    pub fn start_last(&self, had_it: bool) -> Option<Result<(), String>> {
+        let text = std::fs::read_to_string(&self.launch.config).ok()?;
+        let is_needed = self.start && (had_it || file::is_ours(&text));
+        (is_needed && running::find(&self.launch.config).is_none()).then(|| {
+            self.restore_run_directory().map_err(|complaint| complaint.detail)?;
+            self.launch.start(None)
+        })
+    }
+
+    /// Blocks until the files have the servers and maps of the configuration.
+    pub fn write(&self, configuration: &Configuration) -> Result<bool, Complaint> {
+        let Ok(_changing) = self.changing.try_lock() else { return Ok(false) };
+        let target = self.target()?;
+        let present = target.read().unwrap_or_default();
+        if !file::is_ours(&present.text) || !present.text.contains(&configuration.structure()) {
+            return Ok(false);
+        }
+        let written = lock(&self.state).written;
+        // A version that was changed by hand is kept by a deploy.
+        if written.is_some() && written != file::version(&self.launch.config) {
+            return Ok(false);
+        }
+        let known = lock(&self.state).unusable.clone();
+        let is_first = known.is_none();
+        let known = known.unwrap_or_default();
+        let candidate = Candidate::new(configuration.clone(), |binds| {
+            let missing = self.copies.bad(certificates(binds), &BTreeMap::new());
+            // One that is there again was not validated yet.
+            Unusable {
+                certificates: missing.into_iter().chain(known.certificates).collect(),
+                ports: known.ports,
+            }
+        });
+        // The agent before us may have left out ports that could be opened now.
+        if is_first && !candidate.has_binds_of(&present.text) {
+            return Ok(false);
+        }
+        if is_first {
+            let mut state = lock(&self.state);
+            state.unusable = Some(candidate.unusable.clone());
+            state.certificates = Some(Loaded::earlier(&candidate.certificates, &self.copies));
+        }
+        if candidate.files != present {
+            target
+                .prepare(&candidate.files)
+                .and_then(|_| target.install(false))
+                .map_err(not_written)?;
+        }
+        self.has_written();
+        Ok(true)
+    }
+
+    /// Notes that the present file is ours.
+    fn has_written(&self) {
+        lock(&self.state).written = file::version(&self.launch.config);
+    }
+
+    fn load(
+        &self,
+        subject: &mut dyn Subject,
+        running: Option<&Running>,
+    ) -> Result<Deployed, Complaint> {
+        self.restore_run_directory()?;
+        let target = self.target()?;
+        if !self.replaces_others
+            && let Some(section) =
+                target.read().and_then(|files| file::section_of_others(&files.text))
+        {
+            let config = self.launch.config.display();
+            let detail = format!(
+                "{config}: it has `{section}`, which rutter did not write; move that file, or set `config` to another one"
+            );
+            return Err(Complaint { cause: "configuration file has other sections", detail });
+        }
+        if let Some(running) = running {
+            let ready = is_ready(running);
+            lock(&self.state).is_blocked = ready.is_err();
+            ready?;
+        }
+        let candidate = Attempts::new(self, &target, running).isolate(subject)?;
+        let previous = target.read();
+        if previous.as_ref() == Some(&candidate.files) {
+            // Otherwise the older versions would soon all be this one while HAProxy does not run.
+            target.discard(&candidate.files);
+        } else if let Some(kept) = target.install(true).map_err(not_written)? {
+            let (file, kept) = (self.launch.config.display(), kept.display());
+            warn!(%file, %kept, "a configuration file that rutter did not write was replaced");
+        }
+        let mut complaints = candidate.complaints();
+        complaints.extend(running.and_then(|running| self.superfluous(running)));
+        // A failure is reported after the reload, when all are copied.
+        let _ = self.copies.keep_new(&candidate.certificates, &candidate.unusable.certificates);
+        match self.apply(running, previous.as_ref()) {
+            Ok(complaint) => {
+                lock(&self.state).is_missing = complaint.is_some();
+                complaints.extend(complaint);
+            }
+            Err(why) => {
+                let complaint = restore(&target, previous, running.is_some(), why);
+                self.has_written();
+                // The next deploy finds out whether an app is the cause.
+                lock(&self.state).trials = Trials::All;
+                return Err(complaint);
+            }
+        }
+        if let Err(error) =
+            self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
+        {
+            let detail = format!("{}: {error}", self.launch.run_directory.display());
+            complaints.push(Complaint { cause: "certificates not copied", detail });
+        }
+        self.has_written();
+        let mut state = lock(&self.state);
+        state.unusable = Some(candidate.unusable);
+        state.certificates = Some(candidate.versions);
+        drop(state);
+        Ok(Deployed { configuration: candidate.configuration, complaints, took: Duration::ZERO })
+    }
+
+    /// The path of the runtime socket and another notation of it, if its file is gone.
+    ///
+    /// A new worker takes over the sockets of the old one by their paths, and creates no file for those.
+    pub fn new_socket(&self, target: &Target) -> Option<(String, String)> {
+        let path = self.socket();
+        let (directory, name) = (path.parent()?.to_str()?, path.file_name()?.to_str()?);
+        let other = format!("{directory}/./{name}");
+        let has_other = target.read().is_some_and(|present| present.text.contains(&other));
+        (!has_other && master::is_gone(&path, SOCKET_LIMIT))
+            .then(|| (path.display().to_string(), other))
+    }
+
+    /// Makes HAProxy load the file.
+    fn apply(
+        &self,
+        running: Option<&Running>,
+        previous: Option<&Files>,
+    ) -> Result<Option<Complaint>, String> {
+        let config = self.launch.config.display();
+        match running {
+            Some(running) if running.is_master => reload::reload(running)?,
+            Some(single) => {
+                let socket = previous.and_then(|files| socket_with_ports(&files.text));
+                self.launch.start(Some(&Replaced {
+                    pid: single.pid,
+                    pid_file: single.pid_file.clone(),
+                    socket,
+                }))?;
+            }
+            None if self.start => self.launch.start(None)?,
+            None => {
+                let detail =
+                    format!("start it with `haproxy -W -D -f {config}`, or set `start = true`");
+                return Ok(Some(Complaint { cause: "HAProxy does not run", detail }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn superfluous(&self, running: &Running) -> Option<Complaint> {
+        // One that was replaced has only its last connections. A master has ports by its workers.
+        let accepts = |pid: &&i32| {
+            running::children(**pid).into_iter().chain([**pid]).any(ports::is_listening)
+        };
+        let others: Vec<String> =
+            running.others.iter().filter(accepts).map(i32::to_string).collect();
+        let detail = format!(
+            "{}: process {} is used; end the others: {}",
+            self.launch.config.display(),
+            running.pid,
+            others.join(", ")
+        );
+        (!others.is_empty())
+            .then_some(Complaint { cause: "several HAProxys have the same file", detail })
+    }
+}
+
+/// Puts the files back that HAProxy still has, and returns why it could not load the new ones.
+fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: String) -> Complaint {
+    let restored = match previous {
+        Some(files) => target.prepare(&files).and_then(|_| target.install(false)).map(drop),
+        None => target.remove(),
+    };
+    let detail = match restored {
+        Ok(()) => why,
+        Err(error) => format!("{why}; the last configuration was not restored: {error}"),
+    };
+    Complaint {
+        cause: if was_running { "HAProxy not reloaded" } else { "HAProxy not started" },
+        detail,
+    }
+}
+
+fn certificates(binds: &[BindLine]) -> impl Iterator<Item = &str> {
+    binds.iter().flat_map(BindLine::certificates)
+}
+
+/// Whether the HAProxy can be reloaded now.
+pub fn is_ready(running: &Running) -> Result<(), Complaint> {
+    let processes = reload::processes(running).map_err(|why| Complaint {
+        cause: "HAProxy does not respond",
+        detail: format!("process {}: {why}; restart it", running.pid),
+    })?;
+    let old = processes.map(|processes| processes.old_workers.len()).unwrap_or_default();
+    if old < MAX_OLD_WORKERS {
+        return Ok(());
+    }
+    Err(Complaint {
+        cause: "HAProxy not reloaded",
+        detail: format!(
+            "{old} old workers still have connections; lower `hard_stop_after` to end them earlier"
+        ),
+    })
+}
+
+/// The socket of a configuration that passes on open ports.
+fn socket_with_ports(text: &str) -> Option<PathBuf> {
+    let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
+    let line = lines
+        .find(|words| words.starts_with(&["stats", "socket"]) && words.contains(&"expose-fd"))?;
+    line.get(2).map(PathBuf::from).filter(|socket| socket.exists())
+}

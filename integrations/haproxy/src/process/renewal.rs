@@ -1,0 +1,106 @@
+//! Certificates that are renewed in place. HAProxy replaces them at run time, where it can.
+
+use super::certificates::{CertificateFile, Copies};
+use super::file::{Version, version};
+use super::{Inner, master};
+use sinks::mutex::lock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The longest command with a certificate, in bytes. HAProxy 2.6 hangs if one is longer than its buffer of 16 KiB.
+const MAX_COMMAND: usize = 15_000;
+
+/// How long HAProxy may take for a command.
+const LIMIT: Duration = Duration::from_secs(5);
+
+/// The certificates of a configuration, and which versions of their files HAProxy has loaded.
+#[derive(Debug, Clone, Default)]
+pub struct Loaded {
+    certificates: BTreeSet<String>,
+    files: BTreeMap<PathBuf, Version>,
+}
+
+impl Loaded {
+    /// The present versions.
+    pub fn present(certificates: &BTreeSet<String>, copies: &Copies) -> Loaded {
+        let files = certificates.iter().flat_map(|certificate| copies.files(certificate));
+        let files = files.filter_map(|file| Some((version(&file.path)?, file.path)));
+        Loaded {
+            certificates: certificates.clone(),
+            files: files.map(|(version, path)| (path, version)).collect(),
+        }
+    }
+
+    /// Those that an earlier agent has loaded, as far as its copies show it.
+    pub fn earlier(certificates: &BTreeSet<String>, copies: &Copies) -> Loaded {
+        let mut loaded = Loaded::present(certificates, copies);
+        let files = certificates.iter().flat_map(|certificate| copies.files(certificate));
+        for file in files.filter(CertificateFile::differs_from_copy) {
+            loaded.files.remove(&file.path);
+        }
+        loaded
+    }
+
+    /// The files that have another version now. Those that have disappeared are not needed before the next reload.
+    fn changed(&self, copies: &Copies) -> Vec<(CertificateFile, Version)> {
+        let files = self.certificates.iter().flat_map(|certificate| copies.files(certificate));
+        let present = files.filter_map(|file| version(&file.path).map(|version| (file, version)));
+        present.filter(|(file, version)| self.files.get(&file.path) != Some(version)).collect()
+    }
+}
+
+impl Inner {
+    /// Whether HAProxy has other versions of certificates than there are now.
+    pub fn has_old_certificates(&self) -> bool {
+        let loaded = lock(&self.state).certificates.clone();
+        loaded.is_some_and(|loaded| !loaded.changed(&self.copies).is_empty())
+    }
+
+    /// Replaces the certificates that were renewed, and returns their paths. Others remain for a reload, which also finds
+    /// out what is wrong with them.
+    pub fn renew_certificates(&self) -> Vec<PathBuf> {
+        let Ok(_changing) = self.changing.try_lock() else { return Vec::new() };
+        let loaded = lock(&self.state).certificates.clone().unwrap_or_default();
+        let mut renewed = Vec::new();
+        for (file, version) in loaded.changed(&self.copies) {
+            if replace(&self.socket(), &file.path).is_none() {
+                continue;
+            }
+            // Without a copy, a later version that is invalid stops the port only at the next reload.
+            let _ = file.keep();
+            if let Some(loaded) = &mut lock(&self.state).certificates {
+                loaded.files.insert(file.path.clone(), version);
+            }
+            renewed.push(file.path);
+        }
+        renewed
+    }
+}
+
+/// Replaces a certificate in the running HAProxy; `None` if that is not possible.
+fn replace(socket: &Path, certificate: &Path) -> Option<()> {
+    let path = certificate.to_str().filter(|path| path.bytes().all(is_plain))?;
+    let text = fs::read_to_string(certificate).ok()?;
+    // An empty line would end it.
+    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+    let command = format!("set ssl cert {path} <<\n{}\n", lines.join("\n"));
+    if command.len() > MAX_COMMAND {
+        return None;
+    }
+    let request = |command: &str| master::request(socket, command, LIMIT).unwrap_or_default();
+    if !request(&command).starts_with("Transaction created") {
+        return None;
+    }
+    let is_done = request(&format!("commit ssl cert {path}")).contains("Success!");
+    if !is_done {
+        request(&format!("abort ssl cert {path}"));
+    }
+    is_done.then_some(())
+}
+
+/// Whether a byte has no other meaning in a command.
+fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"/._-+@".contains(&byte)
+}

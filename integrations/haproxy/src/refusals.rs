@@ -1,0 +1,148 @@
+//! The definitions of apps that HAProxy refuses: how they are left out, and when they get another chance.
+
+use super::configuration::Configuration;
+use super::process::culprits::{Apps, Subject};
+use super::render::render;
+use super::route::Route;
+use super::routes::{Memory, Routed};
+use super::sink::build::{Built, Inputs};
+use model::Text;
+use sinks::mutex::lock;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+/// The time between two reviews: least, most. A verdict can depend on any file, port or name of the machine.
+const PAUSE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+
+/// Within those limits, the pause is so many times as long as the last review.
+const PAUSE_FACTOR: u32 = 10;
+
+/// A label whose value HAProxy may reject, and how a route is without it.
+type Removal = (&'static str, fn(&mut Route));
+
+const VALUES: [Removal; 12] = [
+    ("BIND_OPTIONS", |it| it.bind_options = None),
+    ("SSL_CERT", |it| it.certificate = None),
+    ("BIND_ADDR", |it| it.bind_address = "*".into()),
+    ("BALANCE", |it| it.balance = "roundrobin".into()),
+    ("PATH", |it| it.path = None),
+    ("AUTH", |it| it.auth = None),
+    ("HTTP_BACKEND_PROXYPASS_PATH", |it| it.proxypass_path = None),
+    ("HTTP_BACKEND_REVPROXY_PATH", |it| it.revproxy_path = None),
+    ("HTTP_BACKEND_REDIR", |it| it.redirect_path = None),
+    ("BACKEND_NETWORK_ALLOWED_ACL", |it| it.allowed_networks.clear()),
+    ("VHOST", |it| it.hosts.clear()),
+    ("PORT", |it| it.port = 0),
+];
+
+/// The newest inputs, which may change while apps are searched. Clones share them.
+pub type Newest = Arc<Mutex<Option<Inputs>>>;
+
+/// The apps of one deploy.
+pub struct Selection {
+    newest: Newest,
+    /// What was built last.
+    pub built: Built,
+    /// The refused apps, each with the routes that had its definition, and the reason.
+    refused: Vec<(Arc<Routed>, Text, String)>,
+}
+
+impl Selection {
+    /// Without newer inputs, those of `built` are used; its routes must have their servers then.
+    pub fn new(built: Built, newest: Newest) -> Selection {
+        Selection { newest, built, refused: Vec::new() }
+    }
+
+    /// Whether an app was refused.
+    pub fn has_refused(&self) -> bool {
+        !self.refused.is_empty()
+    }
+
+    /// Adds the refusals to a memory.
+    pub fn remember(&self, memory: &mut Arc<Memory>) {
+        self.refused
+            .iter()
+            .for_each(|(routed, app, reason)| Arc::make_mut(memory).refuse(routed, app, reason));
+    }
+
+    fn routes(&self, without: &Apps) -> Vec<Route> {
+        self.built.routed.routes.iter().filter(|it| !without.contains(&it.app)).cloned().collect()
+    }
+}
+
+impl Subject for Selection {
+    fn newest(&mut self) -> Configuration {
+        let newer = lock(&self.newest).clone();
+        if let Some(mut inputs) =
+            newer.or_else(|| self.has_refused().then(|| self.built.inputs.clone()))
+        {
+            self.remember(&mut inputs.memory);
+            self.built = inputs.build();
+        }
+        Configuration::clone(&self.built.configuration)
+    }
+
+    fn without(&self, apps: &Apps) -> Configuration {
+        render(&self.routes(apps), &self.built.inputs.options).configuration
+    }
+
+    fn refuse(&mut self, app: &Text, reason: &str) {
+        self.refused.push((Arc::clone(&self.built.routed), app.clone(), reason.to_owned()));
+    }
+
+    fn is_established(&self, app: &Text) -> bool {
+        self.built.inputs.memory.is_good(&self.built.routed, app)
+    }
+
+    /// Templates are first, because other labels decide whether they are used. They can depend on each other.
+    fn labels_at_fault(
+        &self,
+        app: &Text,
+        without: &Apps,
+        works: &mut dyn FnMut(Configuration) -> bool,
+    ) -> Vec<String> {
+        let routes = self.routes(without);
+        let own = Vec::from_iter(routes.iter().filter(|it| it.app == *app));
+        let mut helps = |port: Option<usize>, change: &dyn Fn(&mut Route)| {
+            let mut changed = routes.clone();
+            changed
+                .iter_mut()
+                .filter(|it| it.app == *app && port.is_none_or(|port| it.index == port))
+                .for_each(change);
+            changed != routes && works(render(&changed, &self.built.inputs.options).configuration)
+        };
+        let templates =
+            || own.iter().flat_map(|route| route.templates.keys().map(move |name| (route, *name)));
+        if let Some((route, name)) = templates()
+            .find(|(route, name)| helps(Some(route.index), &|it| drop(it.templates.remove(name))))
+        {
+            return vec![route.label(name)];
+        }
+        if helps(None, &|it| it.templates.clear()) {
+            return templates().map(|(route, name)| route.label(name)).collect();
+        }
+        let mut values =
+            VALUES.iter().flat_map(|value| own.iter().map(move |route| (route, value)));
+        let found = values.find(|(route, (_, remove))| helps(Some(route.index), remove));
+        Vec::from_iter(found.map(|(route, (name, _))| route.label(name)))
+    }
+}
+
+/// Tries the refused definitions again, without a change of HAProxy. Returns the apps whose refusals no longer hold, and
+/// when the next review is due.
+pub fn review(built: &Built, works: &mut dyn FnMut(Configuration) -> bool) -> (Apps, Instant) {
+    let (began, refused) = (Instant::now(), built.inputs.memory.refused_apps());
+    let mut is_cleared = |apps: &Apps| {
+        let mut inputs = built.inputs.clone();
+        Arc::make_mut(&mut inputs.memory).forget_refusals_of(apps);
+        let with = inputs.build().configuration;
+        inputs.memory.refused_apps().is_disjoint(apps)
+            && (with == built.configuration || works(Configuration::clone(&with)))
+    };
+    // Apps can need each other.
+    let cleared = match refused.len() > 1 && is_cleared(&refused) {
+        true => refused,
+        false => refused.into_iter().filter(|app| is_cleared(&[app.clone()].into())).collect(),
+    };
+    (cleared, Instant::now() + (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1))
+}

@@ -1,0 +1,135 @@
+//! The beginning of the file: our own `global` section, the head, and the statistics of port 9090.
+
+use super::shared::write;
+use crate::configuration::Section;
+use crate::process::user;
+use crate::settings::Options;
+use crate::templates::{Templates, Values, quote};
+
+/// At a reload HAProxy closes idle connections, possibly while their clients send the next request. With this option it
+/// still responds, and announces the end of the connection. It warns about the option in mode tcp.
+const DEFAULTS_FOR_HTTP: &str = "
+defaults http from all
+  option idle-close-on-response
+";
+
+/// The sections before those of apps. The first is `global`, to which the configuration adds its own description.
+pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
+    let head = templates.replacement("HEAD");
+    if options.is_standalone() {
+        return vec![Section { text: head.unwrap_or_default().to_owned(), backend: None }];
+    }
+    let has_user = head.is_some_and(defines_user);
+    let mut text = match head {
+        Some(head) => without_own_keys(head),
+        None => {
+            write(templates, "HEAD", &Values::default())
+                + &default_options(templates)
+                + DEFAULTS_FOR_HTTP
+        }
+    };
+    let has_stats = text.lines().any(|line| line.split_whitespace().eq(["listen", "stats"]));
+    if !has_stats {
+        text.push_str(&statistics(options));
+    }
+    [global(options, options.has_own_user && !has_user), text]
+        .map(|text| Section { text, backend: None })
+        .into()
+}
+
+/// Makes a frontend in mode tcp use the defaults without options for HTTP.
+pub fn use_defaults_for_tcp(frontend: &mut String, templates: &Templates) {
+    let Some(begin) = frontend.find("frontend ") else { return };
+    let end = frontend[begin..].find('\n').map_or(frontend.len(), |length| begin + length);
+    if templates.replacement("HEAD").is_none() && !frontend[begin..end].contains(" from ") {
+        frontend.insert_str(end, " from all");
+    }
+}
+
+fn global(options: &Options, has_own_user: bool) -> String {
+    let socket = quote::join([options.socket.to_str().unwrap_or_default()]);
+    let name = options.name.escape_debug();
+    let (maxconn, hard_stop_after) = (options.maxconn, options.hard_stop_after.as_secs());
+    // No `chroot`: the socket of the system's log would be missing in it.
+    let user =
+        if has_own_user { format!("  user {0}\n  group {0}\n", user::NAME) } else { String::new() };
+    format!(
+        "\
+# Written by rutter for its sink \"haproxy\" \"{name}\". It replaces this file when the catalog changes.
+global
+  stats socket {socket} mode 600 level admin expose-fd listeners
+  stats timeout 60s
+  hard-stop-after {hard_stop_after}s
+  mworker-max-reloads 100000
+{user}\
+  # maxconn is {maxconn}, or less if the limit of open files is too low.
+"
+    )
+}
+
+/// The text without what our own section defines: HAProxy uses the first `maxconn` and the last `description`.
+fn without_own_keys(head: &str) -> String {
+    let mut is_global = false;
+    let mut text = String::with_capacity(head.len());
+    for line in head.split_inclusive('\n') {
+        let first = line.split_whitespace().next().unwrap_or_default();
+        if crate::templates::section(line).is_some() {
+            is_global = first == "global";
+        }
+        if !is_global || !matches!(first, "maxconn" | "description") {
+            text.push_str(line);
+        }
+    }
+    text
+}
+
+/// Whether a head defines the user of HAProxy's workers. The first definition would count.
+fn defines_user(head: &str) -> bool {
+    let mut words = head.lines().filter_map(|line| line.split_whitespace().next());
+    words.any(|word| matches!(word, "user" | "uid" | "group" | "gid"))
+}
+
+/// The options of `HAPROXY_GLOBAL_DEFAULT_OPTIONS`, sorted and without duplicates.
+pub fn default_options(templates: &Templates) -> String {
+    let options = write(templates, "GLOBAL_DEFAULT_OPTIONS", &Values::default());
+    let mut options: Vec<&str> =
+        options.split(',').map(str::trim).filter(|option| !option.is_empty()).collect();
+    options.sort_unstable();
+    options.dedup();
+    options.iter().map(|option| format!("  option {option}\n")).collect()
+}
+
+/// HAProxy answers for itself on port 9090; only the paths of Marathon-LB's own functions go to the agent.
+fn statistics(options: &Options) -> String {
+    let bind = quote::join([options.admin_bind.as_str()]);
+    let name: String = options.name.bytes().map(url_encoded).collect();
+    let allowed = quote::join(options.admin_allow.iter().map(String::as_str));
+    let denied = if allowed.is_empty() { String::new() } else { format!(" !{{ src {allowed} }}") };
+    let server = options.http.map(|address| format!("  server rutter {address}\n"));
+    let server = server.unwrap_or_default();
+    format!(
+        "
+listen stats
+  bind {bind}
+  mode http
+  stats enable
+  stats uri /haproxy?stats
+  monitor-uri /_haproxy_health_check
+  acl rutter path_beg /_mlb_signal/ /_haproxy_get
+  http-request deny deny_status 404 unless rutter || {{ path /haproxy /metrics }}
+  http-request deny if rutter{denied}
+  http-request set-path /v1/rutter/sinks/haproxy/{name}/%[path,regsub(^.*/,)] if rutter
+  http-request use-service prometheus-exporter if {{ path /metrics }}
+{server}"
+    )
+}
+
+/// A byte in the path of a URL, which is a log format: there `%` is written twice.
+fn url_encoded(byte: u8) -> String {
+    match byte {
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
+            char::from(byte).into()
+        }
+        byte => format!("%%{byte:02X}"),
+    }
+}

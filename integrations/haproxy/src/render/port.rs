@@ -1,0 +1,289 @@
+//! A published port: the values of its placeholders, and its own frontend.
+
+use super::backend;
+use super::checks::Check;
+use super::head;
+use super::hosts;
+use super::shared::Shared;
+use crate::configuration::Section;
+use crate::route::{Auth, Route, cleaned};
+use crate::settings::{Dialect, Options};
+use crate::templates::{self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote};
+use seams::Complaint;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+const REDIRECT: &str = "BACKEND_REDIRECT_HTTP_TO_HTTPS";
+
+/// A published port while it is rendered.
+pub struct Port<'a> {
+    pub route: &'a Route,
+    pub options: &'a Options,
+    pub templates: &'a Templates,
+    /// The templates from its labels.
+    own: BTreeMap<&'static str, Pattern>,
+    /// Those of them that were written, each with a placeholder that had no value.
+    pub written: RefCell<BTreeMap<&'static str, Option<Placeholder>>>,
+    /// The words of each entry of its hosts.
+    pub hosts: Vec<Words>,
+    pub check: Option<Check<'a>>,
+    /// The prefixes that it serves.
+    pub path: Option<Words>,
+    balance: String,
+    bind_options: String,
+    certificate: String,
+    /// A name for its access control lists, from its first host and its backend.
+    host_name: String,
+    app_name: String,
+    app_id: Words,
+}
+
+/// What a port adds to the file, except to the shared frontends.
+pub struct PortText {
+    pub users: String,
+    pub frontend: Option<String>,
+    pub backend: Section,
+    pub unused: Vec<Complaint>,
+}
+
+impl<'a> Port<'a> {
+    /// Reads the labels whose values HAProxy splits into words. Errors name the label.
+    pub fn new(
+        route: &'a Route,
+        options: &'a Options,
+        templates: &'a Templates,
+    ) -> Result<Port<'a>, String> {
+        let named = |name: &'static str| {
+            move |error: String| format!("label {}: {error}", route.label(name))
+        };
+        let own = route.templates.iter().map(|(name, text)| {
+            Ok((*name, templates::parse_label(name, text).map_err(named(name))?))
+        });
+        let path = route.path.as_deref().map(prefixes).transpose().map_err(named("PATH"))?;
+        let bind_options =
+            route.bind_options.as_deref().map_or(Ok(String::new()), quote::normalise);
+        let balance = quote::normalise(&route.balance).map_err(named("BALANCE"))?;
+        let certificate =
+            route.certificate.as_deref().map(|file| quote::join(["ssl", "crt", file]));
+        check_conditions(route)?;
+        let name = cleaned(&route.backend);
+        Ok(Port {
+            own: own.collect::<Result<_, String>>()?,
+            check: Check::new(route),
+            written: RefCell::default(),
+            hosts: route
+                .hosts
+                .iter()
+                .map(|it| Words::of_acl(it.split(' ').map(str::to_owned).collect()))
+                .collect(),
+            path,
+            balance,
+            bind_options: spaced(&bind_options.map_err(named("BIND_OPTIONS"))?),
+            certificate: spaced(&certificate.unwrap_or_default()),
+            host_name: acl_name(route, &name),
+            app_name: name,
+            app_id: app_id(&route.app),
+            route,
+            options,
+            templates,
+        })
+    }
+
+    /// Renders it. On an error the shared frontends are unchanged.
+    pub fn render(&self, shared: &mut Shared<'_>) -> Result<PortText, String> {
+        let values = self.values();
+        let mut users = String::new();
+        if self.route.auth.is_some() {
+            self.write("USERLIST_HEAD", &values, &mut users)?;
+        }
+        let frontend = (self.route.port != 0).then(|| self.frontend(&values)).transpose()?;
+        let backend = backend::section(self, &values)?;
+        if self.route.is_http || !self.hosts.is_empty() {
+            let rules = hosts::rules(self, shared.is_first_http_port(self.route))?;
+            shared.add(self, rules);
+        }
+        Ok(PortText { users, frontend, backend, unused: super::unused::labels(self) })
+    }
+
+    fn frontend(&self, values: &Values<'_>) -> Result<String, String> {
+        let mut out = String::with_capacity(160);
+        self.write("FRONTEND_HEAD", values, &mut out)?;
+        if lines::directives(&out).next().is_none() {
+            return Ok(String::new());
+        }
+        if !self.route.is_http {
+            head::use_defaults_for_tcp(&mut out, self.templates);
+        }
+        if self.route.redirects_to_https && !self.redirects_hosts() {
+            self.own_redirect(values, &mut out)?;
+        }
+        self.write("FRONTEND_BACKEND_GLUE", values, &mut out)?;
+        Ok(out)
+    }
+
+    /// Whether port 80 redirects requests for the hosts. servicerouter's template is for the app's own frontend.
+    pub fn redirects_hosts(&self) -> bool {
+        let is_own = self.options.dialect == Dialect::Servicerouter
+            && (self.route.hosts.is_empty() || self.templates.replacement(REDIRECT).is_some());
+        self.route.redirects_to_https && !is_own
+    }
+
+    /// servicerouter's redirect. A second `bind *:80` would get half of the connections for all hosts.
+    fn own_redirect(&self, values: &Values<'_>, out: &mut String) -> Result<(), String> {
+        if self.templates.replacement(REDIRECT).is_some() {
+            return self.write(REDIRECT, values, out);
+        }
+        if self.route.bind_address != "*" {
+            out.push_str(&format!("  bind {}:80\n", self.route.bind_address));
+        }
+        out.push_str("  redirect scheme https if !{ ssl_fc }\n");
+        Ok(())
+    }
+
+    /// Writes the template of this name: that of the label, if there is one.
+    pub fn write(
+        &self,
+        name: &'static str,
+        values: &Values<'_>,
+        out: &mut String,
+    ) -> Result<(), String> {
+        let (own, begin) = (self.own.get(name), out.len());
+        let pattern = own.unwrap_or_else(|| self.templates.get(name));
+        pattern.write(out, values).map_err(|error| format!("{}: {error}", self.origin(name)))?;
+        self.written.borrow_mut().extend(own.map(|own| (name, own.missing(values))));
+        let is_name =
+            |it: &Words| it.flags.is_empty() && !it.values.iter().any(|host| host.contains(':'));
+        let changed = match values.get(Placeholder::Hostname) {
+            _ if self.is_custom(name) => templates::modernised(&out[begin..]),
+            // A host with a port is compared with the whole header.
+            Value::Words(host) if !is_name(host) => out[begin..].replace(",field(1,:)", ""),
+            _ => return Ok(()),
+        };
+        out.replace_range(begin.., &changed);
+        Ok(())
+    }
+
+    /// Where a template is from, for messages.
+    pub fn origin(&self, name: &str) -> String {
+        if self.replaces(name) {
+            format!("label {}", self.route.label(name))
+        } else {
+            format!("template HAPROXY_{name}")
+        }
+    }
+
+    /// Whether a label or the operator replaces the template.
+    pub fn is_custom(&self, name: &str) -> bool {
+        self.replaces(name) || self.templates.replacement(name).is_some()
+    }
+
+    /// Whether templates may keep clients on their tasks in any mode.
+    pub fn has_own_backend(&self) -> bool {
+        self.is_custom("BACKEND_HEAD") || self.is_custom("BACKEND_STICKY_OPTIONS")
+    }
+
+    /// The words of `HAPROXY_{n}_BIND_OPTIONS`, after a space.
+    pub fn bind_options(&self) -> &str {
+        &self.bind_options
+    }
+
+    /// Whether a label replaces the template.
+    pub fn replaces(&self, name: &str) -> bool {
+        self.own.contains_key(name)
+    }
+
+    /// The authentication that the shared frontends require.
+    pub fn frontend_auth(&self) -> Option<&Auth> {
+        self.route.auth.as_ref().filter(|_| !self.options.auth_on_all)
+    }
+
+    /// The values of all placeholders that are the same in all templates.
+    pub fn values(&self) -> Values<'_> {
+        use Placeholder::*;
+        let route = self.route;
+        let mut values = Values::default();
+        values.set(AppId, Value::Words(&self.app_id));
+        values.set(Backend, Value::Word(&route.backend));
+        values.set(Balance, Value::Text(&self.balance));
+        values.set(
+            BindAddr,
+            if route.bind_address.is_empty() {
+                Value::Text("")
+            } else {
+                Value::Word(&route.bind_address)
+            },
+        );
+        values.set(BindOptions, Value::Text(&self.bind_options));
+        values.set(CleanedUpAppId, Value::Text(&self.app_name));
+        values.set(CleanedUpHostname, Value::Text(&self.host_name));
+        values.set(HaproxyDir, Value::Word(self.options.directory.to_str().unwrap_or_default()));
+        values.set(Mode, Value::Text(if route.is_http { "http" } else { "tcp" }));
+        values.set(ServicePort, Value::Number(u64::from(route.port)));
+        values.set(SslCert, Value::Text(&self.certificate));
+        values.set(SslCertOptions, Value::Text(&self.certificate));
+        if let Some(auth) = &route.auth {
+            values.set(Realm, Value::Word(&auth.realm));
+            values.set(User, Value::Word(&auth.user));
+            values.set(Passwd, Value::Word(&auth.password));
+        }
+        if let Some(path) = &self.path {
+            values.set(Path, Value::Words(path));
+        }
+        if let Some(check) = &self.check {
+            check.set(&mut values);
+        }
+        if let [host] = route.hosts.as_slice()
+            && !host.contains(' ')
+        {
+            values.set(Hostname, Value::Word(host));
+        }
+        values
+    }
+}
+
+/// Reads `HAPROXY_{n}_PATH`: the arguments of `path_beg`.
+fn prefixes(text: &str) -> Result<Words, String> {
+    let words = Words::of_acl(quote::words(text)?);
+    if words.values.is_empty() && !words.flags.iter().any(|flag| flag == "-f") {
+        return Err("it has no path; use one such as /api".to_owned());
+    }
+    Ok(words)
+}
+
+/// Refuses an `.if` that could end in the lines of another app: HAProxy would skip those between without a word.
+fn check_conditions(route: &Route) -> Result<(), String> {
+    let depth = |text: &str| {
+        lines::arguments(text, ".if").count().cast_signed()
+            - lines::arguments(text, ".endif").count().cast_signed()
+    };
+    let is_open = route.templates.values().map(|text| depth(text)).sum::<isize>() != 0;
+    match route.templates.iter().find(|(_, text)| is_open && depth(text) != 0) {
+        Some((name, _)) => {
+            Err(format!("label {}: each `.if` needs one `.endif`", route.label(name)))
+        }
+        None => Ok(()),
+    }
+}
+
+/// `{cleanedUpHostname}`. Marathon-LB's lacks the port, and is used where a label spells it out.
+fn acl_name(route: &Route, backend: &str) -> String {
+    let name = [&cleaned(route.hosts.first().map_or("", String::as_str)), "_", backend].concat();
+    let short = name.rsplit_once('_').map_or("", |it| it.0);
+    let mut words = route.templates.values().flat_map(|text| text.split([' ', '\n', '!']));
+    if words.any(|word| word.strip_prefix("host_") == Some(short)) {
+        short.to_owned()
+    } else {
+        name
+    }
+}
+
+/// The app's id as the value of an `acl`, where HAProxy would read a leading `-` as an option.
+fn app_id(id: &str) -> Words {
+    let flags = if id.starts_with('-') { vec!["--".to_owned()] } else { Vec::new() };
+    Words { flags, values: vec![id.to_owned()] }
+}
+
+/// The text with a space before it, unless it is empty.
+pub fn spaced(text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!(" {text}") }
+}

@@ -1,0 +1,231 @@
+//! Which app has a port, a host or a name that several apps want.
+
+use super::super::route::Route;
+use super::super::settings::Options;
+use super::plan::Plan;
+use crate::templates::lines::arguments;
+use model::Text;
+use seams::Complaint;
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+
+const PORT_TAKEN: &str = "port belongs to another";
+
+/// What only one app can have.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Claim {
+    /// A port that is opened at an address.
+    Port(u16, String),
+    /// The requests for a host, followed by the path if they are restricted to one.
+    Host(String),
+    /// The name of a backend.
+    Name(String),
+}
+
+impl Claim {
+    /// The ports that a route opens. HAProxy would share one with another app without a word.
+    fn ports(route: &Route) -> Vec<Claim> {
+        let own = format!("{}:{}", route.bind_address, route.port);
+        let mut binds =
+            Vec::from_iter((!route.templates.contains_key("FRONTEND_HEAD")).then_some(own));
+        // servicerouter's redirect is meant to open port 80 again.
+        for (_, text) in route.templates.iter().filter(|(name, _)| !name.contains("REDIRECT")) {
+            let text = text
+                .replace("{bindAddr}", &route.bind_address)
+                .replace("{servicePort}", &route.port.to_string());
+            binds.extend(
+                arguments(&text.replace('{', " {"), "bind")
+                    .filter_map(|it| it.split_whitespace().next().map(str::to_owned)),
+            );
+        }
+        let claim = |bind: &str| {
+            let (address, port) = bind.rsplit_once(':')?;
+            Some(Claim::Port(port.parse().ok().filter(|port| *port > 0)?, address.to_owned()))
+        };
+        binds.iter().flat_map(|it| it.split(',')).filter_map(claim).collect()
+    }
+
+    /// The requests for a host.
+    pub fn host(host: &str, path: Option<&str>) -> Claim {
+        let path = path.map(|path| format!(" {path}")).unwrap_or_default();
+        Claim::Host(format!("{host}{path}"))
+    }
+}
+
+/// Everything that a plan claims, with the index of the port that needs it.
+pub fn claims_of(plan: &Plan<'_>, options: &Options) -> Vec<(Claim, usize)> {
+    let mut claims = Vec::with_capacity(3 * plan.ports.len());
+    for route in plan.ports.iter().map(|port| &port.route) {
+        claims.extend(Claim::ports(route).into_iter().map(|claim| (claim, route.index)));
+        if options.bind_http_https {
+            let path = route.path.as_deref();
+            claims.extend(route.host_names().map(|host| (Claim::host(host, path), route.index)));
+        }
+        claims.push((Claim::Name(route.backend.clone()), route.index));
+        let named = route
+            .templates
+            .values()
+            .flat_map(|text| arguments(text, "backend"))
+            .filter(|name| !name.contains('{'));
+        claims.extend(named.map(|name| (Claim::Name(name.to_owned()), route.index)));
+    }
+    claims
+}
+
+/// The end of a complaint about a port that a template may have opened.
+pub fn label_with_bind(plan: &Plan<'_>, conflict: &Complaint) -> Option<String> {
+    plan.ports.iter().filter(|_| conflict.cause == PORT_TAKEN).find_map(|port| {
+        let (name, _) = port
+            .route
+            .templates
+            .iter()
+            .find(|(_, text)| arguments(text, "bind").next().is_some())?;
+        Some(format!(", or change the `bind` in {}", port.route.label(name)))
+    })
+}
+
+/// Who has something.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Holder {
+    App(Text),
+    /// HAProxy's shared ports, or the agent.
+    Reserved(&'static str),
+}
+
+/// Who has what.
+#[derive(Debug)]
+pub struct Holders {
+    ports: HashMap<u16, Vec<(String, Holder)>>,
+    others: HashMap<Claim, Text>,
+    /// Whether several apps may have a port or host, as in Marathon-LB.
+    may_share: bool,
+}
+
+impl Holders {
+    /// The ports that no app can have.
+    pub fn new(options: &Options, apps: usize) -> Holders {
+        let mut holders = Holders {
+            ports: HashMap::with_capacity(apps),
+            others: HashMap::with_capacity(2 * apps),
+            may_share: options.is_standalone(),
+        };
+        let shared = [&options.http_bind, &options.https_bind];
+        let shared = shared.into_iter().filter(|_| options.bind_http_https);
+        let own = [&options.appid_bind, &options.admin_bind];
+        for bind in shared.chain(own).flat_map(|binds| binds.split(',')) {
+            let Some((address, port)) = bind.trim().rsplit_once(':') else { continue };
+            let Ok(port) = port.parse() else { continue };
+            let holder = Holder::Reserved("the shared ports of the router");
+            holders.ports.entry(port).or_default().push((address.to_owned(), holder));
+        }
+        if let Some(http) = options.http {
+            let address = match http.ip() {
+                ip if ip.is_ipv6() => format!("[{ip}]"),
+                ip => ip.to_string(),
+            };
+            let holder = Holder::Reserved("this agent");
+            holders.ports.entry(http.port()).or_default().push((address, holder));
+        }
+        holders
+    }
+
+    /// Whether nobody has this port at an address that overlaps.
+    pub fn is_free(&self, port: u16, address: &str) -> bool {
+        self.holders_of_port(port, address).next().is_none()
+    }
+
+    fn holders_of_port(&self, port: u16, address: &str) -> impl Iterator<Item = &Holder> {
+        let holders = self.ports.get(&port).into_iter().flatten();
+        holders.filter(|(other, _)| overlaps(address, other)).map(|(_, holder)| holder)
+    }
+
+    /// Gives an app what it claims, unless someone else has it.
+    pub fn give(&mut self, app: &Text, claim: &Claim) {
+        if self.other_holder(app, claim).is_some() {
+            return;
+        }
+        match claim {
+            Claim::Port(port, address) => {
+                let holder = (address.clone(), Holder::App(app.clone()));
+                self.ports.entry(*port).or_default().push(holder);
+            }
+            other => {
+                self.others.insert(other.clone(), app.clone());
+            }
+        }
+    }
+
+    /// The first of the claims that someone else has, as a complaint.
+    pub fn conflict(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Complaint> {
+        claims.iter().find_map(|(claim, index)| {
+            let holder = self.other_holder(app, claim)?;
+            (!self.is_shared(claim, &holder)).then(|| complaint(claim, *index, &holder))
+        })
+    }
+
+    /// The first of the claims that the app gets although another one has it too, as a complaint.
+    pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Complaint> {
+        claims.iter().filter(|_| self.may_share).find_map(|(claim, index)| {
+            let Complaint { cause, detail } =
+                complaint(claim, *index, &self.other_holder(app, claim)?);
+            let result = match claim {
+                Claim::Port(..) => "each connection goes to one of them at random",
+                _ => "the one with the higher weight gets all requests, else the first by id",
+            };
+            let detail = format!("app {}: {detail}; until then {result}", app.escape_debug());
+            Some(Complaint { cause, detail })
+        })
+    }
+
+    fn other_holder(&self, app: &Text, claim: &Claim) -> Option<Holder> {
+        let is_other = |holder: &Holder| !matches!(holder, Holder::App(own) if own == app);
+        match claim {
+            Claim::Port(port, address) => {
+                self.holders_of_port(*port, address).find(|holder| is_other(holder)).cloned()
+            }
+            other => self.others.get(other).cloned().map(Holder::App).filter(is_other),
+        }
+    }
+
+    fn is_shared(&self, claim: &Claim, holder: &Holder) -> bool {
+        self.may_share && matches!(holder, Holder::App(_)) && !matches!(claim, Claim::Name(_))
+    }
+}
+
+/// Whether a socket at one address would also get connections for the other.
+fn overlaps(one: &str, other: &str) -> bool {
+    // A name can stand for any address.
+    let is_any = |address: &str| {
+        address
+            .trim_matches(['[', ']'])
+            .parse()
+            .ok()
+            .is_none_or(|ip: std::net::IpAddr| ip.is_unspecified())
+    };
+    one == other || is_any(one) || is_any(other)
+}
+
+fn complaint(claim: &Claim, index: usize, holder: &Holder) -> Complaint {
+    let holder = match holder {
+        Holder::App(app) => format!("app {}", app.escape_debug()),
+        Holder::Reserved(what) => (*what).to_owned(),
+    };
+    let (cause, detail) = match claim {
+        Claim::Port(port, _) => (
+            PORT_TAKEN,
+            format!("port {port} belongs to {holder}; set HAPROXY_{index}_PORT to another one"),
+        ),
+        Claim::Host(host) => (
+            "host belongs to another app",
+            format!(
+                "label HAPROXY_{index}_VHOST: {} belongs to {holder}; use another host or path",
+                host.escape_debug()
+            ),
+        ),
+        Claim::Name(name) => (
+            "name belongs to another app",
+            format!("its backend has the same name, {name}, as that of {holder}; rename one"),
+        ),
+    };
+    Complaint { cause, detail }
+}

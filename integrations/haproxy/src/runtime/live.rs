@@ -1,0 +1,308 @@
+//! Follows a configuration in the running HAProxy, as far as that is possible without a reload.
+
+use super::arrivals::Arrivals;
+use super::command::Command;
+use super::plan::{Arrival, Plan, plan};
+use super::removals::{MAX_WAITING, Removals};
+use super::socket::Socket;
+use super::state::{self, Identity, Mode, Running};
+use crate::configuration::Configuration;
+use crate::settings::Runtime;
+use seams::Complaint;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// The most plans that are executed one after the other; a replacement needs five.
+const MAX_STEPS: usize = 12;
+
+/// How long new servers may take to accept a connection before the rest goes on without them.
+const ARRIVAL_LIMIT: Duration = Duration::from_millis(20);
+
+/// How often the process is looked at, and how often its whole state.
+const LOOKS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+
+/// How often HAProxy may reject a command before a reload is the way out.
+const MAX_REJECTIONS: u32 = 2;
+
+/// The running HAProxy, as it was read and changed since.
+pub struct Live {
+    socket: Socket,
+    runtime: Runtime,
+    /// `None` if it must be read again.
+    running: Option<Running>,
+    /// What HAProxy has loaded, as far as it is known.
+    loaded: Option<Arc<Configuration>>,
+    /// The words of the servers that were added since, by backend and name.
+    added: BTreeMap<(String, String), String>,
+    /// What HAProxy matched last, except for servers that arrive or wait for their deletion; `None` if in doubt.
+    matched: Option<Arc<Configuration>>,
+    arrivals: Arrivals,
+    removals: Removals,
+    /// The commands that HAProxy has rejected, how often, and its last reply.
+    rejected: BTreeMap<Command, (u32, String)>,
+    /// Whether there was more to do than one call does.
+    goes_on: bool,
+    next_look: Instant,
+    next_read: Instant,
+}
+
+/// The result of following a configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Followed {
+    /// Why the state of HAProxy is not known.
+    pub error: Option<String>,
+    /// The hash of what HAProxy has loaded; empty if its file is not ours.
+    pub structure: String,
+    /// Why the rest needs a reload.
+    pub reload: Option<String>,
+    /// Whether everything that is possible is done.
+    pub is_done: bool,
+    /// How many commands have succeeded, and how many have failed.
+    pub commands: (u64, u64),
+    /// What is wrong with servers.
+    pub complaints: Vec<Complaint>,
+}
+
+impl Live {
+    /// Does not connect yet. Connections to removed servers are closed after `patience`.
+    pub fn new(socket: Socket, runtime: Runtime, patience: Duration) -> Live {
+        let now = Instant::now();
+        Live {
+            socket,
+            runtime,
+            running: None,
+            loaded: None,
+            matched: None,
+            added: BTreeMap::new(),
+            arrivals: Arrivals::default(),
+            removals: Removals::new(patience),
+            rejected: BTreeMap::new(),
+            goes_on: false,
+            next_look: now + LOOKS.0,
+            next_read: now + LOOKS.1,
+        }
+    }
+
+    /// The state as it is known; `None` if HAProxy does not respond.
+    pub fn running(&self) -> Option<&Running> {
+        self.running.as_ref()
+    }
+
+    /// How many servers are out of use and wait for the end of their connections.
+    pub fn removals(&self) -> usize {
+        self.removals.len()
+    }
+
+    /// HAProxy may be another process by now, with other servers: its state is read before the next change.
+    pub fn expect_another(&mut self) {
+        self.running = None;
+    }
+
+    /// HAProxy has loaded this file.
+    pub fn loaded(&mut self, configuration: Arc<Configuration>) {
+        self.loaded = Some(configuration);
+        self.running = None;
+        self.rejected.clear();
+        self.added.clear();
+    }
+
+    /// Changes the servers and maps of HAProxy as in the configuration.
+    pub async fn follow(&mut self, wanted: &Arc<Configuration>) -> Followed {
+        let mut followed = Followed::default();
+        let before = self.matched.take();
+        let mut only = before.and_then(|before| self.changed_backends(&before, wanted));
+        self.goes_on = true;
+        for _ in 0..MAX_STEPS {
+            if self.running.is_none() {
+                only = None;
+                if let Err(error) = self.read(wanted).await {
+                    followed.error = Some(error.to_string());
+                    self.goes_on = false;
+                    return followed;
+                }
+            }
+            let Some(running) = &self.running else { break };
+            let Plan { commands, arrivals, reload } =
+                plan(running, wanted, self.runtime, only.as_ref());
+            followed.reload = followed.reload.or(reload);
+            self.arrivals.expect(arrivals, only.as_ref());
+            self.removals.retain(&commands, only.as_ref());
+            let mut commands = self.possible(commands, &mut followed);
+            if commands.is_empty() {
+                let arrived = self.arrivals.accepted(ARRIVAL_LIMIT).await;
+                commands.extend(arrived.into_iter().map(put_into_use));
+            }
+            if commands.is_empty() {
+                self.goes_on = false;
+                followed.is_done = !self.arrivals.are_expected();
+                self.matched = followed.reload.is_none().then(|| Arc::clone(wanted));
+                break;
+            }
+            only = Some(commands.iter().filter_map(Command::backend).map(str::to_owned).collect());
+            self.execute(commands, &mut followed).await;
+        }
+        match &self.running {
+            Some(running) => followed.structure = running.identity.structure.clone(),
+            None => followed.error = Some("it does not respond to a change".to_owned()),
+        }
+        followed.complaints =
+            self.arrivals.overdue().map(|(arrival, error)| late(arrival, error)).collect();
+        followed
+    }
+
+    /// The backends with something to do; `None` if it may be all.
+    fn changed_backends(
+        &self,
+        before: &Configuration,
+        wanted: &Configuration,
+    ) -> Option<BTreeSet<String>> {
+        if before.maps != wanted.maps || before.sections.len() != wanted.sections.len() {
+            return None;
+        }
+        let waiting = self.arrivals.backends().chain(self.removals.due_backends(Instant::now()));
+        let mut changed: BTreeSet<String> = waiting.map(str::to_owned).collect();
+        for (old, new) in before.sections.iter().zip(&wanted.sections) {
+            if !Arc::ptr_eq(old, new) {
+                let (old, new) = (old.backend.as_ref()?, new.backend.as_ref()?);
+                if old.name != new.name {
+                    return None;
+                }
+                changed.insert(new.name.clone());
+            }
+        }
+        Some(changed)
+    }
+
+    /// The commands that are due and that HAProxy does not reject.
+    fn possible(&mut self, commands: Vec<Command>, followed: &mut Followed) -> Vec<Command> {
+        let now = Instant::now();
+        let mut possible = Vec::new();
+        for command in commands {
+            match self.rejected.get(&command) {
+                Some((count, reply)) if *count >= MAX_REJECTIONS => {
+                    let reason = || format!("HAProxy rejects `{}`: {reply}", command.text());
+                    followed.reload.get_or_insert_with(reason);
+                }
+                _ => possible.extend(self.removals.due(command, now)),
+            }
+        }
+        if self.removals.len() > MAX_WAITING {
+            let reason = || format!("more than {MAX_WAITING} servers are out of use");
+            followed.reload.get_or_insert_with(reason);
+        }
+        possible
+    }
+
+    async fn execute(&mut self, commands: Vec<Command>, followed: &mut Followed) {
+        let texts: Vec<String> = commands.iter().map(Command::text).collect();
+        let Ok(replies) = self.socket.execute(&texts).await else {
+            // Some may have been executed.
+            self.running = None;
+            return;
+        };
+        let mut must_read = false;
+        for (command, reply) in commands.into_iter().zip(replies) {
+            let is_delete = matches!(command, Command::Delete { .. });
+            if command.has_succeeded(&reply) {
+                followed.commands.0 += 1;
+                if let Some(running) = &mut self.running {
+                    running.apply(&command);
+                }
+                match command {
+                    Command::Add { backend, server, words, .. } => {
+                        self.added.insert((backend, server), words)
+                    }
+                    Command::Delete { backend, server } => self.added.remove(&(backend, server)),
+                    _ => None,
+                };
+            } else if is_delete && reply.starts_with("Server still has connections") {
+                // It is attempted again later.
+            } else if !matches!(command, Command::Cut { .. }) {
+                followed.commands.1 += 1;
+                must_read = true;
+                let (count, last) = self.rejected.entry(command).or_default();
+                *count += 1;
+                *last = reply.lines().next().unwrap_or_default().chars().take(200).collect();
+            }
+        }
+        if must_read {
+            self.running = None;
+        }
+    }
+
+    async fn read(&mut self, wanted: &Arc<Configuration>) -> io::Result<()> {
+        let mut running = self.fetch().await?;
+        running.learn_added(&self.added);
+        running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(wanted)));
+        self.running = Some(running);
+        self.next_read = Instant::now() + LOOKS.1;
+        Ok(())
+    }
+
+    async fn fetch(&self) -> io::Result<Running> {
+        let queries = ["show info", "show backend", "show servers state", "show map"];
+        let replies = self.socket.execute(&queries.map(str::to_owned)).await?;
+        let unexpected = || io::Error::new(io::ErrorKind::InvalidData, "unexpected response");
+        let identity = Identity::parse(&replies[0]).ok_or_else(unexpected)?;
+        let backends = state::backends(&replies[1], &replies[2]).ok_or_else(unexpected)?;
+        let paths = state::map_paths(&replies[3]);
+        let queries: Vec<String> = paths.iter().map(|path| format!("show map {path}")).collect();
+        let entries = self.socket.execute(&queries).await?;
+        let entries = entries.iter().map(|reply| state::map_entries(reply));
+        Ok(Running { identity, backends, maps: paths.into_iter().zip(entries).collect() })
+    }
+
+    /// Resolves when [`Live::follow`] has something to do, or HAProxy is not as it was. Can be dropped at any time.
+    pub async fn changed(&mut self) {
+        while !self.goes_on {
+            let removal = self.removals.next();
+            tokio::select! {
+                () = self.arrivals.changed() => return,
+                () = sleep_until(removal.unwrap_or_else(Instant::now)), if removal.is_some() => return,
+                () = sleep_until(self.next_look) => {}
+            }
+            self.next_look = Instant::now() + LOOKS.0;
+            if !self.is_as_before().await {
+                self.running = None;
+                return;
+            }
+        }
+    }
+
+    /// Looks at the process, and at longer intervals at all servers and maps. If this is cancelled, the state is read again:
+    /// HAProxy may hang.
+    async fn is_as_before(&mut self) -> bool {
+        let Some(before) = self.running.take() else { return false };
+        if Instant::now() < self.next_read {
+            let info = self.socket.execute(&["show info".to_owned()]).await;
+            let identity = info.ok().and_then(|replies| Identity::parse(&replies[0]));
+            let is_same = identity.as_ref() == Some(&before.identity);
+            self.running = is_same.then_some(before);
+            return is_same;
+        }
+        let Ok(mut now) = self.fetch().await else { return false };
+        now.take_words(&before);
+        let is_same = now == before;
+        self.next_read = Instant::now() + LOOKS.1;
+        self.running = Some(now);
+        is_same
+    }
+}
+
+fn put_into_use(Arrival { backend, server, .. }: Arrival) -> Command {
+    Command::Set { backend, server, mode: Mode::Ready }
+}
+
+fn late(arrival: &Arrival, error: &str) -> Complaint {
+    let Arrival { backend, server, address } = arrival;
+    let detail = format!(
+        "backend {backend}: server {server} at {address}: {error}; it gets traffic as soon as it accepts a connection"
+    );
+    Complaint { cause: "server does not accept connections", detail }
+}
+
+#[cfg(test)]
+mod tests;

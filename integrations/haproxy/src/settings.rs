@@ -1,0 +1,183 @@
+//! The keys of the block. Those that Marathon-LB has as flags have the same meaning.
+
+mod check;
+pub mod manual;
+mod options;
+
+pub use check::check;
+pub use options::{Dialect, Options, Runtime, Surroundings};
+
+use lang::settings::{Key, Settings};
+use std::time::Duration;
+
+pub const GROUPS: Key = Key::texts(
+    "groups",
+    "the groups of this router; an app is published if its label `HAPROXY_GROUP` has one of them, `*` publishes all",
+);
+pub const DATACENTERS: Key = Key::texts_or(
+    "datacenters",
+    "the datacenters whose apps are published, instead of the own one; an app is taken from the first in which it has a healthy task",
+    &[],
+);
+pub const CONFIG: Key =
+    Key::text_or("config", "the configuration file that is written", DEFAULT_CONFIG);
+pub const HEALTH_CHECK: Key = Key::truth(
+    "health_check",
+    "whether a task gets traffic only while its health checks succeed",
+    true,
+);
+pub const ANY_ALIVE: Key =
+    Key::truth("any_alive", "whether one successful health check of several is enough", false);
+pub const STRICT: Key = Key::truth(
+    "strict",
+    "whether a port is published only if its label `HAPROXY_{n}_ENABLED` is true",
+    false,
+);
+pub const HAPROXY_MAP: Key =
+    Key::truth("haproxy_map", "whether hosts are looked up in map files instead of rules", false);
+pub const BIND_HTTP_HTTPS: Key =
+    Key::truth("bind_http_https", "whether the shared ports 80 and 443 are opened", true);
+pub const GROUP_HTTPS_BY_VHOST: Key = Key::truth(
+    "group_https_by_vhost",
+    "whether each host has its own certificate and options on port 443",
+    false,
+);
+pub const SSL_CERTS: Key = Key::texts_or(
+    "ssl_certs",
+    "the certificates of port 443, each a file with its private key, or a directory",
+    &[DEFAULT_CERTIFICATE],
+);
+pub const KEEP_EMPTY: Key = Key::truth(
+    "keep_empty",
+    "whether the port of an app without tasks stays open and answers 503",
+    false,
+);
+pub const CHECKS: Key = Key::truth(
+    "checks",
+    "whether HAProxy checks the tasks itself, so that it notices a dead host while the agent is down",
+    true,
+);
+pub const CHECK_HOST: Key = Key::truth(
+    "check_host",
+    "whether HAProxy's checks have the app's first host in the header `Host`, instead of the task's address",
+    false,
+);
+pub const AUTH_ON_ALL: Key = Key::truth(
+    "auth_on_all",
+    "whether `HAPROXY_{n}_AUTH` also protects the app's own port and port 9091",
+    false,
+);
+pub const ADMIN_ALLOW: Key = Key::texts_or(
+    "admin_allow",
+    "the networks that may read the configuration and signal a reload on port 9090",
+    &["127.0.0.0/8", "::1"],
+);
+pub const HTTP_BIND: Key = Key::text_or("http_bind", "the shared port for HTTP", "*:80");
+pub const HTTPS_BIND: Key = Key::text_or("https_bind", "the shared port for HTTPS", "*:443");
+pub const APPID_BIND: Key =
+    Key::text_or("appid_bind", "the port that routes by `X-Marathon-App-Id`", "*:9091");
+pub const ADMIN_BIND: Key =
+    Key::text_or("admin_bind", "the port of the statistics", "0.0.0.0:9090");
+pub const RUNTIME: Key = Key::text_or(
+    "runtime",
+    "how tasks change without a reload: `dynamic` servers, `slots`, or `none`",
+    "dynamic",
+);
+pub const MAXCONN: Key = Key::whole(
+    "maxconn",
+    "the most connections; fewer if the limit of open files is low",
+    DEFAULT_MAXCONN,
+    10,
+    10_000_000,
+);
+pub const MIN_SERV_PORT_IP_PER_TASK: Key = Key::whole(
+    "min_serv_port_ip_per_task",
+    "the first port for apps whose tasks have their own addresses and no service port; 0 for none",
+    10_050,
+    0,
+    65_535,
+);
+pub const MAX_SERV_PORT_IP_PER_TASK: Key =
+    Key::whole("max_serv_port_ip_per_task", "the last of them", 10_100, 0, 65_535);
+pub const TEMPLATES: Key = Key::text_or(
+    "templates",
+    "a directory with files such as `HAPROXY_HEAD`, which replace the built-in templates",
+    "",
+);
+pub const PROGRAM: Key = Key::text_or("program", "the HAProxy program", "haproxy");
+pub const START: Key = Key::truth(
+    "start",
+    "whether HAProxy is started if none runs with this configuration file",
+    true,
+);
+pub const RUN_DIR: Key = Key::text_or(
+    "run_dir",
+    "the directory for HAProxy's sockets and process id; by default one for this file in `/run/rutter`",
+    "",
+);
+pub const HARD_STOP_AFTER: Key = Key::duration(
+    "hard_stop_after",
+    "how long connections may live on after a reload",
+    Duration::from_secs(600),
+    Duration::from_secs(1),
+    Duration::from_secs(86_400),
+);
+pub const RELOAD_INTERVAL: Key = Key::duration(
+    "reload_interval",
+    "the shortest time between two reloads",
+    Duration::from_secs(1),
+    Duration::from_millis(100),
+    Duration::from_secs(3600),
+);
+
+/// The default of [`CONFIG`].
+pub const DEFAULT_CONFIG: &str = "/etc/haproxy/haproxy.cfg";
+/// The default of [`SSL_CERTS`].
+const DEFAULT_CERTIFICATE: &str = "/etc/ssl/cert.pem";
+/// The cause of the complaint that fewer connections than `maxconn` are possible.
+pub const LIMIT_TOO_LOW: &str = "the limit of open files is too low";
+/// The default of [`MAXCONN`].
+const DEFAULT_MAXCONN: i64 = 50_000;
+
+/// All keys.
+pub const KEYS: &[Key] = &[
+    GROUPS,
+    DATACENTERS,
+    CONFIG,
+    HEALTH_CHECK,
+    ANY_ALIVE,
+    STRICT,
+    HAPROXY_MAP,
+    BIND_HTTP_HTTPS,
+    GROUP_HTTPS_BY_VHOST,
+    SSL_CERTS,
+    KEEP_EMPTY,
+    CHECKS,
+    CHECK_HOST,
+    AUTH_ON_ALL,
+    ADMIN_ALLOW,
+    HTTP_BIND,
+    HTTPS_BIND,
+    APPID_BIND,
+    ADMIN_BIND,
+    RUNTIME,
+    MAXCONN,
+    MIN_SERV_PORT_IP_PER_TASK,
+    MAX_SERV_PORT_IP_PER_TASK,
+    TEMPLATES,
+    PROGRAM,
+    START,
+    RUN_DIR,
+    HARD_STOP_AFTER,
+    RELOAD_INTERVAL,
+    sinks::rights::TOKEN,
+];
+
+/// The keys whose values two sinks cannot share: the files that they write, and the ports that they open.
+pub fn exclusive(settings: &Settings) -> Vec<Key> {
+    let mut keys = vec![CONFIG, RUN_DIR, ADMIN_BIND, APPID_BIND];
+    if settings.truth(&BIND_HTTP_HTTPS) {
+        keys.extend([HTTP_BIND, HTTPS_BIND]);
+    }
+    keys
+}

@@ -1,0 +1,249 @@
+//! The options of the configuration: the keys of the block, with what the machine provides.
+
+use super::*;
+use crate::templates;
+use lang::settings::Settings;
+use seams::Complaint;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+/// How the servers of a backend change without a reload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Runtime {
+    /// They are added and deleted.
+    #[default]
+    Dynamic,
+    /// Spare ones are given new addresses.
+    Slots,
+    /// Not at all: every change is a reload.
+    None,
+}
+
+/// Whose configuration is written. The commands that replace other programs keep more of their behaviour than the sink.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Dialect {
+    /// That of the sink.
+    #[default]
+    Sink,
+    /// That of `marathon_lb.py`.
+    MarathonLb,
+    /// That of `servicerouter.py`.
+    Servicerouter,
+}
+
+/// What decides about the text of the configuration.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Options {
+    pub dialect: Dialect,
+    /// The name of the sink.
+    pub name: String,
+    pub groups: Vec<String>,
+    /// The directory of the configuration file, which also has the map files.
+    pub directory: PathBuf,
+    pub health_check: bool,
+    pub any_alive: bool,
+    pub strict: bool,
+    pub haproxy_map: bool,
+    pub bind_http_https: bool,
+    pub group_https_by_vhost: bool,
+    pub ssl_certs: Vec<String>,
+    pub keep_empty: bool,
+    pub checks: bool,
+    pub check_host: bool,
+    pub auth_on_all: bool,
+    pub admin_allow: Vec<String>,
+    pub http_bind: String,
+    pub https_bind: String,
+    pub appid_bind: String,
+    pub admin_bind: String,
+    pub runtime: Runtime,
+    pub maxconn: usize,
+    /// Whether `maxconn` is not the default.
+    pub is_maxconn_set: bool,
+    /// How many files HAProxy may open; `None` if there is no limit.
+    pub open_files: Option<usize>,
+    /// Whether HAProxy's workers have its own user instead of root.
+    pub has_own_user: bool,
+    /// The first and the last service port of apps without one; none if the first is 0.
+    pub ip_per_task_ports: (u16, u16),
+    /// The templates that replace built-in ones, by name without `HAPROXY_`.
+    pub templates: BTreeMap<String, String>,
+    /// The path of HAProxy's runtime socket.
+    pub socket: PathBuf,
+    pub hard_stop_after: Duration,
+    /// Whether `ssl_certs` is not the default.
+    pub has_own_certificates: bool,
+    /// Where the agent's HTTP API is reached; `None` if it is disabled.
+    pub http: Option<SocketAddr>,
+    /// The value of `FRAMEWORK_NAME`: the app of this id is the router itself.
+    pub own_app: Option<String>,
+}
+
+/// What the machine provides.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Surroundings {
+    /// Where the agent's HTTP API is reached; `None` if it is disabled.
+    pub http: Option<SocketAddr>,
+    /// The variables of the environment.
+    pub environment: BTreeMap<String, String>,
+    /// The files of the directory `templates`, by name.
+    pub template_files: BTreeMap<String, String>,
+    /// The path of HAProxy's runtime socket.
+    pub socket: PathBuf,
+    /// How many files HAProxy may open; `None` if there is no limit.
+    pub open_files: Option<usize>,
+    /// Whether HAProxy's workers can have its own user instead of root.
+    pub has_own_user: bool,
+}
+
+impl Options {
+    /// The options of a block whose values [`check()`] accepts.
+    pub fn new(name: &str, settings: &Settings, surroundings: Surroundings) -> Options {
+        let text = |key| settings.text(key).to_owned();
+        let texts = |key| settings.texts(key).to_vec();
+        let port = |key| u16::try_from(settings.whole(key)).unwrap_or_default();
+        let Surroundings { http, environment, template_files, socket, open_files, has_own_user } =
+            surroundings;
+        Options {
+            dialect: Dialect::Sink,
+            name: name.to_owned(),
+            groups: texts(&GROUPS),
+            directory: Path::new(settings.text(&CONFIG))
+                .parent()
+                .map(Path::to_owned)
+                .unwrap_or_default(),
+            health_check: settings.truth(&HEALTH_CHECK),
+            any_alive: settings.truth(&ANY_ALIVE),
+            strict: settings.truth(&STRICT),
+            haproxy_map: settings.truth(&HAPROXY_MAP),
+            bind_http_https: settings.truth(&BIND_HTTP_HTTPS),
+            group_https_by_vhost: settings.truth(&GROUP_HTTPS_BY_VHOST),
+            ssl_certs: texts(&SSL_CERTS),
+            keep_empty: settings.truth(&KEEP_EMPTY),
+            checks: settings.truth(&CHECKS),
+            check_host: settings.truth(&CHECK_HOST),
+            auth_on_all: settings.truth(&AUTH_ON_ALL),
+            admin_allow: texts(&ADMIN_ALLOW),
+            http_bind: text(&HTTP_BIND),
+            https_bind: text(&HTTPS_BIND),
+            appid_bind: text(&APPID_BIND),
+            admin_bind: text(&ADMIN_BIND),
+            runtime: Runtime::parse(settings.text(&RUNTIME)).unwrap_or_default(),
+            maxconn: usize::try_from(settings.whole(&MAXCONN)).unwrap_or_default(),
+            is_maxconn_set: settings.whole(&MAXCONN) != DEFAULT_MAXCONN,
+            has_own_certificates: settings.texts(&SSL_CERTS) != [DEFAULT_CERTIFICATE],
+            open_files,
+            has_own_user,
+            ip_per_task_ports: (port(&MIN_SERV_PORT_IP_PER_TASK), port(&MAX_SERV_PORT_IP_PER_TASK)),
+            templates: templates::replacements(&environment, &template_files),
+            socket,
+            hard_stop_after: settings.duration(&HARD_STOP_AFTER),
+            http,
+            own_app: environment.get("FRAMEWORK_NAME").filter(|name| !name.is_empty()).cloned(),
+        }
+    }
+}
+
+impl Options {
+    /// Whether a command writes the file, and something else runs HAProxy.
+    pub fn is_standalone(&self) -> bool {
+        self.dialect != Dialect::Sink
+    }
+
+    /// Whether the operator's template has port 443 in mode tcp, so that apps in that mode can have hosts.
+    pub fn passes_tls_on(&self) -> bool {
+        let mut lines =
+            self.templates.get("HTTPS_FRONTEND_HEAD").into_iter().flat_map(|it| it.lines());
+        lines.any(|line| line.split_whitespace().eq(["mode", "tcp"]))
+    }
+
+    /// Whether a complaint only says that this machine lacks what a default needs: a certificate, or open files. Then no
+    /// one has to act, unless an app redirects its clients to port 443.
+    pub fn has_expected(&self, complaint: &Complaint, redirects_to_https: bool) -> bool {
+        let Complaint { cause, detail } = complaint;
+        match *cause {
+            LIMIT_TOO_LOW => !self.is_maxconn_set,
+            "port not opened" => {
+                let is_shared = detail.starts_with("shared port");
+                let is_needed = self.has_own_certificates || redirects_to_https;
+                !is_needed && is_shared && detail.contains(DEFAULT_CERTIFICATE)
+            }
+            "certificate cannot be used" => {
+                let is_missing = detail.contains("does not exist");
+                !self.has_own_certificates && is_missing && detail.starts_with(DEFAULT_CERTIFICATE)
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Runtime {
+    /// The value of the key `runtime`.
+    pub fn parse(text: &str) -> Option<Runtime> {
+        match text {
+            "dynamic" => Some(Runtime::Dynamic),
+            "slots" => Some(Runtime::Slots),
+            "none" => Some(Runtime::None),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_options_are_those_of_the_block_and_the_machine() {
+        let block = lang::hcl::parse(
+            r#"groups = ["external"] config = "/srv/lb/haproxy.cfg" runtime = "slots""#,
+        );
+        let settings = Settings::read("sink", block.unwrap(), KEYS).unwrap();
+        let environment = BTreeMap::from(
+            [
+                ("FRAMEWORK_NAME", "lb"),
+                ("HAPROXY_FRONTEND_BACKEND_GLUE", "  default_backend {backend}\\n"),
+            ]
+            .map(|(name, value)| (name.to_owned(), value.to_owned())),
+        );
+        let surroundings =
+            Surroundings { environment, open_files: Some(1000), ..Surroundings::default() };
+        let options = Options::new("edge", &settings, surroundings);
+        assert_eq!(options.directory, Path::new("/srv/lb"));
+        assert_eq!(
+            (options.runtime, options.maxconn, options.open_files),
+            (Runtime::Slots, 50_000, Some(1000))
+        );
+        assert_eq!(options.ip_per_task_ports, (10_050, 10_100));
+        assert!(!options.has_own_certificates && !options.is_maxconn_set);
+        assert_eq!(options.own_app.as_deref(), Some("lb"));
+        assert_eq!(options.templates["FRONTEND_BACKEND_GLUE"], "  default_backend {backend}\n");
+    }
+
+    #[test]
+    fn what_a_default_lacks_is_no_complaint() {
+        let complaint = |cause, detail: &str| Complaint { cause, detail: detail.to_owned() };
+        let port = "shared port *:443: it has no certificate: /etc/ssl/cert.pem cannot be used";
+        let cases = [
+            (complaint(LIMIT_TOO_LOW, "maxconn = 50000 needs …"), true),
+            (complaint("port not opened", port), true),
+            (complaint("port not opened", "shared port *:80: it is in use"), false),
+            (
+                complaint("certificate cannot be used", "/etc/ssl/cert.pem: it does not exist; …"),
+                true,
+            ),
+            (complaint("certificate cannot be used", "/etc/ssl/cert.pem: it has no key; …"), false),
+            (complaint("certificate cannot be used", "/a.pem: it does not exist; …"), false),
+        ];
+        let own =
+            Options { is_maxconn_set: true, has_own_certificates: true, ..Options::default() };
+        for (complaint, is_expected) in cases {
+            let default = Options::default();
+            assert_eq!(default.has_expected(&complaint, false), is_expected, "{complaint:?}");
+            assert!(!own.has_expected(&complaint, false), "{complaint:?}");
+            let is_port = complaint.cause == "port not opened";
+            assert_eq!(default.has_expected(&complaint, true), is_expected && !is_port);
+        }
+    }
+}

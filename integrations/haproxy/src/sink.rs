@@ -1,0 +1,198 @@
+//! The sink: applies each view to the running HAProxy, and reloads it in the background when its structure changes.
+//!
+//! | part | module |
+//! |---|---|
+//! | view → configuration | `build` |
+//! | one HAProxy: what to do next | `edge` |
+//! | the file follows changes made at run time | `file` |
+//! | why a reload is needed | `reason` |
+//! | when something is tried again | `timers`, `reviews` |
+//! | pages, connections and servers, for others | `access`, `status`, `statistics` |
+
+mod access;
+pub mod build;
+mod edge;
+mod file;
+mod reason;
+mod reviews;
+mod statistics;
+mod status;
+mod timers;
+
+use super::process::{Process, Setup};
+use super::settings::{self, Options, Surroundings};
+use super::templates;
+use access::Access;
+use catalog::{View, Watch};
+use edge::Edge;
+use lang::settings::Settings;
+use model::Tenant;
+use seams::{Applied, BoxFuture, Complaint, Sink, SinkAccess};
+use sinks::outside::Outside;
+use sinks::{Meters, Tools};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time until HAProxy's directory is tried again.
+const OPEN_AGAIN: Duration = Duration::from_secs(5);
+
+/// The longest template that is read.
+const MAX_TEMPLATE: u64 = 1 << 20;
+
+/// `sink "haproxy"`.
+pub struct HaproxySink {
+    block: Block,
+    access: Arc<Access>,
+    edge: Option<Edge>,
+}
+
+/// The block of the configuration, and what the program provides.
+#[derive(Clone)]
+pub struct Block {
+    name: String,
+    settings: Settings,
+    http: Option<SocketAddr>,
+    meters: Meters,
+    outside: Outside,
+}
+
+/// Makes the sink of a block.
+pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
+    let block = Block {
+        name: name.to_owned(),
+        settings: settings.clone(),
+        http: tools.http,
+        meters: tools.meters.clone(),
+        outside: Outside::new(tools, settings),
+    };
+    Box::new(HaproxySink { block, access: Arc::default(), edge: None })
+}
+
+impl Sink for HaproxySink {
+    fn watches(&self) -> Vec<Watch> {
+        let tenant = Tenant::DEFAULT;
+        vec![Watch::Nodes(tenant), Watch::Services(tenant), Watch::Checks(tenant)]
+    }
+
+    /// Starts HAProxy with its last file, so that there is traffic before the sources have been read.
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+        Box::pin(async move {
+            let started = match self.edge() {
+                Ok(edge) => edge.start_last().await,
+                Err(complaint) => Err(complaint),
+            };
+            started.err().into_iter().collect()
+        })
+    }
+
+    fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
+        Box::pin(async move {
+            match self.edge() {
+                Ok(edge) => edge.apply(view).await,
+                Err(complaint) => Applied { is_complete: false, complaints: vec![complaint] },
+            }
+        })
+    }
+
+    fn rights_changed(&mut self) {
+        self.edge.iter_mut().for_each(Edge::rights_changed);
+    }
+
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            match &mut self.edge {
+                Some(edge) => edge.changed().await,
+                None => tokio::time::sleep(OPEN_AGAIN).await,
+            }
+        })
+    }
+
+    fn access(&self) -> Arc<dyn SinkAccess> {
+        Arc::clone(&self.access) as Arc<dyn SinkAccess>
+    }
+}
+
+impl HaproxySink {
+    /// HAProxy with its directory, which is made at the first call that succeeds.
+    fn edge(&mut self) -> Result<&mut Edge, Complaint> {
+        if self.edge.is_none() {
+            let process = self.block.open()?;
+            self.edge = Some(Edge::new(self.block.clone(), process, Arc::clone(&self.access)));
+        }
+        Ok(self.edge.as_mut().expect("it was just made"))
+    }
+}
+
+impl Block {
+    fn open(&self) -> Result<Process, Complaint> {
+        let settings = &self.settings;
+        let run_dir = settings.text(&settings::RUN_DIR);
+        Process::open(Setup {
+            config: PathBuf::from(settings.text(&settings::CONFIG)),
+            // Nobody has chosen the default, which is also the file of Debian's package.
+            replaces_others: settings.text(&settings::CONFIG) != settings::DEFAULT_CONFIG,
+            program: settings.text(&settings::PROGRAM).to_owned(),
+            start: settings.truth(&settings::START),
+            run_dir: (!run_dir.is_empty()).then(|| PathBuf::from(run_dir)),
+            reload_interval: settings.duration(&settings::RELOAD_INTERVAL),
+        })
+    }
+
+    /// The options, with the environment and the templates as they are now, and the templates that cannot be read.
+    fn options(&self, process: &Process) -> (Options, Vec<Complaint>) {
+        let (template_files, unread) = match self.settings.text(&settings::TEMPLATES) {
+            "" => Default::default(),
+            directory => template_files(Path::new(directory)),
+        };
+        let environment = std::env::vars_os();
+        let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        };
+        let surroundings = Surroundings {
+            http: self.http,
+            environment: environment.filter_map(text).collect(),
+            template_files,
+            socket: process.socket(),
+            open_files: Some(process.open_files()),
+            has_own_user: process.has_own_user(),
+        };
+        (Options::new(&self.name, &self.settings, surroundings), unread)
+    }
+}
+
+/// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
+pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Complaint>) {
+    let (mut files, mut complaints) = (BTreeMap::new(), Vec::new());
+    let mut complain = |path: &Path, error: io::Error| {
+        let detail = format!(
+            "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",
+            path.display()
+        );
+        complaints.push(Complaint { cause: templates::CAUSE, detail });
+    };
+    let entries = std::fs::read_dir(directory).map_err(|error| complain(directory, error));
+    for entry in entries.into_iter().flatten().flatten() {
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        if name.starts_with("HAPROXY_") {
+            match read_template(&entry.path()) {
+                Ok(text) => drop(files.insert(name, text)),
+                Err(error) => complain(&entry.path(), error),
+            }
+        }
+    }
+    (files, complaints)
+}
+
+fn read_template(path: &Path) -> io::Result<String> {
+    if std::fs::metadata(path)?.len() > MAX_TEMPLATE {
+        return Err(io::Error::other(format!("it is longer than {MAX_TEMPLATE} bytes")));
+    }
+    std::fs::read_to_string(path)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,253 @@
+//! What others can request of the sink while it runs: the connections to an instance, and the pages that Marathon-LB has
+//! on port 9090.
+
+use super::{statistics, status};
+use crate::apps::Apps;
+use crate::configuration::{Backend, Configuration, ServerLine};
+use crate::process::Process;
+use crate::runtime::Socket;
+use crate::settings::{Options, Runtime};
+use catalog::InstanceKey;
+use model::Text;
+use seams::{AtEdge, BoxFuture, Complaint, Page, SinkAccess};
+use sinks::ServerState;
+use sinks::mutex::lock;
+use std::collections::BTreeSet;
+use std::fmt::Write;
+use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
+
+/// Access to a sink. It is there before the sink has opened anything.
+#[derive(Default)]
+pub struct Access {
+    snapshot: Mutex<Option<Arc<Snapshot>>>,
+    requests: Mutex<Requests>,
+    requested: Notify,
+}
+
+/// What operators have requested.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Requests {
+    /// To read the catalog and the templates again, and to give rejected apps another chance.
+    pub read_again: bool,
+    /// To reload HAProxy even if nothing has changed, for example because a certificate has.
+    pub reload: bool,
+}
+
+/// The state after the last view.
+pub struct Snapshot {
+    pub process: Process,
+    pub options: Arc<Options>,
+    pub configuration: Arc<Configuration>,
+    pub complaints: Vec<Complaint>,
+    pub left_out: Vec<Text>,
+    pub apps: Arc<Apps>,
+    pub servers: Vec<ServerState>,
+    /// How many servers are out of use but still have connections.
+    pub removals: usize,
+    /// Why a reload is needed.
+    pub reload: Option<String>,
+    pub is_reloading: bool,
+    pub is_complete: bool,
+}
+
+impl Access {
+    pub fn publish(&self, snapshot: Snapshot) {
+        *lock(&self.snapshot) = Some(Arc::new(snapshot));
+    }
+
+    pub fn take_requests(&self) -> Requests {
+        std::mem::take(&mut lock(&self.requests))
+    }
+
+    /// Resolves when there are requests. Can be dropped at any time.
+    pub async fn requested(&self) {
+        while *lock(&self.requests) == Requests::default() {
+            self.requested.notified().await;
+        }
+    }
+
+    fn request(&self, request: impl FnOnce(&mut Requests)) {
+        request(&mut lock(&self.requests));
+        self.requested.notify_one();
+    }
+
+    fn snapshot(&self) -> Result<Arc<Snapshot>, Complaint> {
+        lock(&self.snapshot).clone().ok_or_else(|| {
+            failed("it has not been applied yet; see `rutter sinks` for the cause".to_owned())
+        })
+    }
+}
+
+impl SinkAccess for Access {
+    fn explain(
+        &self,
+        instances: &BTreeSet<InstanceKey>,
+        datacenter: Option<&str>,
+    ) -> Vec<(InstanceKey, AtEdge)> {
+        self.snapshot()
+            .map(|it| statistics::explain(&it, instances, datacenter))
+            .unwrap_or_default()
+    }
+
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
+        Box::pin(async move { self.snapshot()?.connections(&instance).await })
+    }
+
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
+        Box::pin(async move {
+            // Port 9090 passes on only the last part of a path.
+            let page = page.rsplit('/').next().unwrap_or(page);
+            match page {
+                "hup" => {
+                    self.request(|requests| requests.read_again = true);
+                    Some(Ok(Page::Text("The catalog is read again.\n".to_owned())))
+                }
+                "usr1" => {
+                    self.request(|requests| requests.reload = true);
+                    Some(Ok(Page::Text("HAProxy is reloaded.\n".to_owned())))
+                }
+                _ => match self.snapshot() {
+                    Ok(snapshot) => snapshot.page(page).await.map(Ok),
+                    Err(complaint) => Some(Err(complaint)),
+                },
+            }
+        })
+    }
+}
+
+impl Snapshot {
+    /// The connections to the servers of an instance, in all backends and also of old workers.
+    async fn connections(
+        self: Arc<Snapshot>,
+        instance: &InstanceKey,
+    ) -> Result<Option<u64>, Complaint> {
+        let servers: Vec<(&Backend, &ServerLine)> = self
+            .configuration
+            .backends()
+            .flat_map(|backend| backend.servers.iter().map(move |server| (backend, server)))
+            .filter(|(_, server)| server.instance == *instance)
+            .collect();
+        if servers.is_empty() {
+            return Ok(None);
+        }
+        let socket = Socket::new(self.process.socket());
+        let mut total = 0;
+        for (backend, server) in servers {
+            let query = async |command: String| {
+                let replies = socket.execute(&[command]).await;
+                replies.map_err(|error| failed(format!("HAProxy's socket: {error}")))
+            };
+            // `show stat` takes a name for that of a frontend, which may be the same. Only the id is unique.
+            let states = query(format!("show servers state {}", backend.name)).await?.concat();
+            let replies = match backend_id(&states, &backend.name) {
+                Some(id) => query(format!("show stat {id} 4 -1")).await?,
+                None => Vec::new(),
+            };
+            let process = self.process.clone();
+            // Old workers may have other ids.
+
+            let old =
+                tokio::task::spawn_blocking(move || process.query_old_workers(statistics::SERVERS));
+            let old = old.await.unwrap_or_default().into_iter().map(|reply| {
+                reply.ok_or_else(|| failed("an old worker of HAProxy does not respond".to_owned()))
+            });
+            let by_address = self.options.runtime == Runtime::Slots && !backend.is_static;
+            for reply in replies.into_iter().map(Ok).chain(old) {
+                total += count(&reply?, &backend.name, server, by_address);
+            }
+        }
+        Ok(Some(total))
+    }
+
+    async fn page(self: Arc<Snapshot>, page: &str) -> Option<Page> {
+        let file = |name: &str| {
+            let path = self.options.directory.join(name);
+            std::fs::read_to_string(path).unwrap_or_default()
+        };
+        Some(match page {
+            "status" => {
+                let snapshot = Arc::clone(&self);
+                let status = tokio::task::spawn_blocking(move || status::json(&snapshot));
+                Page::Json(status.await.unwrap_or_default())
+            }
+            "_haproxy_getconfig" => {
+                let config = tokio::task::spawn_blocking({
+                    let process = self.process.clone();
+                    move || process.status().config
+                });
+                Page::Text(std::fs::read_to_string(config.await.ok()?).unwrap_or_default())
+            }
+            "_haproxy_getvhostmap" => Page::Text(file("domain2backend.map")),
+            "_haproxy_getappmap" => Page::Text(file("app2backend.map")),
+            "_haproxy_getpids" => {
+                let process = self.process.clone();
+                let status = tokio::task::spawn_blocking(move || process.status()).await.ok()?;
+                let workers = status.workers.iter().map(|worker| worker.pid);
+                let pids: Vec<String> =
+                    workers.chain(status.pid).map(|pid| pid.to_string()).collect();
+                Page::Text(format!("{}\n", pids.join(" ")))
+            }
+            "_haproxy_getrender" => Page::Text(self.configuration.text()),
+            "_haproxy_getcomplaints" => {
+                let mut text = String::new();
+                for Complaint { cause, detail } in &self.complaints {
+                    let _ = writeln!(text, "{cause}: {detail}");
+                }
+                Page::Text(text)
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// The id of a backend in the response to `show servers state`.
+fn backend_id<'s>(states: &'s str, backend: &str) -> Option<&'s str> {
+    states.lines().find_map(|line| {
+        let (id, rest) = line.split_once(' ')?;
+        (rest.split(' ').next() == Some(backend)).then_some(id)
+    })
+}
+
+/// The connections of a server in the response to `show stat`: those in use, and idle ones that are kept open.
+fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u64 {
+    let rows = statistics::rows(stat, backend)
+        .into_iter()
+        .filter(|row| statistics::is_of(row, server, by_address));
+    rows.flat_map(|row| {
+        ["scur", "qcur", "idle_conn_cur"].map(|name| row.get(name)?.parse::<u64>().ok())
+    })
+    .flatten()
+    .sum()
+}
+
+fn failed(detail: String) -> Complaint {
+    Complaint { cause: "HAProxy cannot be queried", detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::app::Condition;
+    use catalog::NodeKey;
+
+    /// The responses of HAProxy 2.6, shortened.
+    #[test]
+    fn the_connections_of_a_server_are_those_of_its_backend() {
+        let states = "1\n# be_id be_name srv_id srv_name\n4 other 1 a\n5 web_10000 1 a 127.0.0.1";
+        assert_eq!(backend_id(states, "web_10000"), Some("5"));
+        assert_eq!(backend_id(states, "web"), None);
+        let stat = "# pxname,svname,qcur,qmax,scur,idle_conn_cur,addr\n\
+                    web_10000,a,1,1,2,4,127.0.0.1:80\nweb_10000,b,8,8,8,8,127.0.0.1:81\n\
+                    other,a,8,8,8,8,127.0.0.1:80\n";
+        let server = ServerLine {
+            name: "a".to_owned(),
+            address: "127.0.0.1:80".parse().expect("an address"),
+            words: String::new(),
+            condition: Condition::Draining,
+            instance: NodeKey::new(model::Tenant::DEFAULT, &"n1".into()).instance(&"a".into()),
+        };
+        assert_eq!(count(stat, "web_10000", &server, false), 7);
+        assert_eq!(count(stat, "web_10000", &server, true), 7);
+    }
+}

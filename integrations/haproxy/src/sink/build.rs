@@ -1,0 +1,124 @@
+//! View → apps → routes → configuration.
+
+use crate::apps::Apps;
+use crate::apps::datacenters::{self, Place};
+use crate::configuration::Configuration;
+use crate::render::{Rendered, render, update};
+use crate::routes::{Memory, Routed, routes};
+use crate::settings::Options;
+use catalog::Held;
+use model::Text;
+use seams::Complaint;
+use std::sync::Arc;
+
+/// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
+/// be one that cannot be rendered any more.
+const MAX_ROUNDS: usize = 3;
+
+/// What a configuration is made of.
+#[derive(Debug, Clone)]
+pub struct Inputs {
+    pub apps: Arc<Apps>,
+    pub options: Arc<Options>,
+    pub memory: Arc<Memory>,
+}
+
+/// A configuration, with what is wrong with the apps.
+#[derive(Debug, Clone)]
+pub struct Built {
+    pub inputs: Inputs,
+    /// The labels without effect.
+    unused: Vec<Complaint>,
+    /// Whether an app is missing because it cannot be rendered.
+    has_refused: bool,
+    pub configuration: Arc<Configuration>,
+    /// [`Configuration::structure`].
+    pub structure: String,
+    /// The routes; the servers in them may be older.
+    pub routed: Arc<Routed>,
+    pub complaints: Vec<Complaint>,
+    /// The apps that are left out because something is wrong with them.
+    pub left_out: Vec<Text>,
+}
+
+impl Inputs {
+    /// With the apps of these datacenters.
+    pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> Held<Inputs> {
+        Ok(Inputs { apps: Arc::new(datacenters::apps(views, &options)?), options, memory })
+    }
+
+    /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since this was built. `None`
+    /// if more has changed, or HAProxy would need a reload.
+    pub fn update(&self, before: &Built) -> Option<Built> {
+        let Inputs { apps, options, memory } = &before.inputs;
+        let is_same = Arc::ptr_eq(options, &self.options) && Arc::ptr_eq(memory, &self.memory);
+        let (old, new) = (&apps.apps, &self.apps.apps);
+        if !is_same || before.has_refused || old.len() != new.len() {
+            return None;
+        }
+        let mut routes = Vec::new();
+        for (old, new) in old.iter().zip(new) {
+            if old.id != new.id || old.definition != new.definition {
+                return None;
+            }
+            if (old.since, &old.tasks) != (new.since, &new.tasks) {
+                let routed = &before.routed;
+                routes.extend(routed.with_tasks(old, new, options, memory)?);
+            }
+        }
+        let rendered = Rendered {
+            unused: before.unused.clone(),
+            ..update(&before.configuration, &routes, options)?
+        };
+        let routed = Arc::clone(&before.routed);
+        Some(Built::new(self, routed, rendered, before.structure.clone()))
+    }
+
+    /// The configuration. Definitions that cannot be rendered are refused in the memory.
+    pub fn build(&mut self) -> Built {
+        let mut round = 1;
+        loop {
+            let routed = routes(&self.apps.apps, &self.options, &self.memory);
+            let rendered = render(&routed.routes, &self.options);
+            if rendered.refused.is_empty() || round == MAX_ROUNDS {
+                let structure = rendered.configuration.structure();
+                return Built::new(self, Arc::new(routed), rendered, structure);
+            }
+            let memory = Arc::make_mut(&mut self.memory);
+            for (app, complaint) in &rendered.refused {
+                let app_itself = format!("app {}: ", app.escape_debug());
+                let reason = complaint.detail.strip_prefix(&app_itself);
+                memory.refuse(&routed, app, reason.unwrap_or(&complaint.detail));
+            }
+            round += 1;
+        }
+    }
+}
+
+impl Built {
+    fn new(inputs: &Inputs, routed: Arc<Routed>, rendered: Rendered, structure: String) -> Built {
+        let (mut left_out, refused): (Vec<_>, Vec<_>) = rendered.refused.into_iter().unzip();
+        let has_refused = !left_out.is_empty();
+        left_out.extend(routed.left_out.iter().cloned());
+        let others = routed
+            .complaints
+            .iter()
+            .cloned()
+            .chain(rendered.unused.clone())
+            .chain(rendered.complaints)
+            .chain(refused);
+        Built {
+            inputs: inputs.clone(),
+            unused: rendered.unused,
+            has_refused,
+            configuration: Arc::new(rendered.configuration),
+            structure,
+            complaints: inputs.apps.complaints.iter().cloned().chain(others).collect(),
+            left_out,
+            routed,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

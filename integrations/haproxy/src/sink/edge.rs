@@ -1,0 +1,351 @@
+//! One HAProxy: what is done with each view, and when it must be reloaded.
+
+use super::Block;
+use super::access::{Access, Requests, Snapshot};
+use super::build::{Built, Inputs};
+use super::file::{self, Files};
+use super::reason;
+use super::reviews::Reviews;
+use super::timers::{Check, Retry};
+use crate::apps::datacenters::Datacenters;
+use crate::configuration::Configuration;
+use crate::process::{Deployed, Process};
+use crate::refusals::{Newest, Selection};
+use crate::routes::Memory;
+use crate::runtime::{Followed, Live, Mode, Server, Socket};
+use crate::settings::Options;
+use catalog::View;
+use model::Index;
+use seams::{Applied, Complaint};
+use sinks::mutex::lock;
+use sinks::{Reload, ServerState, Way};
+use std::sync::Arc;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::info;
+
+/// A HAProxy and the configuration that it should have.
+pub struct Edge {
+    block: Block,
+    process: Process,
+    options: Arc<Options>,
+    /// The templates that could not be read with the options.
+    unread_templates: Vec<Complaint>,
+    memory: Arc<Memory>,
+    newest: Newest,
+    reviews: Reviews,
+    datacenters: Datacenters,
+    access: Arc<Access>,
+    live: Live,
+    files: Files,
+    /// The index of the view that was built last, with the result; `None` if it must be built again.
+    built: Option<(Index, Built)>,
+    /// What HAProxy has loaded, as far as it is known, with its [`Configuration::structure`].
+    loaded: Option<(Arc<Configuration>, String)>,
+    deploying: Option<Deploying>,
+    /// What the last deploy had to leave out, or why it has failed.
+    deploy_complaints: Vec<Complaint>,
+    retry: Retry,
+    check: Check,
+    /// Why a reload is needed although nothing has changed.
+    forced: Option<String>,
+}
+
+/// A deploy in the background.
+struct Deploying {
+    reason: String,
+    task: AbortOnDropHandle<Result<(Deployed, Selection), Complaint>>,
+
+    result: Option<Result<(Deployed, Selection), Complaint>>,
+}
+
+impl Edge {
+    /// Does nothing outside before the first view.
+    pub fn new(block: Block, process: Process, access: Arc<Access>) -> Edge {
+        let (options, unread_templates) = block.options(&process);
+        let socket = Socket::new(process.socket());
+        Edge {
+            memory: Arc::new(file::load(&process)),
+            live: Live::new(socket, options.runtime, options.hard_stop_after),
+            files: Files::new(process.clone()),
+            newest: Arc::default(),
+            reviews: Reviews::default(),
+            datacenters: Datacenters::new(&block.settings, &block.outside),
+            built: None,
+            loaded: None,
+            deploying: None,
+            deploy_complaints: Vec::new(),
+            retry: Retry::new(),
+            check: Check::new(),
+            forced: None,
+            block,
+            process,
+            options: Arc::new(options),
+            unread_templates,
+            access,
+        }
+    }
+
+    /// Starts HAProxy with its last file if it does not run.
+    pub async fn start_last(&self) -> Result<(), Complaint> {
+        self.process.start_last().await
+    }
+
+    /// Makes HAProxy match the view: its servers and maps at once, the rest by a reload in the background.
+    pub async fn apply(&mut self, view: &Arc<View>) -> Applied {
+        let began = Instant::now();
+        self.take_requests();
+        self.finish_deploy();
+        let built = match self.build(view).await {
+            Ok(built) => built,
+            Err(complaint) => return Applied { is_complete: false, complaints: vec![complaint] },
+        };
+        if self.deploying.is_some() {
+            self.live.expect_another();
+        }
+        let followed = self.live.follow(&built.configuration).await;
+        let servers = self.servers(&built.configuration);
+        self.count(&followed, began, &servers);
+        let reason = self.reason(&built, &followed);
+        if reason.is_none() {
+            self.note_loaded(&built);
+        }
+        if let Some(reason) = reason.clone().or_else(|| self.forced.clone())
+            && self.deploying.is_none()
+            && (self.forced.is_some() || self.retry.is_due())
+        {
+            self.forced = None;
+            self.deploy(&built, reason);
+        }
+        let mut complaints = built.complaints.clone();
+        complaints.extend(self.unread_templates.iter().cloned());
+        complaints.extend(self.deploy_complaints.iter().cloned());
+        complaints.extend(followed.complaints.iter().cloned());
+        if let (Some(detail), true) = (&followed.error, self.loaded.is_some()) {
+            // Not at the first start, when it cannot run yet.
+            complaints.push(Complaint {
+                cause: "HAProxy does not run or respond",
+                detail: detail.clone(),
+            });
+        }
+        complaints.extend(self.files.complaint.clone());
+        complaints.extend(self.datacenters.complaints());
+        let is_complete = reason.is_none() && followed.is_done;
+        self.access.publish(Snapshot {
+            process: self.process.clone(),
+            options: Arc::clone(&self.options),
+            configuration: Arc::clone(&built.configuration),
+            complaints: complaints.clone(),
+            left_out: built.left_out.clone(),
+            apps: Arc::clone(&built.inputs.apps),
+            servers,
+            removals: self.live.removals(),
+            reload: reason,
+            is_reloading: self.deploying.is_some(),
+            is_complete,
+        });
+        let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
+        complaints.retain(|complaint| !self.options.has_expected(complaint, redirects));
+        Applied { is_complete, complaints }
+    }
+
+    fn take_requests(&mut self) {
+        let Requests { read_again, reload } = self.access.take_requests();
+        if read_again || reload {
+            let (options, unread) = self.block.options(&self.process);
+            (self.options, self.unread_templates) = (Arc::new(options), unread);
+            self.try_refused_again();
+        }
+        if reload {
+            self.forced = Some("an operator has requested it".to_owned());
+        }
+    }
+
+    /// The sink may read other rows now.
+    pub fn rights_changed(&mut self) {
+        self.datacenters.rights_changed();
+        self.forget_index();
+    }
+
+    /// Builds the next view even if it has the index of the last.
+    fn forget_index(&mut self) {
+        self.built.iter_mut().for_each(|(index, _)| *index = Index(0));
+    }
+
+    /// Gives the definitions that HAProxy has rejected another chance.
+    fn try_refused_again(&mut self) {
+        Arc::make_mut(&mut self.memory).forget_refusals();
+        self.built = None;
+    }
+
+    async fn build(&mut self, view: &Arc<View>) -> Result<Built, Complaint> {
+        if let Some((index, built)) = &self.built
+            && *index == view.index()
+        {
+            return Ok(built.clone());
+        }
+        let (options, memory) = (Arc::clone(&self.options), Arc::clone(&self.memory));
+        let views = self.datacenters.views(view).await?;
+        let before = self.built.as_ref().map(|(_, built)| built.clone());
+        let build = move || {
+            let mut inputs = Inputs::read(&views, options, memory)?;
+            let updated = before.and_then(|before| inputs.update(&before));
+            let built = updated.unwrap_or_else(|| inputs.build());
+            Ok((inputs, built))
+        };
+        let failed = |detail: String| Complaint { cause: "configuration not rendered", detail };
+        let (inputs, mut built) = tokio::task::spawn_blocking(build)
+            .await
+            .map_err(|error| failed(error.to_string()))?
+            .map_err(|catalog::NotHeld(interest)| {
+                failed(format!("this agent does not hold {interest:?}"))
+            })?;
+        self.memory = Arc::clone(&inputs.memory);
+        *lock(&self.newest) = Some(inputs);
+        if let Some((_, before)) = &self.built {
+            if before.structure != built.structure {
+                self.process.changed();
+                self.retry = Retry::new();
+                self.check = Check::new();
+            } else if before.configuration == built.configuration {
+                built.configuration = Arc::clone(&before.configuration);
+            }
+        }
+        self.built = Some((view.index(), built.clone()));
+        Ok(built)
+    }
+
+    /// Why HAProxy needs a reload.
+    fn reason(&self, built: &Built, followed: &Followed) -> Option<String> {
+        if let Some(error) = &followed.error {
+            return Some(match self.loaded {
+                Some(_) => format!("HAProxy does not run or respond: {error}"),
+                None => "HAProxy did not run".to_owned(),
+            });
+        }
+        if followed.structure != built.structure {
+            return Some(reason::difference(
+                self.loaded.as_ref().map(|(loaded, _)| &**loaded),
+                &built.configuration,
+            ));
+        }
+        followed.reload.clone()
+    }
+
+    /// Notes that HAProxy has this structure, and the same servers as far as possible.
+    fn note_loaded(&mut self, built: &Built) {
+        if self.loaded.as_ref().is_none_or(|(_, structure)| *structure != built.structure) {
+            Arc::make_mut(&mut self.memory).accept(&built.routed);
+        }
+        self.loaded = Some((Arc::clone(&built.configuration), built.structure.clone()));
+        self.files.follow(&built.configuration, &self.memory);
+    }
+
+    fn deploy(&mut self, built: &Built, reason: String) {
+        let selection = Selection::new(built.clone(), Arc::clone(&self.newest));
+        let process = self.process.clone();
+        let why = reason.clone();
+        let task = tokio::spawn(async move { process.deploy(selection, why).await });
+        let task = AbortOnDropHandle::new(task);
+        self.deploying = Some(Deploying { reason, task, result: None });
+    }
+
+    fn finish_deploy(&mut self) {
+        let is_done = |deploying: &mut Deploying| deploying.result.is_some();
+        let Some(Deploying { reason, result: Some(result), .. }) = self.deploying.take_if(is_done)
+        else {
+            return;
+        };
+        let meters = &self.block.meters;
+        match result {
+            Ok((deployed, selection)) => {
+                let elapsed_s = deployed.took.as_secs_f64();
+                info!(sink = self.options.name, reason, elapsed_s, "HAProxy has loaded its file");
+                meters.reloaded(Reload::Done);
+                meters.applied(Way::Reload, deployed.took);
+                if selection.has_refused() {
+                    meters.rejected();
+                }
+                selection.remember(&mut self.memory);
+                Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
+                self.reviews = Reviews::default();
+                let configuration = Arc::new(deployed.configuration);
+                // A reload that changes nothing must not be repeated at once.
+                if self.loaded.as_ref().is_some_and(|(loaded, _)| *loaded == configuration) {
+                    self.retry.postpone();
+                } else {
+                    self.retry = Retry::new();
+                }
+                self.deploy_complaints = deployed.complaints;
+                self.live.loaded(Arc::clone(&configuration));
+                let structure = configuration.structure();
+                self.loaded = Some((configuration, structure));
+                self.built = None;
+            }
+            Err(complaint) => {
+                meters.reloaded(Reload::Failed);
+                self.deploy_complaints = vec![complaint];
+                self.retry.postpone();
+            }
+        }
+    }
+
+    fn count(&self, followed: &Followed, began: Instant, servers: &[ServerState]) {
+        let meters = &self.block.meters;
+        let (succeeded, failed) = followed.commands;
+        if succeeded + failed > 0 {
+            meters.ran_commands(succeeded, failed);
+            meters.applied(Way::Runtime, began.elapsed());
+        }
+        if let Some((_, built)) = &self.built {
+            meters.set_excluded_apps(built.left_out.len());
+            meters.set_servers(|state| servers.iter().filter(|one| **one == state).count());
+        }
+    }
+
+    /// The states of the servers of all backends.
+    fn servers(&self, configuration: &Configuration) -> Vec<ServerState> {
+        let Some(running) = self.live.running() else { return Vec::new() };
+        let servers =
+            configuration.backends().filter_map(|backend| running.backends.get(&backend.name));
+        let state = |server: &Server| match server.mode {
+            Mode::Ready if server.is_up => ServerState::Up,
+            Mode::Ready => ServerState::Down,
+            Mode::Draining => ServerState::Draining,
+            Mode::Maintenance => ServerState::Maintenance,
+        };
+        servers.flat_map(|servers| servers.values().map(state)).collect()
+    }
+
+    /// Resolves when [`Edge::apply`] has something to do. Can be dropped at any time.
+    pub async fn changed(&mut self) {
+        let is_waiting = self.deploying.is_none() && !self.retry.is_due();
+        let idle = self.built.as_ref().map(|(_, built)| built).filter(|_| self.deploying.is_none());
+        tokio::select! {
+            () = self.live.changed() => {}
+            () = self.files.changed() => {}
+            () = deployed(&mut self.deploying) => {}
+            () = self.access.requested() => {}
+            () = self.datacenters.changed() => self.forget_index(),
+            apps = self.reviews.cleared(idle, &self.process) => {
+                Arc::make_mut(&mut self.memory).forget_refusals_of(&apps);
+                self.forget_index();
+            }
+            reason = self.check.outdated(&self.process, &self.block) => {
+                self.forced = Some(reason.to_owned());
+            }
+            () = sleep_until(self.retry.next), if is_waiting => {}
+        }
+    }
+}
+
+/// Resolves when a deploy ends.
+async fn deployed(deploying: &mut Option<Deploying>) {
+    let Some(deploying) = deploying else { return std::future::pending().await };
+    if deploying.result.is_none() {
+        let result = (&mut deploying.task).await;
+        deploying.result = Some(result.unwrap_or_else(|error| {
+            Err(Complaint { cause: "HAProxy not updated", detail: error.to_string() })
+        }));
+    }
+}

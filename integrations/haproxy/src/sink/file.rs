@@ -1,0 +1,162 @@
+//! What is written after changes that were made at run time: the configuration file, so that HAProxy finds the
+//! truth after a crash or a reload by an operator, and the memory of the routes.
+
+use crate::configuration::Configuration;
+use crate::process::Process;
+use crate::routes::Memory;
+use seams::Complaint;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep_until};
+
+/// How long changes are collected.
+const DELAY: Duration = Duration::from_millis(250);
+
+/// The shortest time between the beginnings of two writes, because the file of thousands of apps has megabytes.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The time until a file that could not be written is tried again.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The longest memory that is read.
+const MAX_MEMORY: u64 = 256 << 20;
+
+/// The files that follow HAProxy.
+pub struct Files {
+    process: Process,
+    newest: Contents,
+    written: Contents,
+    due: Option<Instant>,
+    /// Nothing is written before.
+    earliest: Instant,
+    writing: Option<JoinHandle<(Contents, Result<bool, Complaint>)>>,
+    /// Why the last attempt has failed.
+    pub complaint: Option<Complaint>,
+}
+
+/// `None` before the first.
+#[derive(Debug, Clone, Default)]
+struct Contents {
+    configuration: Option<Arc<Configuration>>,
+    memory: Option<Arc<Memory>>,
+}
+
+impl Contents {
+    fn is(&self, other: &Contents) -> bool {
+        fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
+            one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
+        }
+        same(&self.configuration, &other.configuration) && same(&self.memory, &other.memory)
+    }
+}
+
+impl Files {
+    /// Nothing is written before [`Files::follow`].
+    pub fn new(process: Process) -> Files {
+        Files {
+            process,
+            newest: Contents::default(),
+            written: Contents::default(),
+            due: None,
+            earliest: Instant::now(),
+            writing: None,
+            complaint: None,
+        }
+    }
+
+    /// HAProxy has this configuration now.
+    pub fn follow(&mut self, configuration: &Arc<Configuration>, memory: &Arc<Memory>) {
+        self.newest = Contents {
+            configuration: Some(Arc::clone(configuration)),
+            memory: Some(Arc::clone(memory)),
+        };
+        if self.due.is_none() && !self.newest.is(&self.written) {
+            self.due = Some(Instant::now() + DELAY);
+        }
+    }
+
+    /// Writes when it is time, and resolves when the result is another one. Can be dropped at any time.
+    pub async fn changed(&mut self) {
+        loop {
+            if let Some(writing) = &mut self.writing {
+                let ended = writing.await;
+                self.writing = None;
+                if self.ended(ended.ok()) {
+                    return;
+                }
+            }
+            let Some(due) = self.due else { return std::future::pending().await };
+            sleep_until(due.max(self.earliest)).await;
+            self.due = None;
+            self.earliest = Instant::now() + INTERVAL;
+            let (process, contents) = (self.process.clone(), self.newest.clone());
+            let before = self.written.clone();
+            self.writing = Some(tokio::spawn(async move {
+                let result = write(&process, &contents, &before).await;
+                (contents, result)
+            }));
+        }
+    }
+
+    /// Returns whether there is another complaint.
+    fn ended(&mut self, ended: Option<(Contents, Result<bool, Complaint>)>) -> bool {
+        let complaint = match ended {
+            Some((contents, Ok(is_written))) => {
+                if is_written {
+                    self.written = contents;
+                }
+                None
+            }
+            Some((_, Err(complaint))) => Some(complaint),
+            None => self.complaint.clone(),
+        };
+        if !self.newest.is(&self.written) {
+            let delay = if complaint.is_some() { RETRY } else { DELAY };
+            self.due.get_or_insert_with(|| Instant::now() + delay);
+        }
+        let is_new = complaint != self.complaint;
+        self.complaint = complaint;
+        is_new
+    }
+}
+
+/// Writes what is new; false if a deploy writes the configuration, possibly without the newest changes.
+async fn write(process: &Process, new: &Contents, before: &Contents) -> Result<bool, Complaint> {
+    if new.memory != before.memory
+        && let Some(memory) = new.memory.clone()
+    {
+        let path = path(process);
+        let saved = tokio::task::spawn_blocking(move || {
+            save(&path, &memory).map_err(|error| Complaint {
+                cause: "earlier definitions of apps not saved",
+                detail: format!("{}: {error}", path.display()),
+            })
+        });
+        saved.await.unwrap_or(Ok(()))?;
+    }
+    match &new.configuration {
+        Some(configuration) => process.write(Arc::clone(configuration)).await,
+        None => Ok(true),
+    }
+}
+
+fn path(process: &Process) -> PathBuf {
+    process.run_directory().join("routes.json")
+}
+
+fn save(path: &Path, memory: &Memory) -> io::Result<()> {
+    net::files::replace(path, serde_json::to_vec(memory)?)
+}
+
+/// The memory of an earlier process; an empty one if there is none.
+pub fn load(process: &Process) -> Memory {
+    let path = path(process);
+    if !std::fs::metadata(&path).is_ok_and(|file| file.len() <= MAX_MEMORY) {
+        return Memory::default();
+    }
+    let text = std::fs::read(path).unwrap_or_default();
+    serde_json::from_slice(&text).unwrap_or_default()
+}

@@ -1,0 +1,100 @@
+//! The page `status`: what a person wants to know of HAProxy.
+
+use super::access::Snapshot;
+use serde::Serialize;
+use sinks::ServerState;
+use std::time::{Duration, SystemTime};
+
+#[derive(Serialize)]
+struct Status {
+    configuration: String,
+    version: String,
+    pid: Option<i32>,
+    started_by: &'static str,
+    problem: Option<String>,
+    is_up_to_date: bool,
+    pending_reload: Option<String>,
+    is_reloading: bool,
+    most_connections: usize,
+    reloads: u64,
+    last_reload: Option<String>,
+    last_reload_seconds_ago: Option<u64>,
+    last_reload_took_ms: Option<u128>,
+    last_reload_error: Option<String>,
+    servers_up: usize,
+    servers_down: usize,
+    servers_draining: usize,
+    servers_in_maintenance: usize,
+    servers_with_last_connections: usize,
+    apps_left_out: Vec<App>,
+    complaints: Vec<Complaint>,
+    old_workers: Vec<Worker>,
+}
+
+#[derive(Serialize)]
+struct App {
+    app: String,
+}
+
+#[derive(Serialize)]
+struct Complaint {
+    cause: &'static str,
+    detail: String,
+}
+
+#[derive(Serialize)]
+struct Worker {
+    pid: i32,
+    age_seconds: u64,
+    connections: Option<u64>,
+}
+
+/// The page. Blocks for some milliseconds, or for seconds if HAProxy hangs.
+pub fn json(snapshot: &Snapshot) -> String {
+    let found = snapshot.process.status();
+    let count = |state| snapshot.servers.iter().filter(|one| **one == state).count();
+    let last = found.last.as_ref();
+    let ago = |at: SystemTime| at.elapsed().unwrap_or(Duration::ZERO).as_secs();
+    let status = Status {
+        configuration: found.config.display().to_string(),
+        version: found.version,
+        pid: found.pid,
+        started_by: match found.pid {
+            None => "not running",
+            Some(_) if found.is_started_by_us => "rutter",
+            Some(_) => "another program",
+        },
+        problem: found.problem,
+        is_up_to_date: snapshot.is_complete,
+        pending_reload: snapshot.reload.clone(),
+        is_reloading: snapshot.is_reloading,
+        most_connections: snapshot.configuration.maxconn,
+        reloads: found.reloads,
+        last_reload: last.map(|last| last.reason.clone()),
+        last_reload_seconds_ago: last.map(|last| ago(last.at)),
+        last_reload_took_ms: last.map(|last| last.took.as_millis()),
+        last_reload_error: last.and_then(|last| last.outcome.clone().err()),
+        servers_up: count(ServerState::Up),
+        servers_down: count(ServerState::Down),
+        servers_draining: count(ServerState::Draining),
+        servers_in_maintenance: count(ServerState::Maintenance),
+        servers_with_last_connections: snapshot.removals,
+        apps_left_out: snapshot.left_out.iter().map(|app| App { app: app.to_string() }).collect(),
+        complaints: snapshot
+            .complaints
+            .iter()
+            .map(|complaint| Complaint { cause: complaint.cause, detail: complaint.detail.clone() })
+            .collect(),
+        old_workers: found
+            .workers
+            .iter()
+            .filter(|worker| worker.is_old)
+            .map(|worker| Worker {
+                pid: worker.pid,
+                age_seconds: worker.age.as_secs(),
+                connections: worker.connections,
+            })
+            .collect(),
+    };
+    serde_json::to_string_pretty(&status).unwrap_or_default()
+}

@@ -1,0 +1,278 @@
+//! With the real HAProxy: the sink is ended, HAProxy is killed, the structure changes under load.
+
+use super::*;
+use crate::process::tests::edge::end;
+use crate::rows;
+use crate::runtime::testing::{Load, Origin};
+use catalog::Command;
+use lang::tree::{Place, Tree, Value};
+use model::Instance;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use seams::Page;
+use std::time::Instant;
+use tempfile::TempDir;
+
+/// How long a condition is waited for.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A sink with its own HAProxy, which ends when this is dropped.
+struct Router {
+    block: Block,
+    sink: Box<dyn Sink>,
+    process: Process,
+    place: TempDir,
+}
+
+impl Router {
+    fn new() -> Router {
+        let place = tempfile::tempdir().unwrap();
+        let block = block(place.path());
+        let sink = open("edge", &block.settings, &Tools::default());
+        Router { sink, process: block.open().unwrap(), block, place }
+    }
+
+    /// Another process of the agent, after the first was killed.
+    fn restart(&mut self) {
+        self.sink = open("edge", &self.block.settings, &Tools::default());
+    }
+
+    /// Applies the view until HAProxy matches it and its start has ended. Before that, its process id can be that of the
+    /// process that puts it in the background.
+    async fn apply(&mut self, view: &Arc<View>) -> Applied {
+        let until = tokio::time::Instant::now() + LIMIT;
+        loop {
+            let applied = self.sink.apply(view).await;
+            if applied.is_complete && self.status("is_reloading").await == false {
+                return applied;
+            }
+            let changed = tokio::time::timeout_at(until, self.sink.changed()).await;
+            assert!(changed.is_ok(), "{applied:?}");
+        }
+    }
+
+    /// Applies the view until this is true.
+    async fn apply_until(&mut self, view: &Arc<View>, is_true: impl Fn(&Router) -> bool) {
+        let until = tokio::time::Instant::now() + LIMIT;
+        while !is_true(self) {
+            let pause = Duration::from_millis(20);
+            let _ = tokio::time::timeout(pause, self.sink.changed()).await;
+            self.sink.apply(view).await;
+            assert!(tokio::time::Instant::now() < until);
+        }
+    }
+
+    /// The value of a key of the status page.
+    async fn status(&self, key: &str) -> serde_json::Value {
+        let Some(Ok(Page::Json(text))) = self.sink.access().page("status").await else {
+            panic!("no status")
+        };
+        serde_json::from_str::<serde_json::Value>(&text).unwrap()[key].take()
+    }
+
+    fn kill(&self) {
+        end(&self.place.path().join("haproxy.cfg"));
+    }
+}
+
+impl Drop for Router {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+fn block(place: &Path) -> Block {
+    let text = format!(
+        r#"groups = ["external"] config = "{0}/haproxy.cfg" run_dir = "{0}/run" bind_http_https = false maxconn = 500
+           appid_bind = "127.0.0.1:{1}" admin_bind = "127.0.0.1:{2}" reload_interval = "100ms""#,
+        place.display(),
+        testkit::reserve_port(),
+        testkit::reserve_port(),
+    );
+    let settings = Settings::read("sink", lang::hcl::parse(&text).unwrap(), settings::KEYS);
+    let settings = settings.unwrap();
+    Block {
+        name: "edge".into(),
+        settings,
+        http: None,
+        meters: Meters::default(),
+        outside: Outside::default(),
+    }
+}
+
+/// Services, each with its port at the router and its instances.
+fn view(services: &[(&str, u16, &[&Origin])]) -> Arc<View> {
+    let mut commands = vec![rows::node("n", "127.0.0.1")];
+    for (service, port, origins) in services {
+        for origin in *origins {
+            let tags = [
+                "HAPROXY_GROUP=external",
+                &format!("HAPROXY_0_PORT={port}"),
+                "HAPROXY_0_MODE=http",
+            ];
+            commands.push(Command::PutInstance(Box::new(Instance {
+                node: "n".into(),
+                id: format!("{service}-{}", origin.port()).as_str().into(),
+                service: (*service).into(),
+                port: origin.port().into(),
+                tags: tags.into_iter().map(Into::into).collect(),
+                ..Instance::default()
+            })));
+        }
+    }
+    Arc::new(rows::view(commands))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn an_agent_that_starts_again_reloads_nothing() {
+    let (one, two) = (Origin::start().await, Origin::start().await);
+    let mut router = Router::new();
+    let port = testkit::reserve_port();
+    router.apply(&view(&[("web", port, &[&one])])).await;
+    let pid = router.status("pid").await;
+    let load = Load::start(port, 8);
+    load.wait_for(100).await;
+    router.restart();
+    // Meanwhile the instance has moved.
+    router.apply(&view(&[("web", port, &[&two])])).await;
+    load.wait_for(100).await;
+    assert!(two.requests() > 0);
+    assert_eq!((router.status("pid").await, router.status("reloads").await), (pid, 0.into()));
+    let (_, failures) = load.end().await;
+    assert!(failures.is_empty(), "{:?}", failures.first());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn servers_change_while_the_structure_is_reloaded() {
+    let mut origin = Origin::start().await;
+    let mut router = Router::new();
+    let port = testkit::reserve_port();
+    router.apply(&view(&[("web", port, &[&origin])])).await;
+    let load = Load::start(port, 8);
+    for round in 0..5 {
+        let new = Origin::start().await;
+        let others: Vec<(String, u16)> =
+            (0..=round).map(|other| (format!("other{other}"), testkit::reserve_port())).collect();
+        let mut services: Vec<(&str, u16, &[&Origin])> =
+            others.iter().map(|(name, port)| (name.as_str(), *port, &[][..])).collect();
+        let both = [&origin, &new];
+        services.iter_mut().for_each(|service| service.2 = &both[1..]);
+        services.push(("web", port, &both[1..]));
+        let applied = router.sink.apply(&view(&services)).await;
+        assert!(!applied.is_complete, "a reload is needed");
+        router.apply_until(&view(&services), |_| new.requests() > 0).await;
+        router.apply(&view(&services)).await;
+        load.wait_for(100).await;
+        origin = new;
+    }
+    let (_, failures) = load.end().await;
+    assert!(failures.is_empty(), "{:?}", failures.first());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_haproxy_that_was_killed_is_started_again() {
+    let origin = Origin::start().await;
+    let mut router = Router::new();
+    let port = testkit::reserve_port();
+    let view = view(&[("web", port, &[&origin])]);
+    router.apply(&view).await;
+    router.kill();
+    router.apply_until(&view, |router| !router.process.status().workers.is_empty()).await;
+    router.apply(&view).await;
+    let load = Load::start(port, 1);
+    load.wait_for(10).await;
+    assert!(load.end().await.1.is_empty());
+}
+
+#[tokio::test]
+#[ignore = "full tier: other programs"]
+async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
+    let mut router = Router::new();
+    let directory = router.place.path().join("templates");
+    let value = Value::Text(directory.display().to_string());
+    let tree = Tree { place: Place::default(), value };
+    router.block.settings.set(&settings::TEMPLATES, "templates", tree).unwrap();
+    router.restart();
+    let mut reported = async || {
+        router.sink.access().page("hup").await;
+        let complaints = router.apply(&view(&[])).await.complaints.into_iter();
+        let of_templates = complaints.filter(|complaint| complaint.cause == templates::CAUSE);
+        of_templates.map(|complaint| complaint.detail).collect::<String>()
+    };
+    assert!(reported().await.contains("/templates: No such file"));
+    std::fs::create_dir(&directory).unwrap();
+    assert_eq!(reported().await, "");
+    std::fs::write(directory.join("HAPROXY_HEAD"), b"\xff").unwrap();
+    assert!(reported().await.contains("/templates/HAPROXY_HEAD: "));
+}
+
+#[tokio::test]
+#[ignore = "full tier: other programs"]
+async fn workers_do_not_run_as_root() {
+    let mut router = Router::new();
+    router.apply(&view(&[])).await;
+    let own = nix::unistd::User::from_name("haproxy").unwrap();
+    let expected = match own.filter(|_| router.process.has_own_user()) {
+        Some(user) => user.uid,
+        None => nix::unistd::geteuid(),
+    };
+    let worker = router.process.status().workers[0].pid;
+    let status = std::fs::read_to_string(format!("/proc/{worker}/status")).unwrap();
+    assert!(status.contains(&format!("\nUid:\t{expected}\t")), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_worker_that_hangs_is_replaced_and_gets_no_connections() {
+    let origin = Origin::start().await;
+    let mut router = Router::new();
+    let port = testkit::reserve_port();
+    let view = view(&[("web", port, &[&origin])]);
+    router.apply(&view).await;
+    let hung = router.process.status().workers[0].pid;
+    kill(Pid::from_raw(hung), Signal::SIGSTOP).unwrap();
+    let is_gone =
+        |router: &Router| router.process.status().workers.iter().all(|worker| worker.pid != hung);
+    router.apply_until(&view, is_gone).await;
+    router.apply(&view).await;
+    let load = Load::start(port, 1);
+    load.wait_for(50).await;
+    assert!(load.end().await.1.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn the_file_follows_changes_at_run_time() {
+    let (one, two) = (Origin::start().await, Origin::start().await);
+    let mut router = Router::new();
+    let port = testkit::reserve_port();
+    router.apply(&view(&[("web", port, &[&one])])).await;
+    let new = view(&[("web", port, &[&one, &two])]);
+    router.apply(&new).await;
+    let began = Instant::now();
+    let line = format!("server 127_0_0_1_{} ", two.port());
+    let config = router.place.path().join("haproxy.cfg");
+    while !std::fs::read_to_string(&config).unwrap().contains(&line) {
+        assert!(began.elapsed() < LIMIT);
+        let _ = tokio::time::timeout(Duration::from_millis(10), router.sink.changed()).await;
+    }
+    assert_eq!(router.status("reloads").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn the_connections_to_an_instance_are_counted_as_long_as_it_is_in_use() {
+    let origin = Origin::start().await;
+    let mut router = Router::new();
+    let port = testkit::reserve_port();
+    let view = view(&[("web", port, &[&origin])]);
+    router.apply(&view).await;
+    let instance = |id: &str| rows::key("n", id);
+    let access = router.sink.access();
+    let id = format!("web-{}", origin.port());
+    assert_eq!(access.connections(instance(&id)).await, Ok(Some(0)));
+    assert_eq!(access.connections(instance("other")).await, Ok(None));
+}

@@ -1,0 +1,111 @@
+//! Installs a configuration without the apps and the ports that HAProxy rejects.
+
+use super::dialects::MAXCONN;
+use super::{Destination, Outcome, Reload, UpdateError, Validation, destination};
+use crate::configuration::Configuration;
+use crate::process::bind_lines::{BindLine, Unusable, bind_lines};
+use crate::process::candidate::Candidate;
+use crate::process::certificates::BadCertificate;
+use crate::process::culprits::{Failure, Subject, Verdict};
+use crate::process::running;
+use crate::process::trial::Trials;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The attempts of one update.
+pub struct Attempts<'d> {
+    destination: &'d mut Destination,
+    /// Whether the head is the built-in one, whose `maxconn` must fit the limit of open files.
+    has_default_head: bool,
+    /// The last configuration that was tried. The certificates that HAProxy has rejected stay out of later ones.
+    pub last: Candidate,
+}
+
+impl<'d> Attempts<'d> {
+    pub fn new(destination: &'d mut Destination, has_default_head: bool) -> Attempts<'d> {
+        Attempts { destination, has_default_head, last: Candidate::default() }
+    }
+
+    /// Installs the newest configuration that works.
+    pub fn deploy(&mut self, subject: &mut dyn Subject) -> Result<Outcome, UpdateError> {
+        if self.destination.validation != Validation::ByApp {
+            self.write(subject.newest());
+            self.destination.accept(&self.last.files)?;
+            return self.destination.install(&self.last.files);
+        }
+        self.isolate(subject, self.trials())?;
+        let installed = self.destination.install(&self.last.files);
+        if !matches!(installed, Err(UpdateError::Restored(_) | UpdateError::NotReloaded(_))) {
+            return installed;
+        }
+        let failed = self.last.files.clone();
+        if self.isolate(subject, Trials::All).is_err() || self.last.files == failed {
+            return installed;
+        }
+        self.destination
+            .install(&self.last.files)
+            .inspect(|_| self.destination.trials = Trials::All)
+    }
+
+    /// Whether HAProxy would load a configuration.
+    pub fn accepts(&mut self, configuration: Configuration) -> bool {
+        self.run(configuration, self.trials()) == Ok(Ok(()))
+    }
+
+    fn trials(&self) -> Trials {
+        let Destination { trials, config, reload, .. } = &*self.destination;
+        trials.beside(running::find(config).as_ref(), *reload == Reload::Own)
+    }
+
+    fn isolate(&mut self, subject: &mut dyn Subject, trials: Trials) -> Result<(), UpdateError> {
+        let mut is_first = true;
+        let done = trials.isolate(subject, &mut |configuration, trials| {
+            let verdict = self.run(configuration, trials)?;
+            if std::mem::take(&mut is_first) && verdict.is_err() {
+                self.destination.keep_rejected(&self.last.files);
+            }
+            Ok(verdict)
+        });
+        done.map_err(|failure| match failure {
+            Failure::Shared(why) => UpdateError::Invalid(format!("HAProxy rejects it: {why}")),
+            Failure::Other(why) => UpdateError::Invalid(why),
+        })
+    }
+
+    /// Makes the files of a configuration.
+    pub fn write(&mut self, mut configuration: Configuration) {
+        let maxconn = configuration.maxconn;
+        if self.has_default_head && maxconn != MAXCONN {
+            let head = &mut Arc::make_mut(&mut configuration.sections[0]).text;
+            *head = head.replacen(&format!("maxconn {MAXCONN}"), &format!("maxconn {maxconn}"), 1);
+        }
+        let unusable: Unusable = self.last.unusable.clone();
+        self.last = Candidate::new(configuration, |_| unusable);
+    }
+
+    fn run(&mut self, configuration: Configuration, trials: Trials) -> Result<Verdict, String> {
+        loop {
+            self.write(configuration.clone());
+            let Err(rejection) = self.destination.validate(&self.last.files, trials)? else {
+                return Ok(Ok(()));
+            };
+            // A port that HAProxy has opened is not closed because its certificate is being replaced.
+            let present = bind_lines(&self.destination.text().unwrap_or_default());
+            let used: BTreeSet<&str> = present.iter().flat_map(BindLine::certificates).collect();
+            let (program, scratch) =
+                (destination::program()?, destination::temporary_path("certificate.cfg"));
+            let bad = &mut self.last.unusable.certificates;
+            let known = bad.len();
+            for path in self.last.certificates.iter().filter(|it| !used.contains(it.as_str())) {
+                bad.extend(
+                    rejection
+                        .of_certificate(path, &program, &scratch)
+                        .map(|why| (path.clone(), BadCertificate::new(path, why))),
+                );
+            }
+            if bad.len() == known {
+                return Ok(Err(self.last.fault(&rejection)));
+            }
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! From apps to a configuration that HAProxy accepts. What it rejects costs only the app or the port that has it.
+
+use super::attempts::Attempts;
+use super::destination::{Destination, Outcome};
+use super::dialects::Setup;
+use super::{Reload, UpdateError};
+use crate::apps::listed;
+use crate::configuration::Configuration;
+use crate::process::bind_lines::Unusable;
+use crate::process::candidate::Candidate;
+use crate::refusals::{self, Selection};
+use crate::routes::Memory;
+use crate::settings::LIMIT_TOO_LOW;
+use crate::sink::build::{Built, Inputs};
+use crate::templates::Templates;
+use seams::{BalancedApp, Complaint};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Keeps one configuration file up to date.
+#[derive(Debug)]
+pub struct Router {
+    setup: Setup,
+    destination: Destination,
+    /// The last good definition of each app, and those that HAProxy has rejected.
+    memory: Arc<Memory>,
+    /// What is wrong with the apps of the last update.
+    complaints: Vec<Complaint>,
+    last: Option<Installed>,
+}
+
+/// The last update, whose verdicts are reviewed.
+#[derive(Debug)]
+struct Installed {
+    built: Built,
+    has_default_head: bool,
+    unusable: Unusable,
+    review: Instant,
+}
+
+impl Router {
+    /// A router that has written nothing yet.
+    pub fn new(setup: Setup, destination: Destination) -> Router {
+        Router { setup, destination, memory: Arc::default(), complaints: Vec::new(), last: None }
+    }
+
+    /// The text for these apps, without validation; `None` if the files are up to date. Changes no file.
+    pub fn preview(&mut self, apps: &[BalancedApp]) -> Result<Option<String>, UpdateError> {
+        let (built, has_default_head) = self.build(apps)?;
+        let mut attempts = Attempts::new(&mut self.destination, has_default_head);
+        attempts.write(Configuration::clone(&built.configuration));
+        self.complaints = complaints(&built, &attempts.last);
+        let files = attempts.last.files;
+        Ok((!self.destination.has(&files)).then_some(files.text))
+    }
+
+    /// Writes the configuration for these apps and reloads HAProxy, unless nothing has changed.
+    pub fn update(&mut self, apps: &[BalancedApp]) -> Result<Outcome, UpdateError> {
+        let (built, has_default_head) = self.build(apps)?;
+        let mut selection = Selection::new(built, Arc::default());
+        let mut attempts = Attempts::new(&mut self.destination, has_default_head);
+        let (outcome, built) = (attempts.deploy(&mut selection), selection.built);
+        self.complaints = complaints(&built, &attempts.last);
+        let unchanged = self.last.take().filter(|last| last.built.structure == built.structure);
+        let outcome = outcome?;
+        self.memory = Arc::clone(&built.inputs.memory);
+        Arc::make_mut(&mut self.memory).accept(&built.routed);
+        let review = unchanged.map_or_else(Instant::now, |last| last.review);
+        self.last =
+            Some(Installed { built, has_default_head, unusable: attempts.last.unusable, review });
+        Ok(outcome)
+    }
+
+    /// Tries again what the last update left out, if it is time. Returns whether another update is useful.
+    pub fn review(&mut self) -> bool {
+        let Some(last) = self.last.as_mut().filter(|it| it.review <= Instant::now()) else {
+            return false;
+        };
+        let mut attempts = Attempts::new(&mut self.destination, last.has_default_head);
+        let (cleared, due) = refusals::review(&last.built, &mut |it| attempts.accepts(it));
+        last.review = due;
+        Arc::make_mut(&mut self.memory).forget_refusals_of(&cleared);
+        !cleared.is_empty()
+            || last.unusable.certificates.iter().any(|(path, bad)| bad.has_changed(path))
+    }
+
+    /// Gives the apps that HAProxy has rejected another chance at the next update.
+    pub fn forget_refusals(&mut self) {
+        Arc::make_mut(&mut self.memory).forget_refusals();
+    }
+
+    /// Validates the file as it is and reloads HAProxy, for example because a certificate has changed.
+    pub fn reload(&mut self) -> Result<Outcome, UpdateError> {
+        self.destination.reload_present()
+    }
+
+    /// Starts HAProxy again if it is this process's task to run it, and it has ended. Returns whether it had.
+    pub fn supervise(&mut self) -> Result<bool, UpdateError> {
+        let Destination { config, reload, .. } = &self.destination;
+        let has_ended =
+            matches!(reload, Reload::Own) && config.exists() && super::processes(config).is_empty();
+        if has_ended {
+            self.reload()?;
+        }
+        Ok(has_ended)
+    }
+
+    /// What is wrong with the apps of the last update or preview.
+    pub fn complaints(&self) -> &[Complaint] {
+        &self.complaints
+    }
+
+    fn build(&self, apps: &[BalancedApp]) -> Result<(Built, bool), UpdateError> {
+        let (options, has_default_head) = self.setup.options(&self.destination.config);
+        let (_, wrong) = Templates::of(&options);
+        if !wrong.is_empty() {
+            let details: Vec<String> = wrong.into_iter().map(|wrong| wrong.detail).collect();
+            return Err(UpdateError::Template(details.join("; ")));
+        }
+        let mut inputs = Inputs {
+            apps: Arc::new(listed::apps(apps, self.setup.health_check)),
+            options: Arc::new(options),
+            memory: Arc::clone(&self.memory),
+        };
+        Ok((inputs.build(), has_default_head))
+    }
+}
+
+/// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
+fn complaints(built: &Built, candidate: &Candidate) -> Vec<Complaint> {
+    let of_apps = built.complaints.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
+    of_apps.cloned().chain(candidate.complaints()).collect()
+}

@@ -1,0 +1,76 @@
+//! `source "marathon"`: the apps and pods of Marathon, from its events and its API.
+//!
+//! Events are hints, reads are the truth: `stream` receives events, `plan` decides what is read and when, `read`
+//! requests it, `known` merges both, and `follow` connects them. What an event proves is published at once.
+//!
+//! Pure are `sse` and `events` (the bytes of the stream and what each event means), `shapes`, `app`, `definition`,
+//! `ports` and `pods` (the JSON of all versions), `plan` and `known`.
+//!
+//! `client` and `balanced` read the same JSON for the commands that replace Marathon-LB, which have no catalog.
+
+mod app;
+mod balanced;
+mod client;
+mod definition;
+mod events;
+mod follow;
+mod known;
+mod plan;
+mod pods;
+mod ports;
+mod read;
+mod shapes;
+mod sse;
+mod stream;
+
+pub use balanced::Configured as AppsConfigured;
+pub use client::{MarathonClient, MarathonEvents};
+
+use lang::settings::{Key, Settings};
+use seams::{BoxFuture, Publisher, Source};
+use sources::tokens::TOKEN;
+use sources::upstream::{self, KEYS, RESYNC, Upstream};
+use sources::{Plug, Scope, Tools};
+use std::time::Duration;
+use url::Url;
+
+const URLS: Key = Key::texts("urls", "the URLs of the Marathon servers, which are tried in order");
+
+/// The source.
+pub const PLUG: Plug = Plug {
+    kind: "marathon",
+    about: "the apps and pods of Marathon",
+    scope: Scope::Cluster,
+    keys: &[URLS, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5], TOKEN],
+    check,
+    open,
+};
+
+fn check(settings: &Settings) -> Vec<String> {
+    let urls = settings.texts(&URLS).iter();
+    let mut wrong: Vec<String> = urls
+        .filter_map(|url| upstream::server(url).err())
+        .map(|why| format!("urls: {why}"))
+        .collect();
+    wrong.extend(upstream::check(settings));
+    wrong
+}
+
+fn open(settings: &Settings, _: Tools) -> Box<dyn Source> {
+    // `check` has reported the others.
+    let urls = settings.texts(&URLS).iter().filter_map(|url| upstream::server(url).ok());
+    let urls: Vec<Url> = urls.collect();
+    let upstream = Upstream::new(settings, &urls);
+    Box::new(Marathon { upstream, resync: settings.duration(&RESYNC) })
+}
+
+struct Marathon {
+    upstream: Upstream,
+    resync: Duration,
+}
+
+impl Source for Marathon {
+    fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()> {
+        Box::pin(follow::follow(self.upstream, self.resync, publisher))
+    }
+}

@@ -1,0 +1,161 @@
+//! The reads of Marathon's API.
+
+use super::app::{self, Apps};
+use super::known::{Scope, is_below};
+use super::pods;
+use super::shapes::explained;
+use futures_util::StreamExt;
+use lang::url::{path_escape, query_escape};
+use model::Text;
+use seams::Complaint;
+use serde::Deserialize;
+use sources::deadline::Deadline;
+use sources::upstream::{Upstream, UpstreamError};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The largest response that is read. A task has about a kilobyte.
+pub const LARGEST_RESPONSE: usize = 256 << 20;
+
+/// The parts of apps that are only returned on request.
+const EMBED: &str = "embed=apps.tasks&embed=apps.readiness";
+
+/// The framework's name if Marathon does not return it.
+pub const DEFAULT_FRAMEWORK: &str = "marathon";
+
+/// The most apps that are looked up at once.
+const MOST_LOOKUPS: usize = 8;
+/// If at least so many apps and most of all lack tasks at once, or none is listed, Marathon may have lost its state, or this
+/// source its permissions. A lookup fails in the same way then, so it confirms nothing.
+const MANY_APPS: usize = 5;
+
+/// The ids of the tasks that each app is known to have.
+pub type Expected = BTreeMap<Text, Vec<Text>>;
+
+/// What was read, completely.
+#[derive(Debug)]
+pub enum Found {
+    /// The framework's name.
+    Framework(String),
+    /// Apps or pods.
+    Apps(Apps),
+    /// There is no app of this name. It may be a pod.
+    NoApp,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Info {
+    marathon_config: Config,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Config {
+    framework_name: Option<String>,
+}
+
+/// Reads what the scope covers; an error if that is not possible completely.
+pub async fn read(
+    upstream: Upstream,
+    scope: Scope,
+    expected: Expected,
+    deadline: Deadline,
+) -> Result<Found, Complaint> {
+    let mut found = request(&upstream, scope, &deadline).await?;
+    if let Found::Apps(apps) = &mut found {
+        // The loss guard decides about those that are not looked up in time.
+        let _ =
+            tokio::time::timeout(deadline.limit(), look_up(&upstream, apps, &expected, &deadline))
+                .await;
+    }
+    Ok(found)
+}
+
+/// Reads each app by itself that is missing in a list, or that lacks tasks there which it should have.
+async fn look_up(upstream: &Upstream, list: &mut Apps, expected: &Expected, deadline: &Deadline) {
+    let listed: BTreeMap<&Text, &app::App> = list.apps.iter().map(|app| (&app.id, app)).collect();
+    let lacks = |app: &app::App, tasks: &[Text]| {
+        let has: BTreeSet<&Text> = app.tasks.iter().map(|task| &task.id).collect();
+        !app.is_partial && has.len() < app.wanted && tasks.iter().any(|id| !has.contains(id))
+    };
+    let doubtful = expected.iter().filter(|(id, tasks)| {
+        listed.get(id).map_or(!list.unread.contains(*id), |app| lacks(app, tasks))
+    });
+    let doubtful: Vec<Text> = doubtful.map(|(id, _)| id.clone()).collect();
+    let confirms =
+        !listed.is_empty() && (doubtful.len() < MANY_APPS || doubtful.len() * 2 <= expected.len());
+    let one =
+        |id: Text| async move { (request(upstream, Scope::App(id.clone()), deadline).await, id) };
+    let mut lookups = futures_util::stream::iter(doubtful).map(one).buffer_unordered(MOST_LOOKUPS);
+    while let Some((found, id)) = lookups.next().await {
+        match found {
+            Ok(Found::Apps(found)) => {
+                list.apps.retain(|app| app.id != id);
+                list.apps.extend(
+                    found.apps.into_iter().map(|app| app::App {
+                        wanted: if confirms { 0 } else { usize::MAX },
+                        ..app
+                    }),
+                );
+            }
+            Ok(Found::NoApp) if confirms => drop(list.deleted.insert(id)),
+            _ => {}
+        }
+    }
+}
+
+async fn request(
+    upstream: &Upstream,
+    scope: Scope,
+    deadline: &Deadline,
+) -> Result<Found, Complaint> {
+    let path = match &scope {
+        Scope::Info => "/v2/info".to_owned(),
+        Scope::App(id) => format!("/v2/apps/{}?{EMBED}", path_escape(id.trim_start_matches('/'))),
+        // The filter accepts a part of the id.
+        Scope::Group(group) => format!("/v2/apps?id={}&{EMBED}", query_escape(group)),
+        Scope::All => format!("/v2/apps?{EMBED}"),
+        Scope::Pods => "/v2/pods/::status".to_owned(),
+    };
+    let (url, body) = match upstream.read(&path, LARGEST_RESPONSE, deadline).await {
+        Ok(response) => response,
+        Err(error) => return without_response(&scope, error),
+    };
+
+    let parsed = tokio::task::spawn_blocking(move || parse(&scope, &body)).await;
+    parsed.expect("parsing does not panic").map_err(|error| Complaint {
+        cause: "response cannot be read",
+        detail: format!("{url}: {}", explained(&error)),
+    })
+}
+
+/// What an error says about the objects. Versions before 1.4 have no pods, and the framework's name may be hidden.
+fn without_response(scope: &Scope, error: UpstreamError) -> Result<Found, Complaint> {
+    match scope {
+        Scope::App(_) if error.is_not_found() => Ok(Found::NoApp),
+        Scope::Pods if error.is_not_found() => Ok(Found::Apps(Apps::default())),
+        Scope::Info if error.is_refusal() => Ok(Found::Framework(DEFAULT_FRAMEWORK.to_owned())),
+        _ => Err(error.into()),
+    }
+}
+
+fn parse(scope: &Scope, body: &[u8]) -> Result<Found, serde_json::Error> {
+    Ok(match scope {
+        Scope::Info => {
+            let Info { marathon_config: config } = serde_json::from_slice(body)?;
+            let name = config.framework_name.filter(|name| !name.is_empty());
+            Found::Framework(name.unwrap_or_else(|| DEFAULT_FRAMEWORK.to_owned()))
+        }
+        Scope::App(_) => Found::Apps(Apps {
+            apps: vec![app::App { wanted: 0, ..app::single(body)? }],
+            ..Apps::default()
+        }),
+        Scope::Group(group) => {
+            let mut apps = app::many(body)?;
+            apps.apps.retain(|app| is_below(&app.id, group));
+            Found::Apps(apps)
+        }
+        Scope::All => Found::Apps(app::many(body)?),
+        Scope::Pods => Found::Apps(pods::many(body)?),
+    })
+}

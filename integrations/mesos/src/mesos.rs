@@ -1,0 +1,141 @@
+//! `source "mesos"`: every task of a Mesos cluster, with its agents, frameworks and masters.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `split`, `loose`, `objects` | JSON: large documents in pieces, values of any type, the objects of both APIs |
+//! | `state`, `records`, `task`, `members` | what is read: the whole state, the stream of events |
+//! | `cluster`, `tasks` | what is known, changed by both |
+//! | `listing`, `masters`, `ids` | from there to the set that is published |
+//! | `leader`, `zookeeper` | which master leads |
+//! | `session`, `tracker` | the loop, and what it publishes when |
+//!
+//! All but the last two lines is pure.
+
+mod cluster;
+mod ids;
+mod leader;
+mod listing;
+mod loose;
+mod masters;
+mod members;
+mod objects;
+mod records;
+mod session;
+mod split;
+mod state;
+mod task;
+mod tasks;
+mod tracker;
+mod zookeeper;
+
+use lang::settings::{Key, Settings};
+use leader::Leaders;
+use masters::Masters;
+use seams::{BoxFuture, Publisher, Source};
+use sources::tokens::TOKEN;
+use sources::upstream::{self, KEYS};
+use sources::{Plug, Scope, Tools};
+use tracker::Tracker;
+use url::Url;
+use zookeeper::Directory;
+
+const MASTERS: Key = Key::texts_or(
+    "masters",
+    "the URLs of the masters, such as `http://10.0.0.1:5050`; one is enough, the others are found",
+    &[],
+);
+const ZK: Key = Key::text_or(
+    "zk",
+    "the masters' directory in ZooKeeper, such as `zk://10.0.0.1:2181,10.0.0.2:2181/mesos`",
+    "",
+);
+
+/// The source.
+pub const PLUG: Plug = Plug {
+    kind: "mesos",
+    about: "the tasks of all frameworks of a Mesos cluster, its agents and masters",
+    scope: Scope::Cluster,
+    keys: &{
+        let [a, b, c, d, e, f] = KEYS;
+        [MASTERS, ZK, a, b, c, d, e, f, TOKEN]
+    },
+    check,
+    open,
+};
+
+/// What is wrong with the values of a block.
+fn check(settings: &Settings) -> Vec<String> {
+    let mut wrong = upstream::check(settings);
+    let masters = settings.texts(&MASTERS).iter().filter_map(|url| match upstream::server(url) {
+        Err(_) if url.starts_with("zk://") => {
+            Some("a directory in ZooKeeper is written as zk = \"zk://HOST:2181/mesos\"".to_owned())
+        }
+        result => result.err(),
+    });
+    wrong.extend(masters.map(|why| format!("masters: {why}")));
+    let zk = settings.text(&ZK);
+    match zk.is_empty() {
+        true if settings.texts(&MASTERS).is_empty() => {
+            wrong.push("masters or zk must be given".to_owned());
+        }
+        true => {}
+        false => wrong.extend(Directory::parse(zk).err().map(|why| format!("zk: {why}"))),
+    }
+    wrong
+}
+
+fn open(settings: &Settings, _: Tools) -> Box<dyn Source> {
+    Box::new(Mesos { settings: settings.clone() })
+}
+
+struct Mesos {
+    settings: Settings,
+}
+
+impl Source for Mesos {
+    fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let settings = &self.settings;
+            let masters = settings.texts(&MASTERS).iter();
+            let masters: Vec<Url> = masters.filter_map(|url| upstream::server(url).ok()).collect();
+            let scheme = match masters.first() {
+                Some(url) => url.scheme(),
+                None if upstream::uses_tls(settings) => "https",
+                None => "http",
+            };
+            let upstream = upstream::Upstream::new(settings, &masters);
+            let directory = Directory::parse(settings.text(&ZK)).ok();
+            let resync = settings.duration(&upstream::RESYNC);
+            let leaders =
+                Leaders::new(upstream, masters.clone(), scheme.to_owned(), directory, resync);
+            let masters = Masters { configured: leaders.configured(), ..Masters::default() };
+            publisher.reads_every(resync);
+            session::follow(leaders, Tracker::new(publisher, masters), resync).await;
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_master_that_has_no_url_is_reported_with_its_key_and_the_fix() {
+        for (lines, expected) in [
+            (r#"masters = ["http://m1:5050"]"#, ""),
+            (
+                r#"masters = ["10.0.0.1:5050"]"#,
+                r#"masters: "10.0.0.1:5050" is no URL; write it like "http://10.0.0.1:5050""#,
+            ),
+            (
+                r#"masters = ["zk://10.0.0.1:2181/mesos"]"#,
+                r#"masters: a directory in ZooKeeper is written as zk = "zk://HOST:2181/mesos""#,
+            ),
+            ("", "masters or zk must be given"),
+        ] {
+            let tree = lang::hcl::parse(lines).expect(lines);
+            let settings = Settings::read("b", tree, PLUG.keys).expect(lines);
+            assert_eq!(check(&settings).join(", "), expected, "{lines}");
+        }
+    }
+}

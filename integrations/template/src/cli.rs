@@ -1,0 +1,151 @@
+//! `rutter template`: renders a template once, as `sink "template"` does, from the rows that an agent returns.
+
+use crate::{Identity, Once};
+use catalog::format::{decode_changes, encode_interest};
+use catalog::{Acl, Interest, Replica, View};
+use clap::Args;
+use client::failure::{Failure, Outcome};
+use client::flags::ClientFlags;
+use client::{Client, Query};
+use client::{output, status};
+use sinks::{Known, Need};
+use std::io::{ErrorKind, Write};
+
+/// Renders a template once.
+#[derive(Args)]
+#[command(
+    long_about = "Renders a template once, with the environment and the files of this process. With a destination, the \
+                  file is validated and replaced if its text changes, and then the command of -reload runs. Without \
+                  one, or with -dry, the text is printed. Jinja and the templates of consul-template, nixy and bamboo \
+                  are accepted.",
+    after_help = "Examples:\n  $ rutter template -dry hosts.ctmpl\n  $ rutter template -reload='nginx -s reload' \
+                  builtin:nginx-services apps.conf"
+)]
+pub struct Template {
+    /// File of the template, or `builtin:NAME`
+    source: String,
+    /// File to write
+    destination: Option<String>,
+    /// Print the text; write no file and run no command
+    #[arg(long)]
+    dry: bool,
+    /// Only parse the template; needs no agent
+    #[arg(long)]
+    parse_only: bool,
+    /// Print the template itself, to copy a built-in one
+    #[arg(long)]
+    print_source: bool,
+    /// auto, jinja, consul-template, nixy or bamboo
+    #[arg(long, value_name = "NAME")]
+    syntax: Option<String>,
+    /// Command that validates the new file; `{{.}}` is its path
+    #[arg(long, value_name = "COMMAND")]
+    check: Option<String>,
+    /// Command that runs after the file has changed
+    #[arg(long, value_name = "COMMAND")]
+    reload: Option<String>,
+    /// Another key of `sink "template"`, such as `perms=0600`; can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl integration::Run for Template {
+    fn execute(self) -> Outcome {
+        self.run()
+    }
+}
+
+impl Template {
+    /// Renders, and prints the text or what was done.
+    pub fn run(self) -> Outcome {
+        let destination = self.destination.as_deref().filter(|_| !self.dry);
+        let flags = [
+            ("source", Some(&*self.source)),
+            ("destination", Some(destination.unwrap_or("-"))),
+            ("syntax", self.syntax.as_deref()),
+            ("check", self.check.as_deref()),
+            ("reload", self.reload.as_deref()),
+        ];
+        let flags = flags.into_iter().filter_map(|(key, value)| Some((key, value?)));
+        let others = self.set.iter().map(|pair| pair.split_once('=').unwrap_or((pair, "true")));
+        let once = Once::new(flags.chain(others))?;
+        if self.print_source {
+            return print_exactly(once.source().as_bytes());
+        }
+        once.notes().iter().for_each(|note| output::eprint(&format!("Warning: {note}")));
+        if self.parse_only {
+            output::print(&format!("{} is valid, with the syntax {}", self.source, once.syntax()));
+            return Ok(());
+        }
+        let client = self.client.client()?;
+        let (text, warnings) = client::run(async {
+            let [node, datacenter] = client.identity().await.map_err(status::reason)?;
+            once.render(Identity { node, datacenter }, async |need, rows| {
+                fetch(&client, need, rows).await
+            })
+            .await
+            .map_err(Failure::from)
+        })?;
+        warnings.iter().for_each(|it| output::eprint(&format!("Warning: {it}")));
+        match destination {
+            None => print_exactly(&text)?,
+            Some(path) if once.install(&text)? => output::print(&format!("Wrote {path}")),
+            Some(path) => output::print(&format!("{path} is unchanged")),
+        }
+        Ok(())
+    }
+}
+
+/// Without a line end after it, because the output may become a file.
+fn print_exactly(text: &[u8]) -> Outcome {
+    let mut out = std::io::stdout().lock();
+    match out.write_all(text).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(format!("Error: the output is incomplete: {error}").into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// What a template needs of the agent.
+async fn fetch(client: &Client, need: &Need, rows: &[Interest]) -> Result<Known, String> {
+    let path = match need {
+        Need::Rows(name) if !rows.is_empty() => {
+            return Ok(Known {
+                view: Some(view(client, name, rows).await?.into()),
+                ..Known::default()
+            });
+        }
+        Need::Rows(_) | Need::Host(_) => return Ok(Known::default()),
+        Need::Datacenters => "/v1/catalog/datacenters".to_owned(),
+        Need::Roots => "/v1/agent/connect/ca/roots".to_owned(),
+        Need::Leaf(service) => client::path("/v1/agent/connect/ca/leaf/", service),
+    };
+    Ok(Known {
+        json: Some(client.get_json(&path, &Query::new()).await.map_err(status::reason)?),
+        ..Known::default()
+    })
+}
+
+/// A view with these rows.
+async fn view(client: &Client, datacenter: &str, wanted: &[Interest]) -> Result<View, String> {
+    let query = wanted.iter().fold(Query::new().with("dc", datacenter), |query, interest| {
+        let digits: String =
+            encode_interest(interest).iter().map(|byte| format!("{byte:02x}")).collect();
+        query.with("interest", digits)
+    });
+    let response = client.get("/v1/rutter/rows", &query).await.map_err(|error| {
+        match error.to_string().contains("No path to datacenter") {
+            true => format!("there is no path to the datacenter {datacenter:?}"),
+            false => status::reason(error),
+        }
+    })?;
+    let changes = decode_changes(&response.body).map_err(|error| {
+        format!("The agent's rows cannot be read: {error}; use its version of rutter")
+    })?;
+    let mut replica = Replica::default();
+    replica.apply(changes, wanted);
+    Ok(replica.view(Acl::Off, wanted.iter().cloned().collect()))
+}

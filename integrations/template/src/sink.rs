@@ -1,0 +1,346 @@
+//! Renders a template when something that it has read changes, and installs the text if it differs from the file.
+
+use super::Shared;
+use super::install;
+use super::pages::Pages;
+use super::reading::{self, MOST_FETCHES, Reading, Reads, Stamp};
+use super::settings::Options;
+use super::shared::blocking;
+use super::source::{self, Rendered, Source};
+use catalog::{Interest, View, Watch};
+use lang::settings::Settings;
+use seams::{Applied, BoxFuture, Complaint, Sink, SinkAccess};
+use sinks::mutex::lock;
+use sinks::outside::{self, Follows, Outside};
+use sinks::rights::Rights;
+use sinks::{Meters, Reload, Tools, Way};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::{info, warn};
+
+/// How often the template's own files are looked at.
+const FILE_POLL: Duration = Duration::from_secs(2);
+
+/// How long a changed file must stay the same before it is read, so that it is complete.
+const FILE_SETTLING: Duration = Duration::from_millis(200);
+
+/// The time before a failure is retried. It doubles up to the second value.
+const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+
+struct TemplateSink {
+    name: Arc<str>,
+    options: Arc<Options>,
+    shared: Shared,
+    meters: Meters,
+    pages: Arc<Pages>,
+    /// `None` if it must be loaded.
+    source: Option<Arc<Source>>,
+    watches: Vec<Watch>,
+    follows: Follows,
+    files: BTreeMap<PathBuf, Stamp>,
+    next_poll: Instant,
+    /// The time that the last text shows.
+    shown_time: i64,
+    /// When the first change that is not in the file was noticed.
+    since: Option<Instant>,
+    /// When it is rendered next, even without another change.
+    due: Option<Instant>,
+    /// Whether the next apply renders without a quiet period.
+    is_due: bool,
+    installed_at: Option<Instant>,
+    retry: Duration,
+    complaints: Vec<Complaint>,
+}
+
+pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
+    let options = Arc::new(Options::read(settings).expect("the settings were checked"));
+    let shared: Shared = tools.shared.get().cloned().unwrap_or_default();
+    Box::new(TemplateSink {
+        name: name.into(),
+        pages: Arc::new(Pages::new(
+            name,
+            &options,
+            &shared,
+            (tools.tokens.of_sink(settings), Outside::new(tools, settings)),
+        )),
+        options,
+        shared,
+        meters: tools.meters.clone(),
+        source: None,
+        watches: Vec::new(),
+        follows: Follows::new(Outside::new(tools, settings)),
+        files: BTreeMap::new(),
+        next_poll: Instant::now() + FILE_POLL,
+        shown_time: reading::now(),
+        since: None,
+        due: None,
+        is_due: true,
+        installed_at: None,
+        retry: RETRY.0,
+        complaints: Vec::new(),
+    })
+}
+
+/// Evaluates a function of the catalog, and on a client agent again with the rows that it lacked.
+pub async fn with_rows(
+    (shared, rights): (&Shared, &Rights),
+    follows: &mut Follows,
+    mut reading: Reading,
+    function: impl Fn(&Reading) -> Rendered + Clone + Send + 'static,
+) -> Rendered {
+    let mut fetches = 0;
+    reading.outside = follows.found();
+    loop {
+        let (function, mut given, rights) = (function.clone(), reading.clone(), rights.clone());
+        let render = move || {
+            let authorizer = given.view.authorizer(&rights.token());
+            let denied = rights.of(&given.view, true).err();
+            given.view = rights.visible(&given.view, &authorizer);
+            let mut rendered = function(&given);
+            if let Some(denied) = denied.filter(|_| !rendered.reads.rows.is_empty()) {
+                rendered.text = Err(denied);
+            } else if let Some((right, name)) =
+                rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
+            {
+                let detail = format!("it needs {right} on {name:?}; the file stays as it is");
+                rendered.text = Err(Complaint { cause: "token lacks a permission", detail });
+            }
+            rendered
+        };
+        let mut rendered = blocking(&shared.renderings, render).await;
+        if !rendered.reads.is_partial {
+            follows.only(&rendered.reads.needs);
+            return rendered;
+        }
+        reading.outside = follows.fetch(&rendered.reads.needs).await;
+        fetches += 1;
+        let fetched = match fetches < MOST_FETCHES {
+            true => fetch(shared, rendered.reads.wanted(&reading.view)).await,
+            false => Err(format!("it still reads other rows after {MOST_FETCHES} requests")),
+        };
+        match fetched {
+            Ok(view) => reading.view = view,
+            Err(detail) => {
+                rendered.text = Err(Complaint { cause: "rows cannot be fetched", detail });
+                return rendered;
+            }
+        }
+    }
+}
+
+async fn fetch(shared: &Shared, wanted: Vec<Interest>) -> Result<Arc<View>, String> {
+    let reader = shared.agent.reader.as_ref().ok_or("there is no catalog")?;
+    outside::hold_all(reader, wanted.into_iter()).await
+}
+
+impl Sink for TemplateSink {
+    fn watches(&self) -> Vec<Watch> {
+        self.watches.clone()
+    }
+
+    fn fetches_rows(&self) -> bool {
+        true
+    }
+
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+        Box::pin(async {
+            let options = Arc::clone(&self.options);
+            let recover =
+                move || install::recover(&install::resolved(&options.destination), &options);
+            blocking(&self.shared.installs, recover).await;
+            self.load().await.err().into_iter().collect()
+        })
+    }
+
+    fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
+        Box::pin(async {
+            let (now, (quiet, longest)) = (Instant::now(), self.options.wait);
+            let since = *self.since.get_or_insert(now);
+            let due = (now + quiet).min(since + longest);
+            if !std::mem::take(&mut self.is_due) && due > now {
+                self.due = Some(due);
+            } else {
+                self.due = None;
+                self.update(view).await;
+            }
+            let is_complete = self.since.is_none() && lock(&self.pages.status).failure.is_none();
+            Applied { is_complete, complaints: self.complaints.clone() }
+        })
+    }
+
+    fn rights_changed(&mut self) {
+        self.follows.restart();
+    }
+
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let (due, pages) = (self.due, Arc::clone(&self.pages));
+            tokio::select! {
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+                () = pages.requested.notified() => self.source = None,
+                () = Self::file_changed(&self.shared, &self.files, &mut self.next_poll) => self.source = None,
+                () = self.follows.changed() => return,
+            }
+            self.is_due = true;
+        })
+    }
+
+    fn access(&self) -> Arc<dyn SinkAccess> {
+        Arc::<Pages>::clone(&self.pages)
+    }
+}
+
+impl TemplateSink {
+    async fn stamps(shared: &Shared, paths: Vec<PathBuf>) -> BTreeMap<PathBuf, Stamp> {
+        let stamps =
+            move || paths.into_iter().map(|path| (path.clone(), reading::stamp(&path))).collect();
+        blocking(&shared.renderings, stamps).await
+    }
+
+    async fn file_changed(
+        shared: &Shared,
+        files: &BTreeMap<PathBuf, Stamp>,
+        next_poll: &mut Instant,
+    ) {
+        while !files.is_empty() {
+            sleep_until(*next_poll).await;
+            let look = || Self::stamps(shared, files.keys().cloned().collect());
+            let found = look().await;
+            if found != *files {
+                sleep(FILE_SETTLING).await;
+                if found == look().await {
+                    return;
+                }
+            }
+            *next_poll = Instant::now() + FILE_POLL;
+        }
+        std::future::pending().await
+    }
+
+    async fn load(&mut self) -> Result<Arc<Source>, Complaint> {
+        let file = source::file(&self.options).map(PathBuf::from);
+        if let Some(source) = &self.source {
+            return Ok(Arc::clone(source));
+        }
+        self.files = Self::stamps(&self.shared, file.into_iter().collect()).await;
+        let options = Arc::clone(&self.options);
+        let source = blocking(&self.shared.renderings, move || Source::load(&options)).await?;
+        for note in source.notes() {
+            warn!(sink = format!("template/{}", self.name), note, "template may differ");
+        }
+        lock(&self.pages.status).syntax = Some(source.syntax);
+        Ok(Arc::clone(self.source.insert(Arc::new(source))))
+    }
+
+    /// Renders and installs, and records the result.
+    async fn update(&mut self, view: &Arc<View>) {
+        let done = self.bring_up_to_date(view).await;
+        let mut status = lock(&self.pages.status);
+        match done {
+            Ok(false) => return,
+            Ok(true) => (status.failure, self.retry) = (None, RETRY.0),
+            Err(complaint) => {
+                // Only a change of what it has read helps a template.
+                if ![source::FAILED, source::WAITS].contains(&complaint.cause) {
+                    self.due = Some(Instant::now() + self.retry);
+                    self.retry = (self.retry * 2).min(RETRY.1);
+                }
+                status.failure = Some(complaint);
+            }
+        }
+        self.since = None;
+        let warnings = status
+            .warnings
+            .iter()
+            .map(|(cause, detail)| Complaint { cause, detail: detail.clone() });
+        self.complaints =
+            status.failure.iter().cloned().chain(warnings).chain(self.pages.unserved()).collect();
+    }
+
+    async fn render(&mut self, view: &Arc<View>) -> Result<(Vec<u8>, bool), Complaint> {
+        let source = self.load().await?;
+        let reading = Reading::new(
+            Arc::clone(view),
+            &self.options,
+            &self.shared.agent.identity,
+            self.shown_time,
+        );
+        let Rendered { text, reads } = with_rows(
+            (&self.shared, &self.pages.rights),
+            &mut self.follows,
+            reading,
+            move |reading| source.render(reading),
+        )
+        .await;
+        let Reads { rows, mut files, has_time, warnings, .. } = reads;
+        let watches = rows.iter().filter(|rows| !matches!(rows, Interest::Coordinates(_)));
+        self.watches =
+            watches.flat_map(Interest::watches).collect::<BTreeSet<_>>().into_iter().collect();
+        files.extend(source::file(&self.options).and_then(|file| self.files.remove_entry(file)));
+        self.files = files;
+        lock(&self.pages.status).rendered(warnings);
+        Ok((text?, has_time))
+    }
+
+    /// Returns whether the file is current; if not, it waits for the interval between reloads.
+    async fn bring_up_to_date(&mut self, view: &Arc<View>) -> Result<bool, Complaint> {
+        // With the time of the last text, so that the clock alone changes no file.
+        let (mut text, has_time) = self.render(view).await?;
+        let (options, compared) = (Arc::clone(&self.options), text.clone());
+        let (file, is_current) = blocking(&self.shared.renderings, move || {
+            let file = install::resolved(&options.destination);
+            let is_current = install::is_current(&file, &options, &compared);
+            (file, is_current)
+        })
+        .await;
+        self.shared.claim(&file, &self.name).map_err(|other| Complaint {
+            cause: "another sink writes this file",
+            detail: format!(
+                "{} is the destination of {other:?}; give each its own",
+                file.display()
+            ),
+        })?;
+        let earliest = self.installed_at.map(|last| last + self.options.reload_interval);
+        self.due = earliest.filter(|earliest| !is_current && *earliest > Instant::now());
+        if is_current || self.due.is_some() {
+            return Ok(is_current);
+        }
+        if has_time {
+            self.shown_time = reading::now();
+            text = self.render(view).await?.0;
+        }
+        self.install(file, text).await.map(|()| true)
+    }
+
+    async fn install(&mut self, file: PathBuf, text: Vec<u8>) -> Result<(), Complaint> {
+        // A check of all files of a program must not see one that another sink is trying.
+        let name = match install::checks_in_place(&self.options) {
+            true => self.options.check.clone(),
+            false => file.display().to_string(),
+        };
+        let (guard, options) = (self.shared.exclusive(name).await, Arc::clone(&self.options));
+        let began = Instant::now();
+        let done = blocking(&self.shared.installs, move || {
+            (install::install(&file, &options, &text), guard).0
+        })
+        .await;
+        let cause = done.as_ref().err().map(|complaint| complaint.cause);
+        match cause {
+            None => {
+                self.meters.reloaded(Reload::Done);
+                self.meters.applied(Way::Reload, self.since.unwrap_or(began).elapsed());
+                info!(sink = format!("template/{}", self.name), "file replaced");
+            }
+            Some(install::REJECTED) => self.meters.rejected(),
+            Some(_) => self.meters.reloaded(Reload::Failed),
+        }
+        if matches!(cause, None | Some(install::NOT_RELOADED)) {
+            self.installed_at = Some(Instant::now());
+        }
+        lock(&self.pages.status).installed(done.is_ok(), began.elapsed());
+        done
+    }
+}

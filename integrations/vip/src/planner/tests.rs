@@ -1,0 +1,128 @@
+//! Plans for catalogs.
+
+use super::*;
+use crate::settings::tests::read;
+use catalog::{Acl, Command, drain};
+use model::Node;
+use model::{Instance, Weights};
+use seams::Reader;
+use seams::fakes::FakeCatalog;
+use std::time::Duration;
+
+struct Rig {
+    catalog: Arc<FakeCatalog>,
+    planner: Planner,
+    now: Instant,
+}
+
+/// Nodes `n1` and `n2` are in one zone, `n3` in another; this one is `n1`.
+fn rig(block: &str) -> Rig {
+    let (catalog, options) = (FakeCatalog::new(Acl::Off), read(block).0);
+    for (number, zone) in [(1, "a"), (2, "a"), (3, "b")] {
+        catalog.write(vec![Command::PutNode(Node {
+            name: format!("n{number}").as_str().into(),
+            address: format!("10.0.0.{number}").into(),
+            meta: Some([(Text::new("availability_zone"), Text::new(zone))].into_iter().collect()),
+            ..Node::default()
+        })]);
+    }
+    catalog.write(vec![Command::PutVipRange(options.ranges[0], options.address_hold)]);
+    Rig {
+        catalog,
+        planner: Planner::new(options, "n1".into(), BTreeSet::new()),
+        now: Instant::now(),
+    }
+}
+
+fn instance(node: &str, service: &str, label: &str) -> Instance {
+    let meta = Some([(Text::new("VIP_0"), Text::new(label))].into_iter().collect());
+    Instance {
+        node: node.into(),
+        id: service.into(),
+        service: service.into(),
+        port: 80,
+        meta,
+        ..Instance::default()
+    }
+}
+
+impl Rig {
+    fn put(&self, instance: Instance) {
+        self.catalog.write(vec![Command::PutInstance(Box::new(instance))]);
+    }
+
+    fn planned(&mut self) -> Arc<Planned> {
+        self.planner.follow(&self.catalog.view(), self.now)
+    }
+
+    /// The weight of each target, and whether it is near.
+    fn targets(&mut self) -> Vec<(u16, bool)> {
+        self.planned()
+            .plan
+            .values()
+            .flat_map(|all| all.iter())
+            .map(|it| (it.weight, it.is_near))
+            .collect()
+    }
+}
+
+#[test]
+fn prefer_selects_the_endpoints_on_this_node_or_in_its_zone() {
+    for (prefer, near) in [("none", 0), ("node", 1), ("availability_zone", 2)] {
+        let mut rig = rig(&format!("prefer = {prefer:?}"));
+        ["n1", "n2", "n3"].into_iter().for_each(|node| rig.put(instance(node, "web", "web:80")));
+        assert_eq!(rig.targets(), [0, 1, 2].map(|at| (1, at < near)), "{prefer}");
+    }
+}
+
+#[test]
+fn a_name_is_not_served_at_an_address_of_this_machine() {
+    let mut rig = rig("");
+    rig.put(instance("n1", "web", "web:80"));
+    let assigned = rig.planned().addresses.clone();
+    rig.planner.set_own(assigned);
+    let planned = rig.planned();
+    assert_eq!((planned.plan.len(), planned.addresses.len(), planned.refused.len()), (0, 0, 1));
+}
+
+#[test]
+fn high_weights_are_scaled_and_none_becomes_zero() {
+    let mut rig = rig("");
+    for (node, passing) in [("n1", 1000), ("n2", 500), ("n3", 1)] {
+        let mut instance = instance(node, "web", "web:80");
+        instance.weights = Weights { passing, warning: 1 };
+        rig.put(instance);
+    }
+    assert_eq!(rig.targets(), [(100, false), (50, false), (1, false)]);
+}
+
+#[test]
+fn only_a_drained_endpoint_keeps_its_connections_after_its_removal() {
+    let mut rig = rig("");
+    ["n1", "n2"].into_iter().for_each(|node| rig.put(instance(node, "web", "web:80")));
+    let check = drain::check(&instance("n1", "web", ""), "", "");
+    rig.catalog.write(vec![Command::PutCheck(Box::new(check))]);
+    assert_eq!(rig.targets(), [(0, false), (1, false)]);
+    let addresses = rig.planned().addresses.clone();
+    rig.catalog.write(["n1", "n2"].map(|node| Command::RemoveNode(node.into())).into());
+    assert_eq!(rig.targets(), [(0, false)]);
+    rig.now += Duration::from_secs(60);
+    assert_eq!((rig.targets(), &rig.planned().addresses), (vec![], &addresses), "the name is held");
+}
+
+#[test]
+fn an_explicit_address_that_cannot_be_served_costs_only_itself() {
+    let mut rig = rig(r#"explicit_ranges = ["10.0.0.0/7"]"#);
+    rig.put(instance("n1", "named", "web:80"));
+    let taken =
+        rig.planned().plan.keys().map(|front| front.address.to_string()).collect::<String>();
+    for (service, label) in
+        [("a", "8.8.8.8:53"), ("b", "10.0.0.3:22"), ("c", &taken), ("d", "10.9.0.1:80")]
+    {
+        rig.put(instance("n2", service, label));
+    }
+    let planned = rig.planned();
+    let causes: Vec<&str> = planned.refused.iter().map(|(_, it)| it.cause).collect();
+    assert_eq!(causes, ["address is not allowed", "address is not allowed", "address is taken"]);
+    assert_eq!(planned.plan.len(), 2);
+}

@@ -1,0 +1,308 @@
+//! Follows the catalog: adds this node's ranges to it, and gives each plan to the datapaths.
+
+use super::datapaths::Datapaths;
+use super::kernel::Monitor;
+use super::planner::{Planned, Planner};
+use super::settings::Options;
+use catalog::vip::MOST_RANGES;
+use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
+use lang::settings::Settings;
+use model::{Author, Origin, Owner, Tenant};
+use seams::{
+    Applied, BoxFuture, Complaint, Credential, LocalFront, LocalVips, Page, Proposal, Sink,
+    SinkAccess,
+};
+use sinks::mutex::lock;
+use sinks::{Meters, ServerState, Tools, Way};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+const TENANT: Tenant = Tenant::DEFAULT;
+
+/// The time until what failed is tried again, and the shortest between two repairs of the table.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The time between two checks of the routes, and for which a repair is reported.
+const CHECK: Duration = Duration::from_secs(30);
+
+/// How long a write of ranges may delay a plan.
+const WRITE_LIMIT: Duration = Duration::from_secs(2);
+
+struct VipSink {
+    /// With which it adds its ranges.
+    credential: Credential,
+    options: Options,
+    tools: Tools,
+    planner: Planner,
+    access: Arc<Access>,
+    monitor: Option<Monitor>,
+    /// Whether the catalog has had this node's `address_hold`. Another node may set its own afterwards.
+    has_set_hold: bool,
+    is_table_foreign: bool,
+    repaired: Option<Instant>,
+    checked: Instant,
+    /// The plan that was applied last, the result, and what is wrong with single fronts.
+    last: (Arc<Planned>, Result<(), Complaint>, Vec<Complaint>),
+    /// When to apply again without a change of the catalog.
+    next: Instant,
+}
+
+struct Access {
+    datapaths: Arc<Mutex<Datapaths>>,
+    options: Options,
+}
+
+pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
+    let options = Options::of(settings).0;
+    let own = net::host::addresses().unwrap_or_default();
+    let source = tools.address.filter(|ip| !ip.is_loopback() && own.contains(ip));
+    let datapaths = Arc::new(Mutex::new(Datapaths::new(options.clone(), source)));
+    Box::new(VipSink {
+        credential: Credential {
+            is_own: true,
+            ..Credential::of(tools.tokens.of_sink(settings).own())
+        },
+        planner: Planner::new(
+            options.clone(),
+            tools.node.clone(),
+            own.into_iter().chain(tools.address).collect(),
+        ),
+        access: Arc::new(Access { datapaths, options: options.clone() }),
+        options,
+        tools: tools.clone(),
+        monitor: None,
+        has_set_hold: false,
+        is_table_foreign: false,
+        repaired: None,
+        checked: Instant::now(),
+        last: (Arc::default(), Ok(()), Vec::new()),
+        next: Instant::now(),
+    })
+}
+
+impl Sink for VipSink {
+    fn watches(&self) -> Vec<Watch> {
+        [Watch::Nodes, Watch::Services, Watch::Checks].map(|of| of(TENANT)).into()
+    }
+
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+        Box::pin(async {
+            self.monitor = self.access.with(Datapaths::open).await;
+            Vec::new()
+        })
+    }
+
+    fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
+        Box::pin(self.follow(view))
+    }
+
+    fn rights_changed(&mut self) {
+        self.planner.forget_view();
+    }
+
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(monitor) = self.monitor.as_mut().filter(|_| !self.is_table_foreign) {
+                if tokio::time::timeout_at(self.next.into(), monitor.changed()).await.is_err() {
+                    return;
+                }
+                self.is_table_foreign = true;
+                self.next = self.repaired.map_or_else(Instant::now, |at| at + RETRY);
+            }
+            tokio::time::sleep_until(self.next.into()).await;
+        })
+    }
+
+    fn access(&self) -> Arc<dyn SinkAccess> {
+        Arc::<Access>::clone(&self.access)
+    }
+}
+
+impl VipSink {
+    async fn follow(&mut self, view: &Arc<View>) -> Applied {
+        let has_ranges =
+            self.options.ranges.iter().all(|own| view.vip_ranges(TENANT).any(|(it, _)| it == *own));
+        let mut complaints = Vec::from_iter(self.add_ranges(view).await.err());
+        let now = Instant::now();
+        let repairs = std::mem::take(&mut self.is_table_foreign);
+        let checks = repairs || now >= self.checked + CHECK;
+        if checks {
+            self.checked = now;
+            if let Ok(own) = net::host::addresses() {
+                self.planner.set_own(own.into_iter().chain(self.tools.address).collect());
+            }
+        }
+        let planned = self.planner.follow(view, now);
+        if repairs {
+            self.repaired = Some(now);
+        }
+        let (plan, meters) = (Arc::clone(&planned), self.tools.meters.clone());
+        let apply = move |datapaths: &mut Datapaths| {
+            let is_new = !Arc::ptr_eq(&datapaths.planned(), &plan);
+            if checks {
+                datapaths.forget(repairs);
+            }
+            let result = datapaths.apply(plan);
+            if is_new && result.is_ok() {
+                meters.applied(Way::Runtime, now.elapsed());
+                count(&meters, &datapaths.planned());
+            }
+            (datapaths.planned(), result, datapaths.complaints())
+        };
+        // Each change of any instance comes here, and most change no virtual IP.
+        let is_due = checks || now >= self.next || !Arc::ptr_eq(&self.last.0, &planned);
+        if is_due {
+            self.last = self.access.with(apply).await;
+            // It goes on in the background.
+            drop(self.access.with(Datapaths::sweep));
+        }
+        let (_, result, of_fronts) = self.last.clone();
+        let is_complete = has_ranges && result.is_ok();
+        complaints.extend(result.err().into_iter().chain(of_fronts));
+        if is_due {
+            let next = if complaints.is_empty() { self.checked + CHECK } else { now + RETRY };
+            self.next = planned.leaving.values().map(|(_, until)| *until).fold(next, Instant::min);
+        }
+        complaints
+            .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.complaints).cloned());
+        if self.repaired.is_some_and(|at| now < at + CHECK) {
+            let detail =
+                "another program changed the table `inet rutter`, and it was written again"
+                    .to_owned();
+            complaints.push(Complaint { cause: "kernel's table was changed", detail });
+        }
+        Applied { is_complete, complaints }
+    }
+
+    /// Adds the ranges that the catalog lacks, and sets their hold time once.
+    async fn add_ranges(&mut self, view: &View) -> Result<(), Complaint> {
+        let (hold, known) =
+            (self.options.address_hold, BTreeMap::from_iter(view.vip_ranges(TENANT)));
+        let is_missing =
+            |range: &&_| known.get(*range).is_none_or(|it| *it != hold && !self.has_set_hold);
+        let missing = self.options.ranges.iter().filter(is_missing);
+        let commands: Vec<Command> =
+            missing.map(|range| Command::PutVipRange(*range, hold)).collect();
+        let Some(writer) = self.tools.writer.as_ref().filter(|_| !commands.is_empty()) else {
+            self.has_set_hold = true;
+            return Ok(());
+        };
+        let actor = self.tools.node.text().clone();
+        let proposal = Proposal {
+            author: Author { actor, origin: Origin::Agent, ..Author::default() },
+            owner: Owner::agent(&self.tools.node.fold()),
+            claim: Claim::Reconcile,
+            credential: self.credential.clone(),
+            tenant: TENANT,
+            request: None,
+            fence: None,
+            commands,
+        };
+        let full = format!(
+            "the catalog has {MOST_RANGES} ranges; use one of them, see `rutter vip list -format=json`"
+        );
+        let is_new = |range| !known.contains_key(range);
+        let detail = if known.len() >= MOST_RANGES && self.options.ranges.iter().any(is_new) {
+            full
+        } else {
+            match tokio::time::timeout(WRITE_LIMIT, writer.propose(proposal)).await {
+                Ok(Ok(done)) => match done.outcome {
+                    Outcome::Done(replies) if replies.contains(&Reply::ConditionFailed) => full,
+                    Outcome::Done(_) => {
+                        self.has_set_hold = true;
+                        return Ok(());
+                    }
+                    Outcome::Refused(refusal) => refusal.to_string(),
+                },
+                Ok(Err(error)) => format!("{error}; it is tried again"),
+                Err(_) => "the servers do not respond; it is tried again".to_owned(),
+            }
+        };
+        Err(Complaint { cause: "range cannot be added to the catalog", detail })
+    }
+}
+
+impl Drop for VipSink {
+    fn drop(&mut self) {
+        lock(&self.access.datapaths).end();
+    }
+}
+
+fn count(meters: &Meters, planned: &Planned) {
+    let targets = || planned.plan.values().flat_map(|targets| targets.iter());
+    meters.set_servers(|state| match state {
+        ServerState::Up => targets().filter(|it| it.weight > 0).count(),
+        ServerState::Draining => targets().filter(|it| it.weight == 0).count(),
+        _ => 0,
+    });
+}
+
+impl Access {
+    /// Calls the datapaths on a thread that may block.
+    fn with<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Datapaths) -> T + Send + 'static,
+    ) -> BoxFuture<'static, T> {
+        let datapaths = Arc::clone(&self.datapaths);
+        let task = tokio::task::spawn_blocking(move || call(&mut lock(&datapaths)));
+        Box::pin(async {
+            match task.await {
+                Ok(result) => result,
+                Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                // The runtime ends.
+                Err(_) => std::future::pending().await,
+            }
+        })
+    }
+
+    async fn fronts(
+        &self,
+    ) -> Result<(Arc<Planned>, BTreeMap<super::plan::Front, LocalFront>), Complaint> {
+        let read =
+            self.with(|datapaths| datapaths.fronts().map(|fronts| (datapaths.planned(), fronts)));
+        read.await.map_err(|error| Complaint {
+            cause: "kernel's flows cannot be read",
+            detail: error.to_string(),
+        })
+    }
+}
+
+impl SinkAccess for Access {
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
+        Box::pin(async move {
+            let (planned, fronts) = self.fronts().await?;
+            let all = planned
+                .served
+                .iter()
+                .flat_map(|(front, it)| it.endpoints.iter().map(move |one| (front, one)));
+            let own = all.filter(|(_, one)| {
+                NodeKey::new(TENANT, &one.instance.node).instance(&one.instance.id) == instance
+            });
+            let open = own.filter_map(|(front, one)| {
+                Some(fronts.get(front)?.endpoints.get(&one.address)?.open)
+            });
+            Ok(open.reduce(|sum, open| sum + open))
+        })
+    }
+
+    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
+        Box::pin(std::future::ready(None))
+    }
+
+    fn vips(&self) -> BoxFuture<'_, Option<Result<LocalVips, Complaint>>> {
+        let local = |(planned, fronts): (Arc<Planned>, BTreeMap<_, LocalFront>)| {
+            let mut local =
+                LocalVips { ranges: self.options.ranges.clone(), ..LocalVips::default() };
+            for (front, state) in fronts {
+                if let Some(key) = planned.served.get(&front).and_then(|it| it.key.clone()) {
+                    local.fronts.entry(key).or_default().push(state);
+                }
+            }
+            local.refused =
+                planned.refused.iter().map(|(key, it)| (key.clone(), it.detail.clone())).collect();
+            local
+        };
+        Box::pin(async move { Some(self.fronts().await.map(local)) })
+    }
+}

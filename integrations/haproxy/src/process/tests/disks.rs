@@ -21,7 +21,7 @@ fn on_a_full_or_read_only_disk_the_last_files_remain() {
     let ended = Command::new("unshare")
         .args(["--user", "--map-root-user", "--mount", "sh", "-c", script])
         .arg(std::env::current_exe().unwrap())
-        .arg("haproxy::process::tests::disks::on_a_full_or_read_only_disk_the_last_files_remain")
+        .arg("process::tests::disks::on_a_full_or_read_only_disk_the_last_files_remain")
         .env(DISK, place.path())
         .env("TMPDIR", place.path())
         .output()

@@ -39,7 +39,7 @@ fn a_valid_file_and_a_running_haproxy_remain_when_we_are_killed() {
             end(&edge.config());
         }
         let mut victim = Command::new(std::env::current_exe().unwrap())
-            .args(["--include-ignored", "--exact", "haproxy::process::tests::kills::a_valid_file_and_a_running_haproxy_remain_when_we_are_killed"])
+            .args(["--include-ignored", "--exact", "process::tests::kills::a_valid_file_and_a_running_haproxy_remain_when_we_are_killed"])
             .arg("--nocapture")
             .env(VICTIM, format!("{} {ports}", edge.place.path().display()))
             .stdout(Stdio::piped())
@@ -50,7 +50,7 @@ fn a_valid_file_and_a_running_haproxy_remain_when_we_are_killed() {
         let life = Duration::from_micros(random.u64(0..LONGEST_MS * 1000));
         std::thread::sleep(life);
         victim.kill().unwrap();
-        victim.wait().unwrap();
+        assert!(!victim.wait().unwrap().success(), "it has not run this test");
         let case = format!("SEED={seed}, round {round}, killed after {life:?}");
         if has_ended && edge.process.outdated().is_some() {
             runtime.block_on(edge.deploy()).unwrap();

@@ -64,6 +64,8 @@ pub struct Outside {
     rights: Rights,
     /// The sink, as the holder of its token.
     label: String,
+    /// Whether the sink has had all that it needs once, so that a new host name must not hold it up.
+    has_begun: bool,
 }
 
 /// The needs of one sink, which are followed until this is dropped.
@@ -92,7 +94,13 @@ impl Outside {
     /// For the sink with these settings.
     pub fn new(tools: &Tools, settings: &Settings) -> Outside {
         let Tools { datacenters, certificates, label, .. } = tools.clone();
-        Outside { datacenters, certificates, rights: tools.tokens.of_sink(settings), label }
+        Outside {
+            datacenters,
+            certificates,
+            rights: tools.tokens.of_sink(settings),
+            label,
+            has_begun: false,
+        }
     }
 
     /// Whether this is the name of the agent's datacenter.
@@ -108,7 +116,7 @@ impl Outside {
                 Need::Rows(name) => self.rows(&slot, name, &rows).await,
                 Need::Roots => self.roots(&slot).await,
                 Need::Leaf(service) => self.leaf(&slot, service).await,
-                Need::Host(name) => hosts::follow(&slot, name).await,
+                Need::Host(name) => hosts::follow(&slot, name, self.has_begun).await,
             };
             if let Err(error) = step {
                 slot.change(|known| known.error = Some(error));
@@ -206,6 +214,7 @@ impl Follows {
     /// Follows these, and forgets all others.
     pub fn only(&mut self, needs: &Needs) {
         self.add(needs);
+        self.outside.has_begun = true;
         self.tasks.retain(|need, _| needs.contains_key(need));
         self.found.send_if_modified(|found| {
             Arc::make_mut(found).retain(|need, _| needs.contains_key(need));
@@ -213,9 +222,9 @@ impl Follows {
         });
     }
 
-    /// Forgets what was read with other rights.
+    /// Has everything read again when it is next needed, because the rights have changed.
     pub fn restart(&mut self) {
-        *self = Follows::new(self.outside.clone());
+        self.tasks.clear();
     }
 
     /// Why values are missing or old.

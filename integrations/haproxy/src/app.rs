@@ -14,6 +14,8 @@ pub struct App {
     pub definition: Arc<Definition>,
     /// The index at which the oldest of its rows was created.
     pub since: Index,
+    /// The position of its datacenter among those of the sink. Of two new apps, the nearer one gets a port or host.
+    pub distance: usize,
     /// Its tasks, in the order of their rows.
     pub tasks: Vec<Task>,
 }

@@ -196,7 +196,7 @@ impl<'v> Draft<'v> {
             },
         };
         let Draft { since, tasks, .. } = self;
-        let app = App { id, definition: Arc::new(definition), since, tasks };
+        let app = App { id, definition: Arc::new(definition), since, distance: 0, tasks };
         groups::Member { app, marathon: marathon.map(|app| &**app), unhealthy: 0 }
     }
 }

@@ -94,9 +94,11 @@ pub fn cleaned(text: &str) -> String {
 }
 
 impl Route {
-    /// The words of all hosts, without those of entries with flags, which are patterns.
+    /// The words of all hosts, without those of entries whose flags make them patterns.
     pub fn host_names(&self) -> impl Iterator<Item = &str> {
-        self.hosts.iter().filter(|entry| !entry.starts_with('-')).flat_map(|entry| entry.split(' '))
+        let entries =
+            self.hosts.iter().map(|it| it.trim_start_matches("-i ").trim_start_matches("-m str "));
+        entries.filter(|entry| !entry.starts_with('-')).flat_map(|entry| entry.split(' '))
     }
 
     /// The name of one of its labels.

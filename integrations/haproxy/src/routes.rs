@@ -224,7 +224,14 @@ impl Router<'_> {
             let app = &plan.app;
             let is_new = self.memory.good(&app.id).is_none();
             // Ports are chosen last, so that they are not those of other apps.
-            (plan.needs_port(), is_new, plan.definition.version.clone(), app.since, app.id.clone())
+            (
+                plan.needs_port(),
+                is_new,
+                app.distance,
+                plan.definition.version.clone(),
+                app.since,
+                app.id.clone(),
+            )
         });
         pairs.into_iter().filter_map(|pair| self.give(pair, &mut holders)).collect()
     }

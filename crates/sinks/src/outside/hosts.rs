@@ -13,6 +13,9 @@ pub const CAUSE: &str = "host name does not resolve";
 /// The time until a name is looked up again.
 const FRESH: Duration = Duration::from_secs(30);
 
+/// How long other changes wait for a new name.
+const URGENT: Duration = Duration::from_secs(1);
+
 /// Limits the lookups at once; each needs a thread.
 static LOOKUPS: Semaphore = Semaphore::const_new(64);
 
@@ -40,8 +43,18 @@ pub async fn look_up_all(
     all.join_all().await.into_iter().collect()
 }
 
-pub(super) async fn follow(slot: &Slot, name: &str) -> Result<(), String> {
-    slot.set(look_up(name).await?);
+pub(super) async fn follow(slot: &Slot, name: &str, is_urgent: bool) -> Result<(), String> {
+    let mut lookup = std::pin::pin!(look_up(name));
+    let found = match tokio::time::timeout(URGENT, &mut lookup).await {
+        Ok(found) => found,
+        Err(_) => {
+            if is_urgent && !slot.1.borrow().contains_key(&slot.0) {
+                slot.change(|known| known.error = Some(format!("{name}: no response yet")));
+            }
+            lookup.await
+        }
+    };
+    slot.set(found?);
     tokio::time::sleep(FRESH).await;
     Ok(())
 }

@@ -73,14 +73,14 @@ pub fn distant(node: &Folded, datacenter: &str) -> Folded {
 /// The apps of all these.
 pub fn apps(places: &[Place], options: &Options) -> Held<Apps> {
     let mut all = Apps::default();
-    for (name, view) in places {
+    for (distance, (name, view)) in places.iter().enumerate() {
         let Apps { mut apps, complaints } = super::apps(view, options)?;
         if let Some(name) = name {
             apps.iter_mut()
                 .flat_map(|app| &mut app.tasks)
                 .for_each(|task| task.instance.node = distant(&task.instance.node, name));
         }
-        all.apps.extend(apps);
+        all.apps.extend(apps.into_iter().map(|app| App { distance, ..app }));
         all.complaints.extend(complaints);
     }
     let is_idle = |app: &App| app.tasks.iter().all(|task| task.condition != Condition::Ready);

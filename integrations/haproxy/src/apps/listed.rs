@@ -32,6 +32,7 @@ fn member<'l>(
             id: app.id.clone(),
             definition: Arc::new(definition),
             since: Index(0),
+            distance: 0,
             tasks: used().map(task).collect(),
         },
         marathon: Some(app),

@@ -81,8 +81,12 @@ pub fn isolate(
             known: [(Apps::new(), Err(fault))].into(),
             attempt: &mut |without| attempt(subject.without(without)),
         };
-        let found = search.run()?;
+        let mut found = search.run()?;
         let culprits = Apps::from_iter(found.keys().cloned());
+        // An established app may only lack a changed one, which is back with its last good definition in the next round.
+        if !culprits.iter().all(|app| subject.is_established(app)) {
+            found.retain(|app, _| !subject.is_established(app));
+        }
         let mut works = |configuration| attempt(configuration) == Ok(Ok(()));
         for (app, cause) in found {
             // By itself, an app is tried much faster.

@@ -100,7 +100,7 @@ fn harmless(text: &str, loaded: &str) -> (String, bool) {
             ("bind", _) => {
                 let moved = bind_lines(lines::without_comment(line))
                     .first()
-                    .and_then(|it| moved(it, &open));
+                    .and_then(|it| moved(line, it, &open));
                 is_risky |= moved.is_some();
                 out.extend(moved);
             }
@@ -120,35 +120,37 @@ fn split(address: &str) -> (&str, &str) {
 }
 
 /// A new line with other ports in place of those that HAProxy can have; `None` if there is nothing to try.
-fn moved(bind: &BindLine, open: &BTreeSet<&str>) -> Option<String> {
+fn moved(line: &str, bind: &BindLine, open: &BTreeSet<&str>) -> Option<String> {
     let [_, addresses, options @ ..] = bind.words() else { return None };
     let is_usual =
         options.iter().all(|word| word == "ssl" || word == "crt" || word.starts_with('/'));
     let is_free = bind.opens.len() == addresses.split(',').count()
         && bind.opens.iter().all(|it| ports::is_free(*it));
-    if is_usual && is_free
-        || addresses.contains("fd@")
-        || bind.words().iter().any(|it| it.contains('$'))
-    {
+    if is_usual && is_free {
         return None;
     }
-    let other = |address: &str| {
-        let (host, port) = split(address);
+    // The line stays as it is written, since it may have variables.
+    let mut line = line.to_owned();
+    for (_, port) in addresses.split(',').map(split) {
         let is_open = open.contains(port);
         match port.parse() {
-            Ok(port)
-                if is_open || is_free || ports::is_free((Ipv4Addr::UNSPECIFIED, port).into()) =>
+            Ok(number)
+                if is_open || is_free || ports::is_free((Ipv4Addr::UNSPECIFIED, number).into()) =>
             {
-                Some(format!(
-                    "{host}:{}",
-                    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?.local_addr().ok()?.port()
-                ))
+                let other =
+                    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?.local_addr().ok()?.port();
+                let ends = |at: &usize| {
+                    !line[at + 1 + port.len()..]
+                        .starts_with(|it: char| it.is_alphanumeric() || ":]".contains(it))
+                };
+                let at = line.match_indices(&format!(":{port}")).map(|it| it.0).find(ends)?;
+                line.replace_range(at + 1..=at + port.len(), &other.to_string());
             }
-            _ => (!is_open).then(|| address.to_owned()),
+            _ if is_open => return None,
+            _ => {}
         }
-    };
-    let addresses = addresses.split(',').map(other).collect::<Option<Vec<_>>>()?.join(",");
-    Some(quote::join(["bind", &addresses].into_iter().chain(options.iter().map(String::as_str))))
+    }
+    Some(line)
 }
 
 #[cfg(test)]

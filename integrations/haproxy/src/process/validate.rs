@@ -61,7 +61,14 @@ pub fn validate(
     file: &Path,
 ) -> Result<Result<(), Rejection>, String> {
     let path = file.to_str().ok_or_else(|| format!("{}: the path is not UTF-8", file.display()))?;
-    let finished = program::run(program, directory, &["-c", "-f", path], LIMIT)?;
+    let began = std::time::Instant::now();
+    let finished = match program::run(program, directory, &["-c", "-f", path], LIMIT) {
+        // A line can make it wait, for a name server or a file.
+        Err(why) if began.elapsed() >= LIMIT => {
+            return Ok(Err(Rejection { others: vec![why], ..Rejection::default() }));
+        }
+        finished => finished?,
+    };
     Ok(match finished.code {
         Some(0) => Ok(()),
         Some(2) => {

@@ -56,12 +56,12 @@ impl Inherited {
         let (first, others) = lines::first_word(rest);
         match name {
             "backend" | "listen" => {
-                (self.name, self.is_static) = (first.to_owned(), !others.is_empty())
+                (self.name, self.is_static) = (lines::unquoted(first), !others.is_empty())
             }
-            "server" => self.servers.push(first.to_owned()),
+            "server" => self.servers.push(lines::unquoted(first)),
             "server-template" | "use-server" => self.is_static = true,
             "cookie" => self.has_cookies = true,
-            "balance" => self.algorithm = first.to_owned(),
+            "balance" => self.algorithm = lines::unquoted(first),
             "hash-type" => self.is_consistent = first == "consistent",
             "default-server" => {
                 let mut words = rest.split_whitespace();

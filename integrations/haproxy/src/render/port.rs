@@ -253,11 +253,15 @@ fn prefixes(text: &str) -> Result<Words, String> {
 /// Refuses an `.if` that could end in the lines of another app: HAProxy would skip those between without a word.
 fn check_conditions(route: &Route) -> Result<(), String> {
     let depth = |text: &str| {
-        lines::arguments(text, ".if").count().cast_signed()
-            - lines::arguments(text, ".endif").count().cast_signed()
+        lines::directives(text).try_fold(0usize, |depth, (name, _)| {
+            match lines::unquoted(name).as_str() {
+                ".if" => Some(depth + 1),
+                ".endif" => depth.checked_sub(1),
+                _ => Some(depth),
+            }
+        })
     };
-    let is_open = route.templates.values().map(|text| depth(text)).sum::<isize>() != 0;
-    match route.templates.iter().find(|(_, text)| is_open && depth(text) != 0) {
+    match route.templates.iter().find(|(_, text)| depth(text) != Some(0)) {
         Some((name, _)) => {
             Err(format!("label {}: each `.if` needs one `.endif`", route.label(name)))
         }

@@ -139,7 +139,7 @@ impl Servers<'_> {
     fn line(&self, server: &BackendServer) -> Result<Option<(ServerLine, String)>, String> {
         let (mut line, mut others) = (bare(server), String::new());
         if self.is_custom {
-            let text = self.text(server, "")?;
+            let text = self.text(server)?;
             let is_ordered = text.lines().any(|it| section(it).is_some())
                 || lines::has(&text, &[".if", "default-server"]);
             let ([found], false) = (
@@ -185,18 +185,23 @@ impl Servers<'_> {
         tasks.sort_by_key(|it| it.condition);
         let (mut written, mut names, mut servers) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for task in tasks {
-            let text = self
-                .text(task, if task.condition == Condition::Draining { " disabled" } else { "" })?;
+            let text = self.text(task)?;
             for (directive, rest) in lines::directives(&text) {
                 let (first, rest) = lines::first_word(rest);
-                let is_new = written
-                    .insert([directive, first, &rest.replace(" disabled", "")].join(" "))
+                let is_new = written.insert([directive, first, rest].join(" "))
                     || directive.starts_with('.');
                 // Since version 2.1, HAProxy rejects two servers of one name.
                 let is_taken = directive == "server" && is_new && !names.insert(first.to_owned());
                 let name = if is_taken { unique(first, task) } else { first.to_owned() };
+                let state = if directive == "server" && task.condition == Condition::Draining {
+                    " disabled"
+                } else {
+                    ""
+                };
                 out.extend(
-                    is_new.then(|| format!("  {directive}{}{}\n", spaced(&name), spaced(rest))),
+                    is_new.then(|| {
+                        format!("  {directive}{}{}{state}\n", spaced(&name), spaced(rest))
+                    }),
                 );
                 servers.extend((directive == "server").then(|| ServerLine { name, ..bare(task) }));
             }
@@ -205,7 +210,7 @@ impl Servers<'_> {
     }
 
     /// The lines of the template for a task.
-    fn text(&self, server: &BackendServer, other_options: &str) -> Result<String, String> {
+    fn text(&self, server: &BackendServer) -> Result<String, String> {
         use Placeholder::*;
         let ip = match server.address {
             SocketAddr::V4(address) => address.ip().to_string(),
@@ -221,7 +226,7 @@ impl Servers<'_> {
         values.set(ServerId, Value::Number(server_id(&server.name)));
         values.set(CookieOptions, Value::Text(&cookie));
         values.set(HealthCheckOptions, Value::Text(check));
-        values.set(OtherOptions, Value::Text(other_options));
+        values.set(OtherOptions, Value::Text(""));
         let mut text = String::with_capacity(100);
         self.port.write(SERVER, &values, &mut text)?;
         Ok(text + further)

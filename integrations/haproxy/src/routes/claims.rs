@@ -3,7 +3,7 @@
 use super::super::route::Route;
 use super::super::settings::Options;
 use super::plan::Plan;
-use crate::templates::lines::arguments;
+use crate::templates::lines::{arguments, unquoted};
 use model::Text;
 use seams::Complaint;
 use serde::{Deserialize, Serialize};
@@ -35,14 +35,19 @@ impl Claim {
                 .replace("{servicePort}", &route.port.to_string());
             binds.extend(
                 arguments(&text.replace('{', " {"), "bind")
-                    .filter_map(|it| it.split_whitespace().next().map(str::to_owned)),
+                    .filter_map(|it| it.split_whitespace().next().map(unquoted)),
             );
         }
         let claim = |bind: &str| {
             let (address, port) = bind.rsplit_once(':')?;
-            Some(Claim::Port(port.parse().ok().filter(|port| *port > 0)?, address.to_owned()))
+            let ((first, last), address) =
+                (port.split_once('-').unwrap_or((port, port)), address.to_owned());
+            Some(
+                (first.parse::<u16>().ok()?.max(1)..=last.parse().ok()?)
+                    .map(move |port| Claim::Port(port, address.clone())),
+            )
         };
-        binds.iter().flat_map(|it| it.split(',')).filter_map(claim).collect()
+        binds.iter().flat_map(|it| it.split(',')).filter_map(claim).flatten().collect()
     }
 
     /// The requests for a host.
@@ -67,7 +72,7 @@ pub fn claims_of(plan: &Plan<'_>, options: &Options) -> Vec<(Claim, usize)> {
             .values()
             .flat_map(|text| arguments(text, "backend"))
             .filter(|name| !name.contains('{'));
-        claims.extend(named.map(|name| (Claim::Name(name.to_owned()), route.index)));
+        claims.extend(named.map(|name| (Claim::Name(unquoted(name)), route.index)));
     }
     claims
 }

@@ -43,6 +43,7 @@ fn app(id: &str, version: &str, service_ports: &[u16], labels: &[(&str, &str)]) 
         (0..service_ports.len()).map(|index| format!("10.0.0.1:{}", 31000 + index)).collect();
     let endpoints: Vec<&str> = endpoints.iter().map(String::as_str).collect();
     App {
+        distance: 0,
         id: id.into(),
         definition: Arc::new(Definition {
             kind,

@@ -28,3 +28,8 @@ pub fn without_comment(line: &str) -> &str {
         .find(|start| !start.ends_with('\\') && super::quote::words(start).is_ok())
         .unwrap_or(line)
 }
+
+/// A name as HAProxy reads it.
+pub fn unquoted(name: &str) -> String {
+    name.replace(['"', '\''], "")
+}

@@ -176,3 +176,11 @@ fn workers_have_haproxys_own_user_unless_the_head_has_another() {
     check("global\n  user nobody\n", true, false);
     check("global\n  gid 99\n", true, false);
 }
+
+#[test]
+fn a_task_is_drained_whatever_its_template_has() {
+    let mut route =
+        with_label("BACKEND_SERVER_OPTIONS", "server {serverName} {host_ipv4}:{port} agent-check");
+    route.servers[0].condition = crate::app::Condition::Draining;
+    assert!(render(&[route], &options()).configuration.text().ends_with(" agent-check disabled\n"));
+}

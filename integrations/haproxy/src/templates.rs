@@ -138,7 +138,8 @@ fn parse(template: &Template, text: &str) -> Result<Pattern, String> {
     Pattern::parse(&with_line_end(text), template.placeholders)
 }
 
-fn with_line_end(text: &str) -> String {
+/// The text, ending with a line end unless it is empty.
+pub fn with_line_end(text: &str) -> String {
     if text.is_empty() || text.ends_with('\n') { text.to_owned() } else { format!("{text}\n") }
 }
 

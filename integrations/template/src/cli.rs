@@ -52,14 +52,8 @@ pub struct Template {
 }
 
 impl integration::Run for Template {
-    fn execute(self) -> Outcome {
-        self.run()
-    }
-}
-
-impl Template {
     /// Renders, and prints the text or what was done.
-    pub fn run(self) -> Outcome {
+    fn execute(self) -> Outcome {
         let destination = self.destination.as_deref().filter(|_| !self.dry);
         let flags = [
             ("source", Some(&*self.source)),

@@ -56,14 +56,8 @@ struct Shown {
 }
 
 impl integration::Run for Vip {
-    fn execute(self) -> Outcome {
-        self.run()
-    }
-}
-
-impl Vip {
     /// Runs the subcommand.
-    pub fn run(self) -> Outcome {
+    fn execute(self) -> Outcome {
         let is_well = match self.command {
             Command::List(shown) => {
                 let found = shown.print("", list)?;

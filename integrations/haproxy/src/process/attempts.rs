@@ -33,12 +33,13 @@ pub(super) struct Attempts<'a> {
 
 impl<'a> Attempts<'a> {
     pub fn new(inner: &'a Inner, target: &'a Target, running: Option<&Running>) -> Attempts<'a> {
+        let loaded = running.and_then(|_| target.read()).unwrap_or_default().text;
         Attempts {
             inner,
             target,
             ours: running.map(Running::processes).unwrap_or_default(),
-            loaded: running.and_then(|_| target.read()).unwrap_or_default().text,
-            new_socket: running.and_then(|_| inner.new_socket(target)),
+            new_socket: running.and_then(|_| inner.new_socket(&loaded)),
+            loaded,
             rejected: BTreeMap::new(),
             cause: "configuration not validated",
             trials: lock(&inner.state).trials.beside(running, inner.start),

@@ -169,12 +169,11 @@ impl Inner {
     /// The path of the runtime socket and another notation of it, if its file is gone.
     ///
     /// A new worker takes over the sockets of the old one by their paths, and creates no file for those.
-    pub fn new_socket(&self, target: &Target) -> Option<(String, String)> {
+    pub fn new_socket(&self, loaded: &str) -> Option<(String, String)> {
         let path = self.socket();
         let (directory, name) = (path.parent()?.to_str()?, path.file_name()?.to_str()?);
         let other = format!("{directory}/./{name}");
-        let has_other = target.read().is_some_and(|present| present.text.contains(&other));
-        (!has_other && master::is_gone(&path, SOCKET_LIMIT))
+        (!loaded.contains(&other) && master::is_gone(&path, SOCKET_LIMIT))
             .then(|| (path.display().to_string(), other))
     }
 

@@ -200,13 +200,7 @@ impl Holders {
 /// Whether a socket at one address would also get connections for the other.
 fn overlaps(one: &str, other: &str) -> bool {
     // A name can stand for any address.
-    let is_any = |address: &str| {
-        address
-            .trim_matches(['[', ']'])
-            .parse()
-            .ok()
-            .is_none_or(|ip: std::net::IpAddr| ip.is_unspecified())
-    };
+    let is_any = |host| sinks::outside::hosts::address(host).is_none_or(|ip| ip.is_unspecified());
     one == other || is_any(one) || is_any(other)
 }
 

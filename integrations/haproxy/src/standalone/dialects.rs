@@ -134,9 +134,8 @@ impl Setup {
         environment.retain(|_, value| !value.is_empty());
         let mut templates = templates::replacements(&environment, &files);
         templates.retain(|name, _| templates::find(name).is_some());
-        for text in templates.values_mut().filter(|text| !text.is_empty() && !text.ends_with('\n'))
-        {
-            text.push('\n');
+        for text in templates.values_mut() {
+            *text = templates::with_line_end(text);
         }
         templates
     }

@@ -17,7 +17,7 @@ pub fn run() -> Result<()> {
             "test",
             "--quiet",
             "--config=../.config/full-tier.toml",
-            "--package=gossip",
+            "--package=rutter-gossip",
             "--lib",
         ]);
         cargo.args(["--", "sim::thousands", "--include-ignored", "--nocapture"]);

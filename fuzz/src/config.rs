@@ -2,24 +2,24 @@
 //! and everything that it links would be compiled for the fuzzer too.
 
 #[allow(dead_code, reason = "complaints are printed in `cmd`")]
-#[path = "../../crates/cmd/src/config/complaints.rs"]
+#[path = "../../app/server/src/config/complaints.rs"]
 pub mod complaints;
 #[allow(dead_code, reason = "what is defined is registered in `cmd`")]
-#[path = "../../crates/cmd/src/config/definitions/mod.rs"]
+#[path = "../../app/server/src/config/definitions/mod.rs"]
 pub mod definitions;
-#[path = "../../crates/cmd/src/config/keys.rs"]
+#[path = "../../app/server/src/config/keys.rs"]
 pub mod keys;
-#[path = "../../crates/cmd/src/config/kind.rs"]
+#[path = "../../app/server/src/config/kind.rs"]
 pub mod kind;
 #[allow(dead_code, reason = "what is read is applied in `cmd`")]
-#[path = "../../crates/cmd/src/config/own.rs"]
+#[path = "../../app/server/src/config/own.rs"]
 pub mod own;
-#[path = "../../crates/cmd/src/config/protection.rs"]
+#[path = "../../app/server/src/config/protection.rs"]
 pub mod protection;
 #[allow(dead_code, reason = "what is read is applied in `cmd`")]
-#[path = "../../crates/cmd/src/config/raw.rs"]
+#[path = "../../app/server/src/config/raw.rs"]
 pub mod raw;
-#[path = "../../crates/cmd/src/config/sort.rs"]
+#[path = "../../app/server/src/config/sort.rs"]
 pub mod sort;
 
 use lang::tree::Tree;

@@ -1,7 +1,7 @@
 //! Plain lists of instances, with the sources of crate `sources`, whose other dependencies are not compiled for the
 //! fuzzer.
 
-#[path = "../../crates/sources/src/file/list.rs"]
+#[path = "../../runtime/sources/src/file/list.rs"]
 mod list;
 
 use seams::Listed;

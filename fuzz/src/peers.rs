@@ -1,7 +1,7 @@
 //! Frames that servers send each other, read by `net`.
 
 #[allow(dead_code, reason = "connections cancel messages in `net`")]
-#[path = "../../crates/net/src/peers/frames.rs"]
+#[path = "../../base/net/src/peers/frames.rs"]
 mod frames;
 
 use std::collections::BTreeSet;

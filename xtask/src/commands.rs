@@ -41,7 +41,7 @@ pub fn fix() -> Result<()> {
 
 /// Runs the simulation of a server with its log disk and crashes, once for each seed.
 pub fn sim(seeds: u32) -> Result<()> {
-    let mut test = cargo(&["test", suite::OPTIMISED, "--package", "consensus", "--lib"]);
+    let mut test = cargo(&["test", suite::OPTIMISED, "--package", "rutter-consensus", "--lib"]);
     test.args(["--", "sim", "--include-ignored", "--nocapture"]);
     run(test.env("RUTTER_SIM_SEEDS", seeds.to_string()))
 }

@@ -55,7 +55,7 @@ pub fn one_build() -> Result<()> {
         "`make dev`",
         &[
             "--workspace",
-            "--features=consensus/simulation",
+            "--features=rutter-consensus/simulation",
             "--no-default-features",
             "--edges=no-dev",
         ],

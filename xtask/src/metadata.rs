@@ -54,3 +54,16 @@ impl Metadata {
         serde_json::from_str(&text).context("read what `cargo metadata` prints")
     }
 }
+
+/// The name of a package as its folder has it.
+pub fn short_name(package: &str) -> &str {
+    package.strip_prefix("rutter-").unwrap_or(package)
+}
+
+/// The package with this short or full name.
+pub fn package_named(name: &str) -> Result<String> {
+    let mut names = Metadata::load()?.packages.into_iter().map(|it| it.name);
+    names
+        .find(|it| short_name(it) == short_name(name))
+        .context("there is no such crate; ARCHITECTURE.md lists them")
+}

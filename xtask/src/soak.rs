@@ -68,16 +68,13 @@ impl Soak {
             Part::Kills => self.kill("nothing_acknowledged_is_lost_by_kills"),
             Part::LeaderKills => self.kill("nothing_acknowledged_is_lost_when_leaders_lose_power"),
             Part::Overwrites => {
-                run(test("consensus", "at_full_size").env("RUTTER_VOLUME", "1000000"))
+                run(test("rutter-consensus", "at_full_size").env("RUTTER_VOLUME", "1000000"))
             }
-            Part::Seeds => {
-                run(test("cluster", "sim::world")
-                    .env("RUTTER_CLUSTER_SEEDS", self.seeds.to_string()))
-            }
-            Part::Faults => run(test("cluster", "sim::bugs").env("RUTTER_SEARCH", "1")),
-            Part::Churn => {
-                run(test("cluster", "sim::churn").env("RUTTER_CHURN_HOURS", self.hours.to_string()))
-            }
+            Part::Seeds => run(test("rutter-cluster", "sim::world")
+                .env("RUTTER_CLUSTER_SEEDS", self.seeds.to_string())),
+            Part::Faults => run(test("rutter-cluster", "sim::bugs").env("RUTTER_SEARCH", "1")),
+            Part::Churn => run(test("rutter-cluster", "sim::churn")
+                .env("RUTTER_CHURN_HOURS", self.hours.to_string())),
             Part::Upgrade => {
                 let older = program_of(&self.from)?;
                 ["upgrade::three_servers", "access::upgrade"]

@@ -30,7 +30,7 @@ pub const OPTIMISED: &str = "--config=.config/full-tier.toml";
 #[derive(clap::Args)]
 pub struct Suite {
     /// Only the tests of this crate
-    #[arg(value_name = "CRATE")]
+    #[arg(value_name = "CRATE", value_parser = crate::metadata::package_named)]
     krate: Option<String>,
     /// Only the tests whose names contain one of these texts
     names: Vec<String>,

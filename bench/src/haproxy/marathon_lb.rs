@@ -18,8 +18,8 @@ const LIMIT_MS: f64 = 400.0;
 
 /// A certificate with its key, without which HAProxy rejects port 443.
 const CERTIFICATE: &str = concat!(
-    include_str!("../../../crates/agent/src/probe/tls/server.pem"),
-    include_str!("../../../crates/agent/src/probe/tls/server_key.pem")
+    include_str!("../../../testing/fixtures/tls/server.pem"),
+    include_str!("../../../testing/fixtures/tls/server_key.pem")
 );
 
 /// Measures runs that write a new file, with and without HAProxy's validation, and runs that find no change.

@@ -58,7 +58,7 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
         skip("no private network");
     }
     let files = TempDir::with_prefix("rutter-machine-")?;
-    let certificate = workspace().join("crates/agent/src/probe/tls");
+    let certificate = workspace().join("testing/fixtures/tls");
     let mut machine = namespaces();
     machine.args(["sh", "-c", MACHINE, "sh"]).arg(certificate).arg(std::env::current_exe()?);
     machine.args(["--include-ignored", "--exact", test, "--nocapture"]);

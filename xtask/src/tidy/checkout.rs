@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 
 use super::{Complaint, modules};
 use crate::dependencies::ONE_BUILD;
-use crate::metadata::{Dependency, Metadata, Package};
+use crate::metadata::{Dependency, Metadata, Package, short_name};
 use crate::shell;
 
 /// The crates that each crate may have as dev-dependencies.
@@ -102,12 +102,12 @@ impl Crate {
         let shipped = package.dependencies.iter().filter(is_shipped);
         let directory = package.manifest_path.parent().map(relative).unwrap_or_default();
         Self {
-            name: package.name.clone(),
+            name: short_name(&package.name).to_owned(),
             directory,
             ours: ours
                 .iter()
                 .filter(|it| is_shipped(it) || !FOR_ALL_TESTS.contains(&it.name.as_str()))
-                .map(|dependency| dependency.name.clone())
+                .map(|dependency| short_name(&dependency.name).to_owned())
                 .collect(),
             foreign: foreign
                 .iter()

@@ -9,7 +9,7 @@ use super::Complaint;
 use super::checkout::{Checkout, RustFile};
 use super::lengths::has_cfg_test;
 
-const SOURCES: &str = "crates/httpapi/src/";
+const SOURCES: &str = "runtime/http/src/";
 
 /// The module that receives requests.
 const ROOT: &str = "face";

@@ -12,7 +12,7 @@ const MAP: &str = "ARCHITECTURE.md";
 
 /// What the word `shared` stands for.
 const SHARED: &str =
-    "`integration` `client` `sources` `sinks` `seams` `catalog` `model` `lang` `net`";
+    "`integration` `client` `sources` `sinks` `core` `catalog` `model` `gocompat` `net`";
 
 /// Libraries that give a pure crate a runtime, sockets, a clock or random numbers.
 const RUNTIMES: &[&str] = &[

@@ -10,7 +10,7 @@ use super::lengths::has_cfg_test;
 
 /// Where `unsafe` is allowed: for system calls that no library provides as we need them.
 const UNSAFE_PLACES: &[&str] =
-    &["crates/net/src/", "bench/src/load.rs", "bench/src/packets.rs", "fuzz/src/memory.rs"];
+    &["base/net/src/", "bench/src/load.rs", "bench/src/packets.rs", "fuzz/src/memory.rs"];
 
 /// No `unwrap` in shipped code.
 pub(super) fn no_unwrap_outside_tests(checkout: &Checkout) -> Vec<Complaint> {
@@ -110,17 +110,17 @@ mod tests {
 
     #[test]
     fn unwrap_is_allowed_in_tests_only() {
-        let path = "crates/net/src/lib.rs";
+        let path = "base/net/src/lib.rs";
         check(path, "fn f() {\n    g().unwrap();\n}\n", &[("unwrap", 2)]);
         check(path, "fn f() {\n    g().unwrap_or(1);\n}\n", &[]);
         check(path, "#[cfg(test)]\nmod tests {\n    fn f() { g().unwrap(); }\n}\n", &[]);
-        check("crates/net/tests/it/main.rs", "fn f() { g().unwrap(); }\n", &[]);
+        check("base/net/tests/it/main.rs", "fn f() { g().unwrap(); }\n", &[]);
     }
 
     #[test]
     fn unsafe_is_allowed_in_listed_files_only() {
         let text = "fn f() {\n    unsafe { g() }\n}\nunsafe impl Send for A {}\n";
-        check("crates/net/src/lib.rs", text, &[]);
-        check("crates/agent/src/lib.rs", text, &[("unsafe", 2), ("unsafe", 4)]);
+        check("base/net/src/lib.rs", text, &[]);
+        check("runtime/agent/src/lib.rs", text, &[("unsafe", 2), ("unsafe", 4)]);
     }
 }

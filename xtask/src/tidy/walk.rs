@@ -43,12 +43,10 @@ fn broken_row(checkout: &Checkout, line: &str) -> Option<String> {
     let Some((krate, path)) = file.trim_matches('`').split_once('/') else {
         return Some("a file is `crate/path`".into());
     };
-    let candidates = [
-        format!("crates/{krate}/src/{path}.rs"),
-        format!("crates/{krate}/src/{path}/mod.rs"),
-        format!("integrations/{krate}/src/{path}.rs"),
-    ];
-    let Some(text) = candidates.iter().find_map(|path| checkout.texts.get(path)) else {
+    let crates = checkout.crates.iter().filter(|it| it.name == krate);
+    let mut candidates = crates
+        .flat_map(|it| [".rs", "/mod.rs"].map(|end| format!("{}/src/{path}{end}", it.directory)));
+    let Some(text) = candidates.find_map(|path| checkout.texts.get(&path)) else {
         return Some(format!("there is no file {file}"));
     };
     let names = search.split('`').skip(1).step_by(2);

@@ -254,7 +254,7 @@ pub fn build(state: &State, socket: &Path, without: &BTreeSet<Text>) -> Configur
 
 /// A certificate with these parts of one for tests.
 pub fn certificate(parts: &[&str]) -> String {
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/agent/src/probe/tls");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/fixtures/tls");
     let part = |name: &&str| std::fs::read_to_string(format!("{source}/{name}.pem")).unwrap();
     parts.iter().map(part).collect()
 }

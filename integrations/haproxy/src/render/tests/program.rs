@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const CERTIFICATE: &str = concat!(
-    include_str!("../../../../../crates/agent/src/probe/tls/server.pem"),
-    include_str!("../../../../../crates/agent/src/probe/tls/server_key.pem")
+    include_str!("../../../../../testing/fixtures/tls/server.pem"),
+    include_str!("../../../../../testing/fixtures/tls/server_key.pem")
 );
 
 /// A directory for the files of a HAProxy.

@@ -433,8 +433,7 @@ fn start_cloud_map_health(
     settings: &agent::Config,
     access: CatalogAccess,
 ) -> AbortOnDropHandle<()> {
-    let prober =
-        agent::start_prober(&agent::Config { judges_as_route53: true, ..settings.clone() });
+    let prober = agent::start_prober(&agent::Config { passes_redirects: true, ..settings.clone() });
     let interval = own.cloud_map.clone().unwrap_or_default().probe_interval;
     let health = agent::CloudMapHealth { access, prober: Arc::new(prober), interval };
     AbortOnDropHandle::new(tokio::spawn(health.run()))

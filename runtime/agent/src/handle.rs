@@ -62,7 +62,7 @@ pub struct Config {
     /// cannot handle high file numbers.
     pub open_files: Option<u64>,
     /// Whether HTTP checks pass with a status from 200 to 399 and fail with any other, as those of Route 53 do.
-    pub judges_as_route53: bool,
+    pub passes_redirects: bool,
     /// The agent's tokens.
     pub tokens: AgentTokens,
 }
@@ -105,7 +105,7 @@ impl Config {
             discard_output: false,
             most_probes: MAX_PROBES,
             open_files: None,
-            judges_as_route53: false,
+            passes_redirects: false,
             tokens: AgentTokens::default(),
         }
     }

@@ -54,7 +54,7 @@ pub struct Limits {
     /// The soft limit on open files for scripts; default: this process's limit.
     pub open_files: Option<u64>,
     /// Whether HTTP statuses are judged as by Route 53: passing from 200 to 399, else critical.
-    pub is_route53: bool,
+    pub passes_redirects: bool,
 }
 
 impl Limits {
@@ -66,7 +66,7 @@ impl Limits {
             timeout: definition.timeout.positive().unwrap_or(usual),
             output: if given == 0 { output_max_size } else { given.min(output_max_size) },
             open_files: None,
-            is_route53: false,
+            passes_redirects: false,
         }
     }
 }
@@ -112,9 +112,9 @@ pub fn prepare(
     if !may_run_scripts && is_script(&definition) {
         return Err(Observation::critical(SCRIPTS_OFF));
     }
-    let (open_files, is_route53) = (config.open_files, config.judges_as_route53);
+    let (open_files, passes_redirects) = (config.open_files, config.passes_redirects);
     let limits =
-        Limits { open_files, is_route53, ..Limits::of(&definition, config.output_max_size) };
+        Limits { open_files, passes_redirects, ..Limits::of(&definition, config.output_max_size) };
     Ok(Run { kind: probe.name, result: (probe.run)(definition, limits) })
 }
 

@@ -37,16 +37,6 @@ impl Data {
     }
 }
 
-/// Our own endpoints that show data of any name, by the beginning of their paths.
-const DERIVED: [(&str, &[Data]); 6] = [
-    ("/v1/rutter/doctor", &[Data::Services, Data::Nodes]),
-    ("/v1/rutter/overview/nodes", &[Data::Nodes]),
-    ("/v1/rutter/overview/services", &[Data::Services]),
-    ("/v1/rutter/vips", &[Data::Services]),
-    ("/v1/rutter/why/", &[Data::Services, Data::Nodes]),
-    ("/v1/vips", &[Data::Services]),
-];
-
 fn starts_without_case(name: &[u8], prefix: &[u8]) -> bool {
     name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
@@ -85,10 +75,13 @@ impl Settings {
         let ignores_case = ["/v1/catalog/", "/v1/health/", "/v1/config/"].into_iter().any(begins);
         let is_listed =
             |it: &String| begins(it) || ignores_case && starts_without_case(path, it.as_bytes());
-        let mut shown = DERIVED.iter().filter(|(own, _)| begins(own)).flat_map(|(_, data)| *data);
         self.block_endpoints.iter().any(is_listed)
-            || shown.any(|data| self.blocked(*data).has_below(""))
             || path == b"/metrics" && self.blocks(b"/v1/agent/metrics")
+    }
+
+    /// Whether any name of this data is blocked.
+    pub fn blocks_any(&self, data: &[Data]) -> bool {
+        data.iter().any(|data| self.blocked(*data).has_below(""))
     }
 
     /// The names for which an own endpoint of this data is blocked.

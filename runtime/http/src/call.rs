@@ -4,12 +4,9 @@ use crate::admission::Class;
 use crate::cache::ResponseCache;
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints};
-use crate::events::Events;
 use crate::face::Mounted;
-use crate::jwt::KeySets;
 use crate::problem::{Problem, Stop};
 use crate::read::ReadOutput;
-use crate::recent::Recent;
 use crate::routes::Endpoint;
 use crate::scheduler::{OnOverload, RequestInfo, Scheduler, Work};
 use crate::target::Query;
@@ -23,7 +20,7 @@ use model::{Author, Owner, Text};
 use seams::{CatalogAccess, Credential, Proposal, WriteError};
 use std::any::Any;
 use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio_util::sync::CancellationToken;
 
 /// What all requests of the server share.
@@ -34,22 +31,24 @@ pub struct Shared {
     pub dialects: Vec<Mounted>,
     /// Schedules expensive work.
     pub scheduler: Scheduler,
-    /// The user events of this agent.
-    pub events: Events,
     /// The start time of the server.
     pub since: Timestamp,
-    /// The reads that were requested with `?cached` before.
-    pub recent: Recent,
-    /// The keys of the issuers of JWTs, for logins.
-    pub issuer_keys: KeySets,
     /// The cache of rendered responses and rows.
     pub cache: ResponseCache,
-    /// The lists that open web pages got in this second.
-    pub overviews: crate::overviews::Overviews,
+    /// What the APIs keep between requests, by its type.
+    pub(crate) states: Mutex<http::Extensions>,
     /// What the quotas of tokens use.
     pub quotas: crate::access::quotas::Quotas,
     /// Cancelled at shutdown, so that waiting requests end.
     pub ending: CancellationToken,
+}
+
+impl Shared {
+    /// The server's one value of this type, which `new` makes at its first use.
+    pub fn state<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
+        let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(states.get_or_insert_with(|| Arc::new(new())))
+    }
 }
 
 /// A request whose endpoint is known.

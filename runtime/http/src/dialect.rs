@@ -13,12 +13,14 @@ pub use crate::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput
 pub use crate::routes::{Endpoint, Handler, PathMatch, Route, Routes, Verb};
 pub use crate::target::Query;
 
+use crate::call::Shared;
 use crate::target::decode;
 use catalog::Token;
 use http::header::{ALLOW, HeaderName, HeaderValue};
 use model::{Origin, Owner};
 use net::http::Request;
 use std::any::Any;
+use std::sync::Arc;
 
 /// An HTTP API.
 pub trait Dialect: Any + Send + Sync {
@@ -29,7 +31,7 @@ pub trait Dialect: Any + Send + Sync {
     }
 
     /// The API's endpoints.
-    fn routes(&self) -> &'static Routes;
+    fn routes(&self) -> &Routes;
 
     /// Finds the endpoint of a request. The default is by path and method.
     fn route(&self, context: &Context, request: &Request) -> Routing {
@@ -45,14 +47,12 @@ pub trait Dialect: Any + Send + Sync {
     }
 
     /// Whether requests to an endpoint reach it whatever their token is, because it needs none or finds its own.
-    fn is_open(&self, _endpoint: Endpoint) -> bool {
-        false
+    fn is_open(&self, endpoint: Endpoint) -> bool {
+        endpoint.is_open
     }
 
-    /// Whether an endpoint is about the datacenter in `?dc` alone, so that the ACLs of that one decide.
-    fn takes_datacenter(&self, _endpoint: Endpoint) -> bool {
-        false
-    }
+    /// Called once when the server has started, if this is the API of the process itself.
+    fn start(&self, _shared: &Arc<Shared>) {}
 
     /// Corrects the headers of a response that describe access control, for an agent that may have ACLs.
     fn report_acls(&self, _answer: &mut Answer, _context: &Context) {}
@@ -154,4 +154,13 @@ pub fn by_path<D: Dialect + ?Sized>(
     };
     (endpoint.guard)(&query, &request.head.headers).map_err(refuse)?;
     Ok(Matched { rest, query, ..matched })
+}
+
+/// A web page on the agent's own port.
+#[derive(Clone, Copy)]
+pub struct WebPage {
+    /// The response to a request below the page's path, which is the first argument.
+    pub file: fn(&str, &http::request::Parts) -> Answer,
+    /// The header by which the page and the commands learn that a response may be incomplete.
+    pub report_hidden: fn(&Call) -> Option<Box<(HeaderName, HeaderValue)>>,
 }

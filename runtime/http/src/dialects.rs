@@ -13,26 +13,12 @@ use crate::templates::ForTemplate;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-/// Serves these listeners. Must be called within a tokio runtime.
+/// Serves these listeners.
 pub fn start(listeners: Vec<Listener>, context: Context) -> std::io::Result<Server> {
-    let (server, shared) = face::serve(listeners, consul(), context)?;
-    if let Some(pool) = shared.context.pool.clone() {
-        tokio::spawn(consul::event::receive(shared, pool));
-    }
-    Ok(server)
+    face::serve(listeners, consul(), context)
 }
 
 impl Listener {
-    /// A port without TLS for these dialects.
-    pub fn new(socket: TcpListener, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
-        Listener { socket, dialects, tls: None }
-    }
-
-    /// The same port with this TLS.
-    pub fn secured(self, tls: Option<&net::tls::Tls>) -> Listener {
-        Listener { tls: tls.cloned(), ..self }
-    }
-
     /// The HTTP port. To add a dialect, implement [`Dialect`] in a new file and add
     /// it here before Consul's, which gets all requests that no other dialect claims.
     pub fn http(socket: TcpListener) -> Listener {
@@ -58,7 +44,13 @@ impl Listener {
 
 /// Consul's API with our own endpoints.
 fn consul() -> Arc<dyn Dialect> {
-    Arc::new(Consul(&ROUTES))
+    Consul::with(
+        vec![rutter::ROUTES],
+        Some(crate::dialect::WebPage {
+            file: crate::ui::file,
+            report_hidden: rutter::hidden::notice,
+        }),
+    )
 }
 
 /// The dialects of AWS, for their own port and for the HTTP port. Without settings they only report that they are not
@@ -70,7 +62,8 @@ pub fn aws_dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
 }
 
 /// The endpoints of Consul and our own.
-static ROUTES: Routes = Routes::joined(consul::routes::ROUTES, rutter::ROUTES);
+static ROUTES: std::sync::LazyLock<Routes> =
+    std::sync::LazyLock::new(|| Routes::joined(consul::routes::ROUTES, vec![rutter::ROUTES]));
 
 /// All endpoints as (pattern, method), for documentation and tests.
 pub fn endpoints() -> impl Iterator<Item = (&'static str, &'static str)> {

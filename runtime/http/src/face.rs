@@ -8,12 +8,9 @@ use crate::cache::ResponseCache;
 use crate::call::{Call, Shared};
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
-use crate::events::Events;
-use crate::jwt::KeySets;
 use crate::meters::EndpointMeters;
 use crate::problem::Problem;
 use crate::read;
-use crate::recent::Recent;
 use crate::routes::{Endpoint, Handler, Verb};
 use crate::scheduler::{self, OnOverload, RequestInfo, Scheduler, Work, can_finish_inline};
 use http::header::{HeaderName, HeaderValue};
@@ -50,12 +47,24 @@ pub struct Listener {
     pub tls: Option<Tls>,
 }
 
+impl Listener {
+    /// A port without TLS for these dialects.
+    pub fn new(socket: TcpListener, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
+        Listener { socket, dialects, tls: None }
+    }
+
+    /// The same port with this TLS.
+    pub fn secured(self, tls: Option<&Tls>) -> Listener {
+        Listener { tls: tls.cloned(), ..self }
+    }
+}
+
 /// Serves these listeners, and the dialect `local` to this process itself.
 pub fn serve(
     listeners: Vec<Listener>,
     local: Arc<dyn Dialect>,
     context: Context,
-) -> std::io::Result<(Server, Arc<Shared>)> {
+) -> std::io::Result<Server> {
     let ending = CancellationToken::new();
     let (limits, traffic) = (context.limits.clone(), context.meters.traffic());
     let (mut sockets, mut mounted) = (Vec::new(), Vec::new());
@@ -72,14 +81,11 @@ pub fn serve(
     mounted.push(Mounted::new(local));
     let shared = Arc::new(Shared {
         cache: ResponseCache::new(context.settings.cache_bytes, context.meters.cache()),
-        events: Events::new(context.pool.clone()),
         context,
         dialects: mounted,
         scheduler: Scheduler::default(),
-        recent: Recent::default(),
-        overviews: Default::default(),
+        states: Default::default(),
         quotas: Default::default(),
-        issuer_keys: KeySets::default(),
         since: Timestamp::now(),
         ending: ending.clone(),
     });
@@ -96,7 +102,8 @@ pub fn serve(
     });
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
     let local = server.local(Arc::new(face));
-    Ok((Server { server, local, ending: shared.ending.clone() }, shared))
+    shared.dialects[own].dialect.start(&shared);
+    Ok(Server { server, local, ending: shared.ending.clone() })
 }
 
 impl Server {

@@ -4,6 +4,7 @@
 
 use crate::admission::Class;
 use crate::answer::Answer;
+use crate::blocked::Data;
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::read::Read;
@@ -79,6 +80,12 @@ pub struct Route {
     pub handlers: &'static [(Verb, Handler)],
     /// Validates requests before they reach a handler.
     pub guard: Guard,
+    /// Whether requests reach it whatever their token is, because it needs none or finds its own.
+    pub is_open: bool,
+    /// Whether it is about the datacenter in `?dc` alone, so that the ACLs of that one decide.
+    pub takes_datacenter: bool,
+    /// The data of other endpoints that it shows, for any name. It is blocked when those are.
+    pub shows: &'static [Data],
 }
 
 impl Route {
@@ -88,7 +95,30 @@ impl Route {
         class: Class,
         handlers: &'static [(Verb, Handler)],
     ) -> Route {
-        Route { pattern, class, handlers, guard: |_, _| Ok(()) }
+        Route {
+            pattern,
+            class,
+            handlers,
+            guard: |_, _| Ok(()),
+            is_open: false,
+            takes_datacenter: false,
+            shows: &[],
+        }
+    }
+
+    /// The same with [`Route::is_open`].
+    pub const fn open(self) -> Route {
+        Route { is_open: true, ..self }
+    }
+
+    /// The same with [`Route::takes_datacenter`].
+    pub const fn with_dc(self) -> Route {
+        Route { takes_datacenter: true, ..self }
+    }
+
+    /// The same with [`Route::shows`].
+    pub const fn showing(self, shows: &'static [Data]) -> Route {
+        Route { shows, ..self }
     }
 
     /// The handler of a method.
@@ -155,24 +185,24 @@ pub enum PathMatch<'p> {
 /// The endpoints of a dialect.
 pub struct Routes {
     table: &'static [Route],
-    more: &'static [Route],
+    more: Vec<&'static [Route]>,
     by_pattern: OnceLock<HashMap<&'static str, Endpoint, RandomState>>,
 }
 
 impl Routes {
     /// The endpoints of one table.
     pub const fn new(table: &'static [Route]) -> Routes {
-        Routes::joined(table, &[])
+        Routes::joined(table, Vec::new())
     }
 
-    /// The endpoints of two tables.
-    pub const fn joined(table: &'static [Route], more: &'static [Route]) -> Routes {
+    /// The endpoints of several tables.
+    pub const fn joined(table: &'static [Route], more: Vec<&'static [Route]>) -> Routes {
         Routes { table, more, by_pattern: OnceLock::new() }
     }
 
     /// All routes, in their order.
-    pub fn iter(&self) -> impl Iterator<Item = &'static Route> + use<> {
-        self.table.iter().chain(self.more)
+    pub fn iter(&self) -> impl Iterator<Item = &'static Route> {
+        self.table.iter().chain(self.more.iter().copied().flatten())
     }
 
     /// The endpoint with exactly this pattern.
@@ -204,4 +234,20 @@ impl Routes {
             endpoints.map(|(number, route)| (route.pattern, Endpoint { route, number })).collect()
         })
     }
+}
+
+/// `Handler::Act` for an async function.
+#[macro_export]
+macro_rules! act {
+    ($handler:path) => {
+        $crate::routes::Handler::Act(|call| Box::pin($handler(call)))
+    };
+}
+
+/// `Handler::Wait` for an async function.
+#[macro_export]
+macro_rules! wait {
+    ($handler:path) => {
+        $crate::routes::Handler::Wait(|call| Box::pin($handler(call)))
+    };
 }

@@ -89,8 +89,8 @@ async fn observe(
     }
     let status = match code {
         code if code.is_success() => Status::Passing,
-        code if limits.is_route53 && code.is_redirection() => Status::Passing,
-        StatusCode::TOO_MANY_REQUESTS if !limits.is_route53 => Status::Warning,
+        code if limits.passes_redirects && code.is_redirection() => Status::Passing,
+        StatusCode::TOO_MANY_REQUESTS if !limits.passes_redirects => Status::Warning,
         _ => Status::Critical,
     };
     let output = format!(

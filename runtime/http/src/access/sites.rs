@@ -8,9 +8,7 @@ use std::sync::Arc;
 impl Call {
     /// Takes the datacenter from `?dc`, if the endpoint has that. An unknown one is reported where it is used.
     pub fn find_site(&mut self) {
-        if let Some(name) =
-            self.query.given("dc").filter(|_| self.dialect().takes_datacenter(self.endpoint))
-        {
+        if let Some(name) = self.query.given("dc").filter(|_| self.endpoint.takes_datacenter) {
             self.site = self.context.datacenters.site(name);
         }
     }

@@ -6,6 +6,7 @@ use crate::answer::{Answer, Content};
 use crate::call::Call;
 use crate::problem::Problem;
 use crate::read::{Body, ReadFormat, ReadOptions, ReadOutput};
+use crate::recent::Recent;
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
 use model::Index;
@@ -123,7 +124,9 @@ impl ReadKind {
 /// counts as a hit, because only those have an age.
 fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
     let Call { shared, request, query, token, .. } = call;
-    match shared.recent.is_repeated(request.head.uri.path(), query, token) || age_s > 0 {
+    match shared.state(Recent::default).is_repeated(request.head.uri.path(), query, token)
+        || age_s > 0
+    {
         false => answer.with(name("x-cache"), HeaderValue::from_static("MISS")),
         true => answer
             .with(name("x-cache"), HeaderValue::from_static("HIT"))

@@ -8,7 +8,7 @@ use super::filter::search_error;
 use super::params;
 use crate::answer::Answer;
 use crate::call::{Call, Shared};
-use crate::events::{Event, index};
+use crate::events::{Event, Events, index};
 use crate::problem::Problem;
 use crate::read;
 use crate::scheduler::OnOverload;
@@ -56,7 +56,7 @@ pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
         false => search()?,
     };
     let shown = shape(&event);
-    match call.events.fire(event, is_for_this_node) {
+    match user_events(&call).fire(event, is_for_this_node) {
         true => Ok(Answer::json(&shown)),
         false => Err(too_large("after")),
     }
@@ -89,7 +89,7 @@ fn receive_one(shared: &Shared, received: &PoolEvent) {
     match matched {
         Ok(true) => {
             debug!(event = event.name, id = %event.id, "event received");
-            shared.events.receive(event);
+            user_events(shared).receive(event);
         }
         Ok(false) => {}
         Err(error) => {
@@ -102,7 +102,7 @@ fn receive_one(shared: &Shared, received: &PoolEvent) {
 pub async fn list(call: Call) -> Result<Answer, Problem> {
     let ((known, _), wait) = (params::index_and_wait(&call.query)?, params::wait(&call)?);
     let deadline = Instant::now() + wait + read::jitter(wait);
-    let mut changes = call.events.subscribe();
+    let mut changes = user_events(&call).subscribe();
     let mut on_overload = OnOverload::Reject;
     loop {
         changes.borrow_and_update();
@@ -127,7 +127,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 /// The events with the requested name that the caller may read.
 fn readable_events(call: &Call) -> Vec<Arc<Event>> {
     let authorizer = call.authorizer();
-    let mut events = call.events.list(call.query.given("name"));
+    let mut events = user_events(&call).list(call.query.given("name"));
     events.retain(|event| authorizer.event_read(&event.name));
     events
 }
@@ -271,6 +271,10 @@ impl Filters {
         }
         Ok(false)
     }
+}
+
+fn user_events(shared: &Shared) -> Arc<Events> {
+    shared.state(|| Events::new(shared.context.pool.clone()))
 }
 
 #[cfg(test)]

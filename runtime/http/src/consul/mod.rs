@@ -57,24 +57,42 @@ pub mod txn;
 pub mod ui;
 
 use crate::answer::Answer;
+use crate::call::Shared;
 use crate::context::Context;
-use crate::dialect::{Call, Dialect, Routing};
+use crate::dialect::{Call, Dialect, Route, Routing, WebPage};
 use crate::problem::Problem;
 use crate::routes::Routes;
 use http::{HeaderName, HeaderValue};
 use model::Owner;
 use net::http::Request;
+use std::sync::Arc;
 
-/// Consul's HTTP API, with these endpoints.
-pub struct Consul(pub &'static Routes);
+/// Consul's HTTP API.
+pub struct Consul {
+    routes: Routes,
+    web_page: Option<WebPage>,
+}
+
+impl Consul {
+    /// The API with these endpoints of other integrations, which get its errors and headers.
+    pub fn with(more: Vec<&'static [Route]>, web_page: Option<WebPage>) -> Arc<dyn Dialect> {
+        Arc::new(Consul { routes: Routes::joined(routes::ROUTES, more), web_page })
+    }
+}
 
 impl Dialect for Consul {
-    fn routes(&self) -> &'static Routes {
-        self.0
+    fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
+    fn start(&self, shared: &Arc<Shared>) {
+        if let Some(pool) = shared.context.pool.clone() {
+            tokio::spawn(event::receive(Arc::clone(shared), pool));
+        }
     }
 
     fn route(&self, context: &Context, request: &Request) -> Routing {
-        paths::route(self.0, context, request)
+        paths::route(self, context, request)
     }
 
     fn refuse(&self, problem: &Problem) -> Answer {
@@ -90,55 +108,7 @@ impl Dialect for Consul {
     }
 
     fn report_hidden(&self, call: &Call) -> Option<Box<(HeaderName, HeaderValue)>> {
-        crate::rutter::hidden::notice(call)
-    }
-
-    fn is_open(&self, endpoint: crate::routes::Endpoint) -> bool {
-        matches!(
-            endpoint.pattern,
-            "/v1/status/leader"
-                | "/v1/status/peers"
-                | "/v1/catalog/datacenters"
-                | "/v1/connect/ca/roots"
-                | "/v1/agent/connect/ca/roots"
-                | "/v1/acl/bootstrap"
-                | "/v1/acl/login"
-                | "/v1/acl/replication"
-                | "/v1/sources/ecs/"
-        )
-    }
-
-    fn takes_datacenter(&self, endpoint: crate::routes::Endpoint) -> bool {
-        const OF_A_DATACENTER: [&str; 25] = [
-            "acl/",
-            "catalog/",
-            "config",
-            "connect/",
-            "coordinate/",
-            "event/fire/",
-            "health/",
-            "internal/",
-            "kv/",
-            "operator/",
-            "query",
-            "session/",
-            "snapshot",
-            "status/",
-            "txn",
-            "rutter/rows",
-            "rutter/why/",
-            "rutter/digest",
-            "rutter/audit",
-            "rutter/blame",
-            "rutter/diff",
-            "rutter/doctor",
-            "rutter/history",
-            "rutter/overview/",
-            "rutter/stream/",
-        ];
-        const OF_ALL: [&str; 2] = ["operator/keyring", "coordinate/datacenters"];
-        let path = endpoint.pattern.trim_start_matches("/v1/");
-        OF_A_DATACENTER.iter().any(|prefix| path.starts_with(prefix)) && !OF_ALL.contains(&path)
+        (self.web_page?.report_hidden)(call)
     }
 
     fn owner(&self) -> Owner {

@@ -9,7 +9,11 @@ use super::rights::must_write_agent;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::problem::Problem;
+use catalog::Command;
+use catalog::acl::Change;
+use model::Tenant;
 use model::Text;
+use model::acl::Kind;
 use seams::{LEAVE_LIMIT, MembershipError, ReadError};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -134,7 +138,7 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
                 _ = wan.force_leave(&format!("{name}.{}", is.datacenter), call.query.has("prune"))
             });
             let left = membership.force_leave(name.clone(), call.query.has("prune")).await;
-            crate::rutter::agents::free_name(&call, &name).await;
+            free_name(&call, &name).await;
             left
         }
         _ => {
@@ -202,6 +206,28 @@ pub async fn token(mut call: Call) -> Result<Answer, Problem> {
     let set = call.context.lifecycle.set_token(of, model::acl::Secret(secret)).await;
     set.map(|()| Answer::empty())
         .map_err(|why| Problem::Invalid(format!("{why}; the token is unchanged")))
+}
+
+/// For `force-leave`: lets another machine get certificates for a name. Without a leader, it stays taken.
+async fn free_name(call: &Call, node: &str) {
+    let (reader, commands) =
+        (&call.here().reader, vec![Command::Acl(Change::Remove(Kind::Enrolment.key(node)).into())]);
+    let view = reader.view();
+    // An agent has no enrolments, and has the authority only if it has a certificate of it.
+    let may_exist = match call.context.identity.server {
+        true => view.acl(Tenant::DEFAULT).enrolment(node).is_some(),
+        false => view.authority().is_ok_and(|it| it.is_some()),
+    };
+    if may_exist
+        && reader.contact().0
+        && let Err(error) = call.write(call.here(), &call.authorizer(), commands, "").await
+    {
+        tracing::warn!(
+            node,
+            ?error,
+            "name not freed; repeat force-leave before another machine takes it"
+        );
+    }
 }
 
 #[cfg(test)]

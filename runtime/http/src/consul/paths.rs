@@ -4,6 +4,7 @@
 //! malformed query string, a blocked path, an unsupported method, a client that may not write, and parameters
 //! of the Enterprise edition.
 
+use super::Consul;
 use super::error;
 use super::params::token;
 use super::stored::names_stored_object;
@@ -11,7 +12,7 @@ use crate::answer::{Answer, Content};
 use crate::context::{Context, Settings};
 use crate::dialect::{Hints, Matched, Routing};
 use crate::problem::Problem;
-use crate::routes::{Endpoint, Handler, PathMatch, Route, Routes, Verb};
+use crate::routes::{Endpoint, Handler, PathMatch, Route, Verb};
 use crate::target::{Query, clean, decode, is_clean, is_printable};
 use http::header::{ALLOW, HeaderName, HeaderValue, LOCATION};
 use http::{Method, StatusCode};
@@ -36,7 +37,11 @@ pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
 }
 
 /// Finds the endpoint of a request.
-pub fn route(routes: &Routes, context: &Context, request: &Request) -> Routing {
+pub fn route(
+    Consul { routes, web_page }: &Consul,
+    context: &Context,
+    request: &Request,
+) -> Routing {
     let settings = &context.settings;
     let (method, path) = (&request.head.method, request.head.uri.path());
     let query = request.head.uri.query().unwrap_or_default();
@@ -68,14 +73,18 @@ pub fn route(routes: &Routes, context: &Context, request: &Request) -> Routing {
             Some(page) if path.starts_with(page) && !path.starts_with("/v1/") => {
                 Routing::Refused(match settings.blocks(&decoded) {
                     true => error::answer(&Problem::Blocked),
-                    false => crate::ui::file(page, &request.head),
+                    false => web_page.map_or_else(
+                        || not_found(path, method),
+                        |it| (it.file)(page, &request.head),
+                    ),
                 })
             }
             _ => Routing::Refused(not_found(path, method)),
         },
         PathMatch::Endpoint(endpoint, rest) => {
             // An agent applies its own list to what it passes on.
-            let is_blocked = request.forwarded_for.is_none() && settings.blocks(&decoded);
+            let is_blocked = request.forwarded_for.is_none()
+                && (settings.blocks(&decoded) || settings.blocks_any(endpoint.shows));
             let matched = parse_query(query, is_blocked)
                 .and_then(|query| match_endpoint(settings, endpoint, rest, request, query));
             match matched {

@@ -12,7 +12,6 @@ use seams::{Condition, ConditionKind, Consistency, MemberStatus};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use tracing::warn;
 
 const TENANT: Tenant = Tenant::DEFAULT;
 
@@ -116,24 +115,6 @@ pub async fn admit(call: Call) -> Result<Answer, Problem> {
         .await?;
     }
     Ok(Answer::json(&true))
-}
-
-/// For `force-leave`: lets another machine get certificates for a name. Without a leader, it stays taken.
-pub async fn free_name(call: &Call, node: &str) {
-    let (reader, commands) =
-        (&call.here().reader, vec![Command::Acl(Change::Remove(Kind::Enrolment.key(node)).into())]);
-    let view = reader.view();
-    // An agent has no enrolments, and has the authority only if it has a certificate of it.
-    let may_exist = match call.context.identity.server {
-        true => view.acl(TENANT).enrolment(node).is_some(),
-        false => view.authority().is_ok_and(|it| it.is_some()),
-    };
-    if may_exist
-        && reader.contact().0
-        && let Err(error) = call.write(call.here(), &call.authorizer(), commands, "").await
-    {
-        warn!(node, ?error, "name not freed; repeat force-leave before another machine takes it");
-    }
 }
 
 async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {

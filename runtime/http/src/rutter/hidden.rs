@@ -76,7 +76,8 @@ fn of_endpoint(call: &Call, path: &str) -> Vec<Scope> {
         "agent/services" | "agent/checks" => of_node(call.context.identity.node_name.as_str()),
         "agent/members" | "catalog/nodes" | "coordinate/nodes" => all(&[Node]),
         "catalog/services" | "health/state" => all(&[Service, Node]),
-        "rutter/overview" | "rutter/vips" | "rutter/why" => all(&[Service, Node]),
+        "rutter/overview" | "rutter/why" => all(&[Service, Node]),
+        _ if call.endpoint.shows == [Data::Services] => all(&[Service, Node]),
         "rutter/rows" => rows::wanted(call).iter().flatten().flat_map(of_rows).collect(),
         "session/list" | "session/node" => all(&[Session]),
         "event/list" => match call.query.given("name") {

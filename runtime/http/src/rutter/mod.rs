@@ -26,13 +26,13 @@ mod vips;
 mod why;
 
 use crate::admission::Class::{Bulk, Read, Write};
+use crate::blocked::Data::{Nodes, Services};
 use crate::consul::blocking::ReadKind;
-use crate::consul::metrics;
-use crate::consul::routes::{act, wait};
 use crate::problem::Stop;
 use crate::read::{self, ReadInput, ReadOutput};
 use crate::routes::Verb::{Delete, Get, Post, Put};
 use crate::routes::{Handler, Route};
+use crate::{act, wait};
 
 /// A read that examines much more than it returns, such as the history or the whole registry.
 const fn search(evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>) -> Handler {
@@ -46,30 +46,30 @@ const SINK_PAGE: Handler = act!(sinks::page);
 #[rustfmt::skip]
 pub static ROUTES: &[Route] = &[
     // The history, and what tokens have used.
-    Route::new("/v1/rutter/audit", Bulk, &[(Get, search(access::audit))]),
-    Route::new("/v1/rutter/blame", Bulk, &[(Get, search(history::blame))]),
-    Route::new("/v1/rutter/blame/", Bulk, &[(Get, search(history::blame))]),
-    Route::new("/v1/rutter/diff", Bulk, &[(Get, search(history::diff))]),
-    Route::new("/v1/rutter/diff/", Bulk, &[(Get, search(history::diff))]),
-    Route::new("/v1/rutter/history", Bulk, &[(Get, search(history::history))]),
-    Route::new("/v1/rutter/history-limits", Read, &[(Get, act!(history::limits::get)), (Put, act!(history::limits::put))]),
-    Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]),
+    Route::new("/v1/rutter/audit", Bulk, &[(Get, search(access::audit))]).with_dc(),
+    Route::new("/v1/rutter/blame", Bulk, &[(Get, search(history::blame))]).with_dc(),
+    Route::new("/v1/rutter/blame/", Bulk, &[(Get, search(history::blame))]).with_dc(),
+    Route::new("/v1/rutter/diff", Bulk, &[(Get, search(history::diff))]).with_dc(),
+    Route::new("/v1/rutter/diff/", Bulk, &[(Get, search(history::diff))]).with_dc(),
+    Route::new("/v1/rutter/history", Bulk, &[(Get, search(history::history))]).with_dc(),
+    Route::new("/v1/rutter/history-limits", Read, &[(Get, act!(history::limits::get)), (Put, act!(history::limits::put))]).with_dc(),
+    Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]).with_dc(),
     Route::new("/v1/rutter/quotas", Bulk, &[(Get, search(access::quotas))]),
 
     Route::new("/v1/rutter/agents", Read, &[(Get, wait!(agents::rules)), (Put, act!(agents::set_rules))]),
     Route::new("/v1/rutter/allow-join", Write, &[(Put, act!(allow_join::allow_join))]),
     Route::new("/v1/rutter/converge", Read, &[(Get, wait!(converge::converge))]),
-    Route::new("/v1/rutter/digest", Bulk, &[(Get, search(digest::digest))]),
-    Route::new("/v1/rutter/doctor", Bulk, &[(Get, wait!(doctor::doctor))]),
+    Route::new("/v1/rutter/digest", Bulk, &[(Get, search(digest::digest))]).with_dc(),
+    Route::new("/v1/rutter/doctor", Bulk, &[(Get, wait!(doctor::doctor))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/drain/", Read, &[(Get, wait!(drain::uses)), (Put, act!(drain::begin)), (Delete, act!(drain::end))]),
     Route::new("/v1/rutter/flapping/", Write, &[(Delete, act!(flapping::release))]),
     Route::new("/v1/rutter/health", Read, &[(Get, wait!(health::health))]),
     Route::new("/v1/rutter/import", Bulk, &[(Get, IMPORT)]),
     Route::new("/v1/rutter/import/managed", Bulk, &[(Get, search(import::managed))]),
     Route::new("/v1/rutter/import/record", Write, &[(Put, act!(import::write)), (Delete, act!(import::forget))]),
-    Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]),
+    Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
     Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
-    Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]),
+    Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
     Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
@@ -77,11 +77,10 @@ pub static ROUTES: &[Route] = &[
     Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
     Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE)]),
     Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),
-    Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]),
-    Route::new("/v1/rutter/vips", Bulk, &[(Get, act!(vips::list))]),
-    Route::new("/v1/rutter/vips/", Bulk, &[(Get, act!(vips::one))]),
-    Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]),
-    Route::new("/v1/sources/ecs/", Write, &[(Post, act!(ecs_events::receive))]),
-    Route::new("/v1/vips", Bulk, &[(Get, act!(vips::as_dcos))]),
-    Route::new("/metrics", Bulk, &[(Get, act!(metrics::scrape))]),
+    Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]).with_dc(),
+    Route::new("/v1/rutter/vips", Bulk, &[(Get, act!(vips::list))]).showing(&[Services]),
+    Route::new("/v1/rutter/vips/", Bulk, &[(Get, act!(vips::one))]).showing(&[Services]),
+    Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/sources/ecs/", Write, &[(Post, act!(ecs_events::receive))]).open(),
+    Route::new("/v1/vips", Bulk, &[(Get, act!(vips::as_dcos))]).showing(&[Services]),
 ];

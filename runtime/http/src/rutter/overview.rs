@@ -4,9 +4,10 @@
 //! those with the same rights get the same bytes, which are made once. Decision 0032.
 
 use crate::answer::{Answer, Content, accepts_gzip, append, compressed};
+use crate::blocked::{Data, reject_if};
 use crate::call::Call;
 use crate::consul::{blocking::with_meta, params};
-use crate::overviews::{List, Request};
+use crate::overviews::{List, Overviews, Request};
 use crate::problem::{Problem, Stop};
 use crate::read::{Body, ReadOutput};
 use bytes::Bytes;
@@ -38,11 +39,12 @@ struct Overview {
 
 /// Returns a list as this node has it, with its age if there is no leader.
 pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
-    let list = match &call.rest[..] {
-        b"services" => List::Services,
-        b"nodes" => List::Nodes,
+    let (list, data) = match &call.rest[..] {
+        b"services" => (List::Services, Data::Services),
+        b"nodes" => (List::Nodes, Data::Nodes),
         _ => return Err(Problem::Absent("there are overviews of services and nodes".to_owned())),
     };
+    reject_if(call.context.settings.blocks_any(&[data]))?;
     let (since, follows) =
         (Index(params::index_and_wait(&call.query)?.0), call.query.has("follow"));
     let gzip = !follows && accepts_gzip(&call.request.head.headers);
@@ -66,9 +68,10 @@ pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
 /// The response that another page got in this second, or a new one.
 async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Problem> {
     let reader = &*call.here().reader;
-    let find_made = || call.overviews.find(request);
+    let find_made = || call.state(Overviews::default).find(request);
     let make = |view: &View| {
-        make(view, request, reader.contact()).inspect(|it| call.overviews.keep(request, it))
+        make(view, request, reader.contact())
+            .inspect(|it| call.state(Overviews::default).keep(request, it))
     };
     let found = match find_made() {
         Some(found) => found,
@@ -119,7 +122,7 @@ async fn next_change(call: &Call, request: &Request) {
         let view = reader.view();
         since > view.index() || view.last_change(&registry).map_or(true, |last| last > since)
     };
-    sleep_until(call.overviews.next_second()).await;
+    sleep_until(call.state(Overviews::default).next_second()).await;
     if has_changed() {
         return;
     }
@@ -128,7 +131,7 @@ async fn next_change(call: &Call, request: &Request) {
     if !has_changed() {
         let _heartbeat = timeout(HEARTBEAT, subscription.changed()).await;
     }
-    sleep_until(call.overviews.next_second()).await;
+    sleep_until(call.state(Overviews::default).next_second()).await;
 }
 
 fn make(

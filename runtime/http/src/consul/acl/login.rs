@@ -72,7 +72,8 @@ pub async fn login(mut call: Call) -> Result<Answer, Problem> {
     }
     let config = Config::parse(&method.config).map_err(Problem::Invalid)?;
     let now_s = i64::try_from(now.0 / 1000).unwrap_or(i64::MAX);
-    let claims = jwt::verify(&config, &call.issuer_keys, &given.proof, now_s).await;
+    let claims =
+        jwt::verify(&config, &call.state(jwt::KeySets::default), &given.proof, now_s).await;
     let claims = claims.map_err(Problem::Invalid)?;
     let plan = |scope: &Scope| {
         if given.method(scope)? != method {

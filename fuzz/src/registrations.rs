@@ -2,12 +2,12 @@
 
 use crate::{log, world};
 use catalog::{Command, Outcome, View};
+use consul_api::bodies;
 use dns::{Channel, Config, Responder};
 use domain::base::Message;
-use httpapi::bodies;
+use doubles::entry;
 use lang::json;
 use model::{Author, Registration};
-use seams::fakes::entry;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
@@ -33,7 +33,7 @@ fn accepted<T>(read: Result<T, String>) -> Option<T> {
 }
 
 fn service(json: &json::Json) -> Option<Vec<Command>> {
-    let service = accepted(httpapi::definitions::service(json))?;
+    let service = accepted(consul_api::definitions::service(json))?;
     let sidecar = accepted(service.sidecar(&[])).flatten();
     Some([Some(service.registration), sidecar].into_iter().flatten().flat_map(on_node).collect())
 }
@@ -48,7 +48,7 @@ fn on_node(mut registration: Registration) -> Vec<Command> {
 }
 
 fn check(json: &json::Json) -> Option<Vec<Command>> {
-    let mut check = accepted(httpapi::definitions::check(json))?;
+    let mut check = accepted(consul_api::definitions::check(json))?;
     check.node = "n1".into();
     Some(vec![Command::PutCheck(Box::new(check))])
 }

@@ -2,11 +2,11 @@
 
 use catalog::{Acl, Applied, Command, Entry, Outcome, Touched, View, apply};
 use dns::{Config, Table};
+use doubles::entry;
 use model::{
     Check, Index, Instance, InstanceDetails, Node, ServiceAddress, Status, Text, TextMap, Weights,
 };
 use seams::Projection;
-use seams::fakes::entry;
 use std::sync::Arc;
 
 /// Applies one entry after those that the view shows.

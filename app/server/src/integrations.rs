@@ -1,18 +1,9 @@
 //! The list of integrations.
 
-use integration::{Command, Integration, Program};
+use integration::{Command, Program};
 use std::sync::LazyLock;
 
-/// Each is a crate in `integrations`.
-pub const ALL: &[Integration] = &[
-    docker::INTEGRATION,
-    ecs::INTEGRATION,
-    Integration { sources: &[sources::FILE], ..Integration::new("sources") },
-    haproxy::INTEGRATION,
-    mesos::INTEGRATION,
-    template::INTEGRATION,
-    vip::INTEGRATION,
-];
+pub use bundle::ALL;
 
 /// Every kind of source.
 pub static SOURCES: LazyLock<Vec<sources::Plug>> =

@@ -74,11 +74,11 @@ pub struct Parts {
     /// The sinks that update other programs from the catalog.
     pub sinks: Arc<sinks::Running>,
     /// The block `mesos_dns` at the start, and its HTTP API.
-    pub mesos_dns: Option<(MesosDns, Arc<httpapi::mesos_dns::MesosDns>)>,
+    pub mesos_dns: Option<(MesosDns, Arc<mesos::dns_api::MesosDns>)>,
     /// The settings of the APIs of AWS, if they are served.
-    pub aws: Option<httpapi::aws::SharedSettings>,
+    pub aws: Option<aws::SharedSettings>,
     /// The settings with which Cloud Map's names are served now, if they are.
-    pub cloud_map_dns: std::sync::Mutex<Option<dns::CloudMapDns>>,
+    pub cloud_map_dns: std::sync::Mutex<Option<aws::CloudMapDns>>,
     /// The TLS of all ports.
     pub protection: Arc<crate::tls::Protection>,
     /// Takes the steps of `operator secure`; `None` without gossip.

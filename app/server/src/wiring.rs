@@ -300,7 +300,7 @@ fn serve(
     tokio::spawn(datacenters::follow(cluster.wan(), dns.live()));
     let mesos_dns = loaded.own.mesos_dns.clone().map(|block| {
         let settings = block.report(config, &loaded.own.sources);
-        (block, Arc::new(httpapi::mesos_dns::MesosDns::new(settings)))
+        (block, Arc::new(mesos::dns_api::MesosDns::new(settings)))
     });
     let aws = CloudMap::of(config, &loaded.own).map(|block| block.api.shared());
     process.runs(Parts {
@@ -342,7 +342,8 @@ fn serve(
     };
     let tls = (&secrets.tls.ports, &config.tls.dialects[..]);
     let listeners = faces.http.listeners(mesos_dns.map(|(_, api)| api), aws, tls);
-    let http = httpapi::start(listeners, context).context("cannot serve HTTP")?;
+    let http = httpapi::serve(listeners, consul_api::Consul::with(bundle::ALL), context)
+        .context("cannot serve HTTP")?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health, snapshots })
 }
 
@@ -435,7 +436,7 @@ fn start_cloud_map_health(
 ) -> AbortOnDropHandle<()> {
     let prober = agent::start_prober(&agent::Config { passes_redirects: true, ..settings.clone() });
     let interval = own.cloud_map.clone().unwrap_or_default().probe_interval;
-    let health = agent::CloudMapHealth { access, prober: Arc::new(prober), interval };
+    let health = aws::probes::CloudMapHealth { access, prober: Arc::new(prober), interval };
     AbortOnDropHandle::new(tokio::spawn(health.run()))
 }
 

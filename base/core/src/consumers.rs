@@ -202,8 +202,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fakes::touched_by_put;
     use catalog::KvRowKey;
+    use doubles::touched_by_put;
     use model::Tenant;
     use std::task::{Context, Waker};
 

@@ -6,8 +6,7 @@
 //! `cluster` and `agent` implement these traits, and the faces depend only on the traits. [`Lifecycle`] is what an
 //! operator can request from the process; `cmd` implements it.
 //!
-//! `Waiters` wakes only the requests whose keys changed; `Marks` shows whether a cached result is still valid. `fakes`
-//! has an in-memory catalog and agent, to test a server without a cluster.
+//! `Waiters` wakes only the requests whose keys changed; `Marks` shows whether a cached result is still valid.
 
 mod backups;
 mod balanced;
@@ -17,7 +16,6 @@ mod consumers;
 mod credential;
 mod datacenters;
 mod failover;
-pub mod fakes;
 mod leases;
 mod lifecycle;
 mod logged;

@@ -109,8 +109,8 @@ impl Marks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fakes::touched_by_put;
     use catalog::KvRowKey;
+    use doubles::touched_by_put;
     use model::Tenant;
 
     fn row(key: &str) -> KvRowKey {

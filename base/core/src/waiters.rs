@@ -168,7 +168,7 @@ impl Drop for Subscription {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fakes::touched_by_put;
+    use doubles::touched_by_put;
     use model::Tenant;
 
     #[track_caller]

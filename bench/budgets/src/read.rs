@@ -5,9 +5,9 @@
 
 use crate::world;
 use anyhow::{Context as _, Result, ensure};
+use doubles::{FakeAgent, FakeCatalog, FakeProcess};
 use httpapi::{Context, Identity, Listener, Server, Settings};
 use model::TextMap;
-use seams::fakes::{FakeAgent, FakeCatalog, FakeProcess};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -40,7 +40,8 @@ fn run(instances: usize, changes: bool) -> Result<usize> {
     let server = {
         let _entered = runtime.enter();
         let listener = net::listen(SocketAddr::from(([127, 0, 0, 1], 0)))?;
-        httpapi::start(vec![Listener::http(listener)], context(&catalog))?
+        let api = consul_api::Consul::with(&[]);
+        httpapi::serve(vec![Listener::new(listener, vec![api.clone()])], api, context(&catalog))?
     };
     let mut client = Client::connect(&runtime, &server)?;
     for _ in 0..10 {

@@ -3,8 +3,8 @@
 use crate::world;
 use anyhow::{Result, ensure};
 use catalog::{Outcome, apply};
+use doubles::entry;
 use model::Index;
-use seams::fakes::entry;
 
 const ROUNDS: usize = 500;
 

@@ -3,8 +3,8 @@
 use crate::world;
 use anyhow::{Result, ensure};
 use catalog::{Acl, View, Watch, apply};
+use doubles::entry;
 use model::Index;
-use seams::fakes::entry;
 use seams::{Subscription, Waiters};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

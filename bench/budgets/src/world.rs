@@ -1,8 +1,8 @@
 //! Catalogs of a given size, the same in every run.
 
 use catalog::{Acl, Command, View, apply};
+use doubles::entry;
 use model::{Check, Index, Instance, Node, Status, Text};
-use seams::fakes::entry;
 
 /// The commands of one registration: a node, an instance with two tags, a check of the instance.
 pub fn registration(service: &str, number: usize, nodes: usize, output: &str) -> Vec<Command> {

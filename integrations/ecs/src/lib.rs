@@ -13,6 +13,7 @@
     allow(dead_code, reason = "the core is compiled and tested without its only caller")
 )]
 
+mod api;
 #[cfg(feature = "ecs")]
 mod aws;
 mod cluster;
@@ -48,6 +49,7 @@ pub const INTEGRATION: Integration = Integration {
         "register-ecs-task",
         "Register the ECS task that this runs in, in a service of Cloud Map",
     )],
+    routes: api::ROUTES,
     ..Integration::new("ecs")
 };
 

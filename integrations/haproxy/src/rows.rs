@@ -1,11 +1,11 @@
 //! Rows for tests, as the Marathon source writes them.
 
 use catalog::{Acl, Command, InstanceKey, View, apply};
+use doubles::entry;
 use model::{
     AddressSource, App, Check, CheckId, Folded, Index, Instance, Mesos, MesosTask, NO_RESULT, Node,
     Phase, Status, TaskAddress, TaskPort, Tenant, Text, TextMap,
 };
-use seams::fakes::entry;
 use std::sync::Arc;
 
 /// A view after these commands, each of which is an entry of its own.

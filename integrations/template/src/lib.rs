@@ -12,6 +12,7 @@
 //!
 //! Decision 0025.
 
+pub mod api;
 mod certificates;
 mod cli;
 mod command;

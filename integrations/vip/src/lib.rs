@@ -12,9 +12,11 @@
 //!
 //! Decision 0024.
 
+mod api;
 mod cli;
 mod datapaths;
 mod kernel;
+pub mod naming;
 mod plan;
 mod planner;
 mod routes;
@@ -30,6 +32,7 @@ use sinks::{Configured, Plug};
 pub const INTEGRATION: Integration = Integration {
     sinks: &[PLUG],
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
+    routes: api::ROUTES,
     ..Integration::new("vip")
 };
 

@@ -15,7 +15,6 @@
 
 mod alias;
 mod checks;
-mod cloud_map;
 mod counters;
 mod discoverable;
 mod event_loop;
@@ -28,7 +27,6 @@ mod sync;
 mod time;
 
 pub use checks::MAX_PROBES;
-pub use cloud_map::CloudMapHealth;
 pub use discoverable::{undiscoverable, undiscoverable_names};
 pub use handle::{Agent, Config, Definitions, Files, Scripts, start};
 pub use probe::{is_script, unsupported};

@@ -121,7 +121,7 @@ impl Publisher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seams::fakes::FakeCatalog;
+    use doubles::FakeCatalog;
 
     const MINUTES: Duration = Duration::from_secs(300);
 

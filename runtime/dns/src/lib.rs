@@ -53,9 +53,6 @@ pub use answer::{Channel, Cut, DetourReason, Outcome, Reply, Why};
 pub use config::{Config, Limits, Prefer, Recursors, Soa, Strategy};
 pub use live::Live;
 pub use meters::{Answers, Count, Meters, Path, Snapshot, Transport};
-pub use naming::cloud_map::CloudMapDns;
-pub use naming::directory::Directory;
-pub use naming::mesos::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 pub use naming::{
     Entry, Listed, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Served, Srv,
     Subject, Ttl,

@@ -8,18 +8,12 @@
 //! | scheme | names |
 //! |---|---|
 //! | `consul` | `web.service.consul` and all other names of Consul |
-//! | `mesos` | `redis.marathon.mesos` and all other names of Mesos-DNS |
-//! | `cloud_map` | `web.tutorial` and all other names in the namespaces of AWS Cloud Map |
-//! | `directory` | `redis.marathon.l4lb.thisdcos.directory` and the other directory zones of DC/OS |
 //! | `reverse` | `1.0.0.10.in-addr.arpa`; not a `Scheme`, because it has the addresses of all zones |
 //!
 //! To add a scheme, implement [`Scheme`] in a file of its own and add it to
 //! [`Config::schemes`](crate::Config::schemes). `tests/it/schemes.rs` has two short examples.
 
-pub(crate) mod cloud_map;
 pub(crate) mod consul;
-pub(crate) mod directory;
-pub(crate) mod mesos;
 pub(crate) mod reverse;
 mod rows;
 mod rules;

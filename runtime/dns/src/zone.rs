@@ -81,7 +81,7 @@ impl Apex {
     }
 
     /// The same, for a zone whose names need up to `room` more bytes below the apex.
-    pub(crate) fn with_room(domain: &str, soa: Soa, room: usize) -> Result<Apex, BadDomain> {
+    pub fn with_room(domain: &str, soa: Soa, room: usize) -> Result<Apex, BadDomain> {
         let bad = || BadDomain(domain.to_owned());
         let mut wire = Vec::new();
         if !dnswire::to_wire(domain.as_bytes(), &mut wire) || wire.len() + room > MAX_NAME {
@@ -160,6 +160,11 @@ impl Apex {
     /// never for a name in a configured zone or in a reverse zone.
     pub fn hosted(self, audience: Audience) -> Apex {
         Apex { audience: Some(audience), ..self }
+    }
+
+    /// The bytes of its name in a message.
+    pub fn wire_length(&self) -> usize {
+        self.wire.len()
     }
 
     /// Whether a name below the apex, in lower case, is that of the zone's own name server.

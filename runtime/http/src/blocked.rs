@@ -6,11 +6,17 @@ use crate::problem::Problem;
 /// A kind of data that several endpoints serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Data {
+    /// Keys and their values.
     Keys,
+    /// Services and their instances.
     Services,
+    /// Nodes.
     Nodes,
+    /// Sessions.
     Sessions,
+    /// Prepared queries.
     Queries,
+    /// Config entries.
     ConfigEntries,
 }
 
@@ -85,7 +91,7 @@ impl Settings {
     }
 
     /// The names for which an own endpoint of this data is blocked.
-    pub(crate) fn blocked(&self, data: Data) -> Blocked {
+    pub fn blocked(&self, data: Data) -> Blocked {
         let names = self.block_endpoints.iter().flat_map(|prefix| {
             data.paths().iter().filter_map(move |path| match path.starts_with(prefix) {
                 true => Some(""),

@@ -8,6 +8,7 @@ use crate::face::Mounted;
 use crate::problem::{Problem, Stop};
 use crate::read::ReadOutput;
 use crate::routes::Endpoint;
+use crate::scheduler::yield_permit;
 use crate::scheduler::{OnOverload, RequestInfo, Scheduler, Work};
 use crate::target::Query;
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use catalog::{Authorizer, Command, Outcome, Reply, Token, View};
 use http::HeaderValue;
 use jiff::Timestamp;
 use lang::filter::Filter;
+use lang::filter::Supervisor;
 use lang::json::Json;
 use model::{Author, Owner, Text};
 use seams::{CatalogAccess, Credential, Proposal, WriteError};
@@ -321,5 +323,13 @@ fn conditions_held(outcome: Outcome, prefix: &'static str) -> Result<bool, Probl
     match outcome {
         Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
         Outcome::Refused(refusal) => Err(Problem::Refused { prefix, refusal: Box::new(refusal) }),
+    }
+}
+
+impl Supervisor for Call {
+    /// Searches stop at shutdown and when the client disconnects. Also yields the permit to waiting requests.
+    fn goes_on(&self) -> bool {
+        yield_permit();
+        !self.ending.is_cancelled() && !self.request.has_gone()
     }
 }

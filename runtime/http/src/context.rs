@@ -196,7 +196,7 @@ pub struct Settings {
 
 impl Settings {
     /// Whether a request may write. One that an agent passes on was checked there.
-    pub(crate) fn may_write_for(&self, request: &net::http::Request) -> bool {
+    pub fn may_write_for(&self, request: &net::http::Request) -> bool {
         request.forwarded_for.is_some() || self.may_write(request.peer.ip())
     }
 

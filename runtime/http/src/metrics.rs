@@ -4,7 +4,8 @@ use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The shortest interval over which changes are reported, as in Consul.
 pub const INTERVAL: Duration = Duration::from_secs(10);
@@ -17,7 +18,7 @@ pub struct Metrics {
 }
 
 /// The values of all samples at one time, by sample name with labels.
-pub(crate) struct SampleValues {
+pub struct SampleValues {
     /// The time.
     pub at: Instant,
     /// The values.
@@ -45,7 +46,7 @@ impl Metrics {
     }
 
     /// The metrics in the OpenMetrics format.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         let mut text = String::new();
         text::encode(&mut text, &self.registry).expect("writing to a string does not fail");
         text
@@ -53,11 +54,7 @@ impl Metrics {
 
     /// Compares the current values with those at the beginning of the interval, which is at least
     /// [`INTERVAL`] ago or the start of the process.
-    pub(crate) fn since<T>(
-        &self,
-        now: SampleValues,
-        compare: impl FnOnce(&SampleValues) -> T,
-    ) -> T {
+    pub fn since<T>(&self, now: SampleValues, compare: impl FnOnce(&SampleValues) -> T) -> T {
         let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
         let compared = compare(&since.began);
         match since.next.take() {
@@ -69,13 +66,5 @@ impl Metrics {
             kept => since.next = kept,
         }
         compared
-    }
-
-    /// Pretends that the interval has passed.
-    #[cfg(test)]
-    pub fn wait_an_interval(&self) {
-        let mut since = self.since.lock().expect("not poisoned");
-        let next = since.next.as_mut().expect("the next interval may begin here");
-        next.at = next.at.checked_sub(INTERVAL).expect("the machine runs for longer");
     }
 }

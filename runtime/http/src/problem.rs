@@ -5,6 +5,7 @@ use catalog::acl::{Forbidden, Lack};
 use catalog::{NotHeld, Refusal};
 use http::StatusCode;
 use net::http::BodyError;
+use seams::{BackupError, CertificateError};
 use seams::{Denied, MembershipError, ReadError, RegisterError, WriteError};
 
 /// Why a request fails. The texts are written by the dialect's endpoint.
@@ -169,7 +170,7 @@ impl Problem {
 
 impl Stop {
     /// The error for a caller that obtains no more data.
-    pub(crate) fn into_problem(self) -> Problem {
+    pub fn into_problem(self) -> Problem {
         match self {
             Stop::Problem(problem) => problem,
             Stop::NotHeld(missing) => missing.into(),
@@ -256,5 +257,29 @@ impl From<MembershipError> for Problem {
 impl From<RegisterError> for Problem {
     fn from(error: RegisterError) -> Problem {
         Problem::Register(error)
+    }
+}
+
+impl From<CertificateError> for Problem {
+    fn from(error: CertificateError) -> Problem {
+        match error {
+            CertificateError::Refused(text) => Problem::Bad(text),
+            other => Problem::Invalid(other.to_string()),
+        }
+    }
+}
+
+impl From<BackupError> for Problem {
+    fn from(error: BackupError) -> Problem {
+        match error {
+            BackupError::Read(error) => error.into(),
+            BackupError::Write(error) => error.into(),
+            BackupError::Refused(text) => Problem::Invalid(text),
+            BackupError::Busy => Problem::Own {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                code: "",
+                text: error.to_string(),
+            },
+        }
     }
 }

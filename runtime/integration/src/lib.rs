@@ -1,6 +1,7 @@
 //! What an integration adds to the program. Each crate in `integrations` has one [`Integration`].
 
 use client::failure::Outcome;
+use httpapi::dialect::{Route, WebPage};
 use std::ffi::OsString;
 
 /// The parts of an integration.
@@ -15,12 +16,24 @@ pub struct Integration {
     pub commands: &'static [Command],
     /// The programs that it replaces.
     pub programs: &'static [Program],
+    /// Its endpoints on the agent's HTTP port, which have the errors and headers of Consul's API.
+    pub routes: &'static [Route],
+    /// Its web page on that port.
+    pub web_page: Option<WebPage>,
 }
 
 impl Integration {
     /// One without any part.
     pub const fn new(name: &'static str) -> Integration {
-        Integration { name, sources: &[], sinks: &[], commands: &[], programs: &[] }
+        Integration {
+            name,
+            sources: &[],
+            sinks: &[],
+            commands: &[],
+            programs: &[],
+            routes: &[],
+            web_page: None,
+        }
     }
 }
 

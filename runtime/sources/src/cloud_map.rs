@@ -242,9 +242,9 @@ fn new_service(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use doubles::FakeCatalog;
     use model::cloud_map::RecordType;
     use model::{Phase, TextMap};
-    use seams::fakes::FakeCatalog;
     use std::sync::Arc;
 
     /// A set with one instance for each `NAMESPACE/SERVICE`, which is also its origin.

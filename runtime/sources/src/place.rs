@@ -103,8 +103,8 @@ fn own_node(host: &str) -> NodeName {
 mod tests {
     use super::*;
     use catalog::Command;
+    use doubles::FakeCatalog;
     use model::Node;
-    use seams::fakes::FakeCatalog;
 
     #[test]
     fn a_host_belongs_to_the_node_whose_agent_serves_it() {

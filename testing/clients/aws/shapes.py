@@ -1,6 +1,6 @@
 """Prints the constraints of Cloud Map's requests, from the service model of the installed botocore.
 
-The output is runtime/http/src/cloud_map/shapes.json, by which the server validates requests.
+The output is integrations/aws/src/cloud_map/shapes.json, by which the server validates requests.
 """
 
 import json

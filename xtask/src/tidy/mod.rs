@@ -6,7 +6,6 @@
 
 mod allow;
 mod checkout;
-mod dialects;
 mod edges;
 mod habits;
 mod lengths;
@@ -68,7 +67,6 @@ fn all_rules(checkout: &Checkout) -> Vec<Complaint> {
         edges::no_runtime_in_pure_crates,
         edges::no_simulation_in_the_program,
         edges::lints_are_the_workspaces,
-        dialects::shared_modules_name_no_dialect,
         habits::no_unwrap_outside_tests,
         habits::unsafe_in_listed_files,
         lengths::short_files,

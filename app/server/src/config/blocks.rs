@@ -47,7 +47,8 @@ impl Own {
     /// Adds the directory zones to the settings of DNS, if a sink serves virtual IPs.
     pub fn add_vip_names(&self, config: &mut super::Config) -> Result<(), dns::BadDomain> {
         if let Some((ranges, cluster_id)) = vip::vip_names(&self.sinks) {
-            let directory = dns::Directory { ranges, cluster_id, address: config.advertise };
+            let directory =
+                vip::naming::Directory { ranges, cluster_id, address: config.advertise };
             config.dns.schemes.extend(directory.schemes()?);
         }
         Ok(())

@@ -5,8 +5,8 @@ mod keys;
 
 use super::block::{self, Errors};
 use super::{Config, Own, own};
+use aws::{AccessKey, Signatures};
 use catalog::cloud_map::Quotas;
-use httpapi::aws::{self, AccessKey, Signatures};
 use keys::KEYS;
 use lang::settings::{Complaint, Key, Settings, members};
 use lang::tree::{Member, Tree, Value};
@@ -29,7 +29,7 @@ pub struct CloudMap {
     /// The settings of the APIs.
     pub api: aws::Settings,
     /// The settings of the DNS names.
-    pub dns: ::dns::CloudMapDns,
+    pub dns: aws::CloudMapDns,
 }
 
 impl Default for CloudMap {

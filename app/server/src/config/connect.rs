@@ -5,7 +5,8 @@
 
 use super::entries;
 use super::protection::Guard;
-use httpapi::{MeshGuards, authority_settings, config_entry};
+use consul_api::{authority_settings, config_entry};
+use httpapi::MeshGuards;
 use lang::settings::members;
 use lang::tree::{Tree, Value};
 use model::ConfigEntry;

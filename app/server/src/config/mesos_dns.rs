@@ -12,9 +12,9 @@ use super::Config;
 use super::block::{self, Errors};
 use super::own;
 use super::recursors;
-use dns::{Compat, IpSource};
 use lang::settings::{Complaint, Key, Settings};
 use lang::tree::{Member, Tree, Value};
+use mesos::{Compat, IpSource};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
@@ -33,7 +33,7 @@ pub struct MesosDns {
     /// The resolvers of single domains.
     pub zone_resolvers: BTreeMap<String, Vec<SocketAddr>>,
     /// The DNS zone.
-    pub zone: dns::MesosDns,
+    pub zone: mesos::MesosDns,
 }
 
 impl MesosDns {
@@ -50,7 +50,7 @@ impl MesosDns {
         if listeners.is_empty() {
             listeners.push(config.advertise);
         }
-        let zone = dns::MesosDns { listeners, ..self.zone.clone() };
+        let zone = mesos::MesosDns { listeners, ..self.zone.clone() };
         config.dns.schemes.push(zone.scheme()?);
         for (zone, resolvers) in &self.zone_resolvers {
             let zones = &mut config.dns.recursors.zones;
@@ -81,7 +81,7 @@ impl MesosDns {
     /// HTTP API, stay.
     pub fn reloaded(&self, new: Option<&MesosDns>) -> MesosDns {
         let new = new.unwrap_or(self).clone();
-        let zone = dns::MesosDns { domain: self.zone.domain.clone(), ..new.zone };
+        let zone = mesos::MesosDns { domain: self.zone.domain.clone(), ..new.zone };
         let (http_port, http_addresses) = (self.http_port, self.http_addresses.clone());
         MesosDns { http_port, http_addresses, zone, ..new }
     }
@@ -142,7 +142,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> MesosDns {
         "" => format!("{default}.{domain}"),
         name => name.to_owned(),
     };
-    let zone = dns::MesosDns {
+    let zone = mesos::MesosDns {
         ttl: number(&keys::TTL),
         ip_sources,
         enforce_rfc952: settings.truth(&keys::ENFORCE_RFC952),
@@ -157,7 +157,7 @@ fn resolve(settings: &Settings, errors: &mut Errors) -> MesosDns {
         udp_size: short(&keys::UDP_SIZE),
         domain,
         compat,
-        ..dns::MesosDns::default()
+        ..mesos::MesosDns::default()
     };
     MesosDns {
         http_port: u16::try_from(settings.whole(&keys::HTTP_PORT)).ok(),
@@ -235,7 +235,7 @@ mod tests {
     #[test]
     fn the_defaults_are_those_of_mesos_dns() {
         let default = read_text("").expect("no key is required");
-        assert_eq!(default.zone, dns::MesosDns::default());
+        assert_eq!(default.zone, mesos::MesosDns::default());
         assert_eq!((default.http_port, default.http_addresses), (Some(8123), None));
         assert!(default.enumeration_on && default.zone_resolvers.is_empty());
     }
@@ -256,7 +256,7 @@ mod tests {
             recurse_on = false set_truncate_bit = false udp_size = 4096 enumeration_on = false
             compat = ["Q4", "Q9"]"#;
         let all = read_text(text).expect("it is valid");
-        let zone = dns::MesosDns {
+        let zone = mesos::MesosDns {
             domain: "dcos.thisdc".to_owned(),
             ttl: 0,
             ip_sources: ["host", "docker"].map(|name| IpSource::parse(name).unwrap()).to_vec(),
@@ -313,7 +313,7 @@ mod tests {
     /// Keys that are copied from Mesos-DNS's file have an effect, or an error that says where they belong.
     #[test]
     fn every_key_of_mesos_dns_is_known_or_leads_to_its_place() {
-        let all = serde_json::to_value(httpapi::mesos_dns::Config::default()).expect("text keys");
+        let all = serde_json::to_value(mesos::dns_api::Config::default()).expect("text keys");
         let all = all.as_object().expect("an object").keys();
         // Neither can be set.
         for key in all.filter(|key| !matches!(key.as_str(), "SOASerial" | "File")) {

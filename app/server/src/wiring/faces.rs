@@ -4,7 +4,7 @@ use crate::config::tls::Dialect;
 use crate::sockets::local_addresses;
 use crate::tls::Ports;
 use httpapi::Listener;
-use httpapi::mesos_dns::MesosDns;
+use mesos::dns_api::MesosDns;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -28,16 +28,20 @@ impl HttpSockets {
     pub fn listeners(
         self,
         mesos_dns: Option<Arc<MesosDns>>,
-        aws: Option<httpapi::aws::SharedSettings>,
+        aws: Option<aws::SharedSettings>,
         (tls, with_tls): (&Ports, &[Dialect]),
     ) -> Vec<Listener> {
-        let aws = httpapi::aws_dialects(aws);
+        let aws = aws::dialects(aws);
         let of = |dialect| with_tls.contains(&dialect).then_some(&tls.https);
         let own = [(self.http, &tls.http), (self.https, &tls.https)].into_iter().flat_map(
             |(sockets, tls)| {
-                sockets
-                    .into_iter()
-                    .map(|socket| Listener::http(socket).with(&aws).secured(Some(tls)))
+                sockets.into_iter().map(|socket| {
+                    Listener::new(
+                        socket,
+                        [aws.clone(), vec![consul_api::Consul::with(bundle::ALL)]].concat(),
+                    )
+                    .secured(Some(tls))
+                })
             },
         );
         let mut all: Vec<_> = own.collect();
@@ -52,8 +56,10 @@ impl HttpSockets {
             all.extend(self.mesos_dns.into_iter().map(listener));
         }
         let templates = self.templates.into_iter().map(|(api, socket)| match api.dialect {
-            lang::template::Dialect::Bamboo => Listener::bamboo(socket, api.sink),
-            _ => Listener::nixy(socket, api.sink),
+            lang::template::Dialect::Bamboo => {
+                Listener::new(socket, vec![Arc::new(template::api::ForTemplate::bamboo(api.sink))])
+            }
+            _ => Listener::new(socket, vec![Arc::new(template::api::ForTemplate::nixy(api.sink))]),
         });
         all.extend(templates.map(|listener| listener.secured(of(Dialect::Templates))));
         all

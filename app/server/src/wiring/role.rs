@@ -124,7 +124,7 @@ async fn start_server(
     let (data, members, tls) = (config.data.clone(), &config.members, tls.ports.nodes.clone());
     let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
     let mut tags = identity.tags();
-    tags.extend(config.connect.guards.tags());
+    tags.extend(consul_api::mesh_tags(config.connect.guards));
     tags.insert("acls".to_owned(), u8::from(config.access.acl != catalog::Acl::Off).to_string());
     let address = SocketAddr::new(config.advertise_wan(), identity.serf_wan_port);
     let (timing, join) = (config.wan.timing.clone(), config.wan.join.clone());

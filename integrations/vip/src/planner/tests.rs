@@ -3,10 +3,10 @@
 use super::*;
 use crate::settings::tests::read;
 use catalog::{Acl, Command, drain};
+use doubles::FakeCatalog;
 use model::Node;
 use model::{Instance, Weights};
 use seams::Reader;
-use seams::fakes::FakeCatalog;
 use std::time::Duration;
 
 struct Rig {

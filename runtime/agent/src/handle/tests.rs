@@ -3,8 +3,8 @@
 use super::*;
 use crate::store::Disk;
 use catalog::{Acl, Interest, View, Watch};
+use doubles::FakeCatalog;
 use model::{CheckDefinition, Nanos};
-use seams::fakes::FakeCatalog;
 use seams::{Consistency, Leadership, ReadError, Reader, Subscription};
 use std::fs::File;
 use std::io;

@@ -2,12 +2,12 @@
 
 use agent::{Agent, Config};
 use catalog::{Acl, Command, NodeKey, Outcome, Refusal};
+use doubles::FakeCatalog;
 use model::{
     Author, Check, CheckDefinition, CheckDetails, Index, Instance, InstanceId, Nanos, Node, Owner,
     Registration, Status, Tenant,
 };
 use prometheus_client::registry::Registry;
-use seams::fakes::FakeCatalog;
 use seams::{
     BoxFuture, CatalogAccess, Committed, ExistingChecks, Leadership, Proposal, Reader,
     RegisterError, Registrar, WriteError, Writer,

@@ -150,8 +150,8 @@ impl Holding {
 mod tests {
     use super::*;
     use catalog::{KvRowKey, NodeKey, ServiceKey, View};
+    use doubles::FakeCatalog;
     use model::Tenant;
-    use seams::fakes::FakeCatalog;
     use seams::{Reader, Waiters};
 
     const TENANT: Tenant = Tenant::DEFAULT;

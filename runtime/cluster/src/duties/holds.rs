@@ -23,9 +23,9 @@ pub(crate) fn expired_since(view: &View, now: Timestamp) -> Option<Timestamp> {
 mod tests {
     use super::*;
     use catalog::{Acl, Command};
+    use doubles::FakeCatalog;
     use model::{Instance, Node};
     use seams::Reader;
-    use seams::fakes::FakeCatalog;
 
     #[test]
     fn a_hold_expires_after_its_maximum_duration() {

@@ -271,9 +271,9 @@ pub(super) fn fail(name: &NodeName) -> Command {
 mod tests {
     use super::*;
     use catalog::Acl;
+    use doubles::FakeCatalog;
     use gossip::Tags;
     use seams::Reader;
-    use seams::fakes::FakeCatalog;
 
     const CLUSTER: u128 = 7;
     const HOUR: Duration = Duration::from_secs(3600);

@@ -3,9 +3,9 @@
 use super::members::ServerRow;
 use super::*;
 use catalog::{Acl, View};
+use doubles::{FakeCatalog, entry};
 use model::{Check, CheckDefinition, Index, Instance, Nanos, Node, Status};
 use seams::Reader;
-use seams::fakes::{FakeCatalog, entry};
 
 fn start(catalog: &Arc<FakeCatalog>, leadership: watch::Receiver<Leadership>) -> Duties {
     let access = catalog.access();

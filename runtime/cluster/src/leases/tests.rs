@@ -1,8 +1,8 @@
 //! Several servers compete for one source, on a clock that the tests move.
 
 use super::*;
+use doubles::FakeCatalog;
 use model::{Check, Node};
-use seams::fakes::FakeCatalog;
 use seams::{Leadership, Leases as _};
 
 const LEADER: &str = "127.0.0.1:8300";

@@ -199,8 +199,8 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> 
 mod tests {
     use super::*;
     use catalog::Acl;
+    use doubles::FakeCatalog;
     use model::acl::{Policy, Secret};
-    use seams::fakes::FakeCatalog;
     use uuid::Uuid;
 
     async fn apply(catalog: &Arc<FakeCatalog>, changes: Vec<Change>) {

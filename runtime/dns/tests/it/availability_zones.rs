@@ -1,9 +1,9 @@
 //! Responses that prefer an availability zone, and their explanations, against a model of random, changing catalogs.
 
 use crate::why::Random;
-use crate::world::World;
 use catalog::why::{Cause, Nearness};
 use dns::{Channel, Config, Live, Outcome, Prefer, Responder};
+use harness::dns::world::World;
 use seams::{NameQuestion, Names, Reader};
 use std::collections::BTreeSet;
 use testkit::dns::{qtype, query, read};

@@ -1,9 +1,9 @@
 //! A table that was updated step by step answers like one that was built from the final catalog.
 
-use crate::schemes::{Spaces, ids};
-use crate::world::World;
 use catalog::{Acl, Touched};
 use dns::{Channel, Config, Outcome, Responder, Table};
+use harness::dns::schemes::{Spaces, ids};
+use harness::dns::world::World;
 use proptest::prelude::*;
 use seams::{Projection, Reader};
 use serde_json::Value;

@@ -1,8 +1,8 @@
 //! Names and addresses that the catalog accepts but DNS cannot represent do not break responses.
 
-use crate::schemes::ids;
-use crate::world::World;
 use dns::{Channel, Config, Outcome, Responder};
+use harness::dns::schemes::ids;
+use harness::dns::world::World;
 use serde_json::Value;
 use testkit::dns::{query, read};
 

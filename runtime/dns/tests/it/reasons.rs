@@ -7,10 +7,10 @@ mod additional;
 
 use self::additional::{lacks_addresses, lacks_texts, share_addresses};
 use crate::why::{Random, STATUSES, details, undo};
-use crate::world::{World, check};
 use catalog::Command;
 use catalog::why::{Absence, Causes, sentence};
 use dns::{Channel, Config, Cut, Live, Outcome, Reply, Responder, Why};
+use harness::dns::world::{World, check};
 use model::{Instance, InstanceId, Node, NodeName, Phase, Text, TextMap};
 use seams::{NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};

@@ -1,118 +1,17 @@
 //! Tests with real sockets: a shared port, a port in use, shutdown, and the slow path.
 
-use crate::world::World;
 use catalog::Interest;
-use dns::{
-    Answers, Config, Count, DetourReason, Limits, Meters, Path, Server, StartError, Transport,
-};
-use seams::fakes::FakeCatalog;
+use dns::{Answers, Config, Count, DetourReason, Limits, Path, Transport};
+use doubles::FakeCatalog;
+use harness::dns::server::*;
+use harness::dns::world::World;
 use seams::{BoxFuture, Consistency, Leadership, Projection, ReadError, Reader, Subscription};
-use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream, UdpSocket};
+use serde_json::json;
+use std::io::Write;
+use std::net::UdpSocket;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use testkit::dns::{packet, query, read};
-use tokio::runtime::Runtime;
-
-pub const LIMIT: Duration = Duration::from_secs(20);
-
-/// A running server with its runtime.
-pub struct Running {
-    server: Option<Server>,
-    pub address: SocketAddr,
-    pub world: World,
-    runtime: Runtime,
-}
-
-fn runtime() -> Runtime {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .expect("threads")
-}
-
-pub fn serve(world: World, readers: Arc<dyn Reader>) -> Running {
-    let runtime = runtime();
-    let server = start(&runtime, "127.0.0.1:0", &world, readers).expect("starts");
-    let address = server.addresses()[0];
-    Running { server: Some(server), address, world, runtime }
-}
-
-fn start(
-    runtime: &Runtime,
-    address: &str,
-    world: &World,
-    readers: Arc<dyn Reader>,
-) -> Result<Server, StartError> {
-    let _inside = runtime.enter();
-    let listen = [address.parse().expect("an address")];
-    let sockets = dns::bind(&listen, &world.config)?;
-    dns::start(sockets, &world.config, &world.table, readers, &Meters::default())
-}
-
-pub fn own(world: &World) -> Arc<dyn Reader> {
-    Arc::clone(&world.catalog) as Arc<dyn Reader>
-}
-
-pub fn small_world(config: Config) -> World {
-    let world = World::new(config);
-    world.lines("node n1 10.0.0.1 | web w n1:80 | consul consul n1:8300");
-    world
-}
-
-impl Running {
-    pub fn server(&self) -> &Server {
-        self.server.as_ref().expect("running")
-    }
-
-    pub fn udp(&self, packet: &[u8]) -> Option<Value> {
-        let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
-        socket.set_read_timeout(Some(LIMIT)).expect("a limit");
-        socket.send_to(packet, self.address).expect("sent");
-        let mut answer = vec![0; 65_535];
-        let (length, from) = socket.recv_from(&mut answer).ok()?;
-        assert_eq!(from, self.address);
-        Some(read(&answer[..length]))
-    }
-
-    pub fn connect(&self) -> TcpStream {
-        let stream = TcpStream::connect(self.address).expect("connected");
-        stream.set_read_timeout(Some(LIMIT)).expect("a limit");
-        stream
-    }
-
-    pub fn connect_from(&self, client: &str) -> TcpStream {
-        let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
-        socket.bind(client.parse().expect("an address")).expect("an address of this host");
-        let stream = self.runtime.block_on(socket.connect(self.address)).expect("connected");
-        let stream = stream.into_std().expect("a stream");
-        stream.set_nonblocking(false).expect("blocking");
-        stream.set_read_timeout(Some(LIMIT)).expect("a limit");
-        stream
-    }
-
-    pub fn until(&self, what: &str, holds: impl Fn(&Server) -> bool) {
-        let begun = Instant::now();
-        while !holds(self.server()) {
-            assert!(begun.elapsed() < LIMIT, "{what}: {:?}", self.server().counters());
-            std::thread::yield_now();
-        }
-    }
-}
-
-pub fn framed(packet: &[u8]) -> Vec<u8> {
-    [&(packet.len() as u16).to_be_bytes()[..], packet].concat()
-}
-
-pub fn take(stream: &mut TcpStream) -> Option<Value> {
-    let mut length = [0; 2];
-    stream.read_exact(&mut length).ok()?;
-    let mut answer = vec![0; usize::from(u16::from_be_bytes(length))];
-    stream.read_exact(&mut answer).ok()?;
-    Some(read(&answer))
-}
+use testkit::dns::{packet, query};
 
 #[test]
 fn udp_and_tcp_share_a_port_and_a_write_is_visible_at_once() {

@@ -2,8 +2,8 @@
 //!
 //! Registrations are written directly to a catalog; the black-box test replays the same stories over HTTP.
 
-use crate::world::World;
 use dns::{Channel, Config, Outcome, Responder, Soa};
+use harness::dns::world::World;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

@@ -1,8 +1,8 @@
 //! TCP: many queries on one connection, slow and half-closed clients, the largest responses.
 
-use crate::sockets::{LIMIT, Running, framed, own, serve, small_world, take};
-use crate::world::World;
 use dns::{Config, Count, DetourReason, Limits, Path, Transport};
+use harness::dns::server::{LIMIT, Running, framed, own, serve, small_world, take};
+use harness::dns::world::World;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream};

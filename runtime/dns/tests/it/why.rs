@@ -1,9 +1,9 @@
 //! Explanations match responses: explains queries to random catalogs, then removes the causes that were found.
 
-use crate::world::{World, check};
 use catalog::Command;
 use catalog::why::{Absence, Cause, Family};
 use dns::{Channel, Config, Live, Outcome, Responder};
+use harness::dns::world::{World, check};
 use model::{Check, Instance, NamedPort, Node, Phase, Status, Text};
 use seams::{Meaning, NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};

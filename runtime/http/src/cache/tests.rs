@@ -2,8 +2,8 @@
 
 use super::*;
 use catalog::{Acl, KvRowKey, Touched, View};
+use doubles::touched_by_put;
 use model::{Index, Owner, Tenant};
-use seams::fakes::touched_by_put;
 
 fn authorizer(acl: Acl) -> Authorizer {
     View::new(acl).authorizer(&catalog::Token::default())

@@ -46,17 +46,13 @@ impl At {
     }
 
     /// Parses the value of a parameter, in which times without an offset are UTC.
-    pub(crate) fn of_parameter(
-        call: &crate::call::Call,
-        name: &str,
-        text: &str,
-    ) -> Result<At, Problem> {
+    pub fn of_parameter(call: &crate::call::Call, name: &str, text: &str) -> Result<At, Problem> {
         let now = call.now().to_zoned(TimeZone::UTC);
         At::parse(text, &now).map_err(|why| Problem::Bad(format!("Invalid {name}: {why}")))
     }
 
     /// Its index, if the history of a view reaches it.
-    pub(crate) fn index(self, view: &View) -> Result<Index, Stop> {
+    pub fn index(self, view: &View) -> Result<Index, Stop> {
         view.require(Interest::History)?;
         let window = view.state().window();
         let index = match self {

@@ -3,9 +3,9 @@
 use super::*;
 use crate::Plug;
 use catalog::{Acl, Command, InstanceKey, KvCondition, KvRowKey, KvWrite, Watch};
+use doubles::FakeCatalog;
 use lang::settings::{Key, Settings};
 use model::{KvKey, Tenant};
-use seams::fakes::FakeCatalog;
 use seams::{BoxFuture, Page, SourceReport};
 use std::collections::BTreeMap;
 use tokio::sync::{Notify, Semaphore};

@@ -1,9 +1,9 @@
 //! The catalog follows what a source publishes, on a clock that the tests move.
 
 use super::*;
+use doubles::FakeCatalog;
 use model::{Instance, InstanceId, Phase, Registration, Status, Text};
 use proptest::collection::vec;
-use seams::fakes::FakeCatalog;
 use seams::{BoxFuture, Listed, Publisher, publishing};
 use std::sync::Mutex;
 

@@ -3,8 +3,8 @@
 use super::*;
 use crate::follow::tests::FakeProber;
 use catalog::{Command, Lease, TakeLease, View};
+use doubles::FakeCatalog;
 use model::{Instance, Registration};
-use seams::fakes::FakeCatalog;
 use seams::{BoxFuture, Listed};
 use tokio::time::sleep;
 

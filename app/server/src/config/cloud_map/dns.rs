@@ -2,7 +2,7 @@
 
 use crate::config::block::Errors;
 use crate::config::{Config, Own};
-use dns::CloudMapDns;
+use aws::CloudMapDns;
 use lang::settings::{Key, Settings};
 use net::Network;
 use seams::NameServers;

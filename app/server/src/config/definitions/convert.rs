@@ -4,7 +4,7 @@ use super::keys::Rule::{Ignored, Is, Kept, List, NamedObjects, Names, Object};
 use super::keys::{OTHERS, Rule, Shape, same};
 use super::scope::Scope;
 use crate::config::sort::nearest;
-use httpapi::definitions;
+use consul_api::definitions;
 use lang::json::Json;
 use lang::settings::{Complaint, Kind, members, unknown};
 use lang::tree::{Member, Place, Tree, Value};

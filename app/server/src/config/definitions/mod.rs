@@ -12,8 +12,8 @@ mod scope;
 #[cfg(test)]
 mod tests;
 
+use consul_api::definitions::{self, Service};
 use convert::{blocks, object};
-use httpapi::definitions::{self, Service};
 use keys::{LONE_CHECK, SERVICE, Shape};
 pub(super) use keys::{is_key_of_service, same};
 use lang::json::Json;

@@ -2,8 +2,8 @@
 
 use super::MesosDns;
 use crate::config::Config;
-use httpapi::mesos_dns::{self as api, Credentials, MASKED_SECRET};
 use lang::settings::Key;
+use mesos::dns_api::{self as api, Credentials, MASKED_SECRET};
 use sources::Configured;
 use std::net::{IpAddr, SocketAddr};
 

@@ -7,11 +7,11 @@ use crate::duties::sessions::SessionTimers;
 use crate::duties::{Duties, RENAMED_AT_ONCE};
 use catalog::{Acl, Claim, Command, NodeKey};
 use consensus::Leadership;
+use doubles::FakeCatalog;
 use model::{
     Author, Check, Instance, InstanceId, Node, NodeId, NodeName, Owner, Session, SessionId, Status,
     Tenant,
 };
-use seams::fakes::FakeCatalog;
 use seams::{Proposal, Reader, Writer};
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -94,7 +94,7 @@ fn the_constraints_are_those_of_the_installed_botocore() -> Result<()> {
     let clients = Clients::of(([127, 0, 0, 1], 0).into());
     let (generated, file) = (
         clients.script("shapes.py", &[])?,
-        workspace().join("runtime/http/src/cloud_map/shapes.json"),
+        workspace().join("integrations/aws/src/cloud_map/shapes.json"),
     );
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(&file, &generated)?;

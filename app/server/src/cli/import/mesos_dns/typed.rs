@@ -3,9 +3,9 @@
 //! Like Go's JSON decoder, this ignores the case of keys, and `null` keeps the default. A number may also be a
 //! string, because templates write them so.
 
-use httpapi::mesos_dns::{Config, MASKED_SECRET};
 use lang::settings::Kind;
 use lang::tree::{Member, Place, Tree, Value};
+use mesos::dns_api::{Config, MASKED_SECRET};
 use serde_json::{Map, Value as Json};
 use std::collections::BTreeMap;
 

@@ -1,0 +1,25 @@
+//! The list of integrations. Each is a crate in `integrations/`, with a line here and one in this crate's manifest.
+
+use integration::Integration;
+
+macro_rules! integrations {
+    ($($name:ident)*) => {
+        $(pub use $name;)*
+
+        /// All integrations. Of those that claim the same request, the first gets it.
+        pub const ALL: &[Integration] = &[
+            $($name::INTEGRATION,)*
+            Integration { sources: &[sources::FILE], ..Integration::new("sources") },
+        ];
+    };
+}
+
+integrations! {
+    admin
+    docker
+    ecs
+    haproxy
+    mesos
+    template
+    vip
+}

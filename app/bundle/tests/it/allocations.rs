@@ -1,0 +1,238 @@
+//! The hot path does not allocate: a counting allocator checks it for many queries.
+
+use catalog::Touched;
+use dns::{Channel, Config, Outcome, Prefer, Responder};
+use harness::dns::schemes::ids;
+use harness::dns::world::World;
+use seams::{Projection, Reader};
+use serde_json::json;
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
+use testkit::dns::{packet, query};
+
+struct Counting;
+
+thread_local! {
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+    /// Bytes that are allocated and not freed yet.
+    static BYTES: Cell<i64> = const { Cell::new(0) };
+}
+
+fn note(bytes: i64) {
+    // A thread that is ending has no counter any more; its allocations are not counted.
+    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + 1));
+    let _ = BYTES.try_with(|held| held.set(held.get() + bytes));
+}
+
+// SAFETY: passes everything on to the system's allocator and counts calls in a thread-local cell
+// that is initialised without allocating.
+unsafe impl GlobalAlloc for Counting {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        note(layout.size() as i64);
+        // SAFETY: the caller's promises are passed on.
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        note(-(layout.size() as i64));
+        // SAFETY: the caller's promises are passed on.
+        unsafe { System.dealloc(pointer, layout) }
+    }
+
+    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        note(size as i64 - layout.size() as i64);
+        // SAFETY: the caller's promises are passed on.
+        unsafe { System.realloc(pointer, layout, size) }
+    }
+}
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+#[test]
+fn answering_does_not_allocate() {
+    for (quirks, prefer) in [("true", Prefer::None), ("all", Prefer::AvailabilityZone)] {
+        let schemes =
+            [vec![ids(), crate::names::mesos(quirks)], crate::names::cloud_map()].concat();
+        let availability_zone = Some("z0".into());
+        count_allocations(Config { schemes, prefer, availability_zone, ..Config::default() });
+    }
+}
+
+/// Queries of all types for names of all kinds, and malformed ones.
+fn questions() -> Vec<Vec<u8>> {
+    let mut questions = Vec::new();
+    for name in [
+        "web.service.consul",
+        "V1.WEB.service.dc1.consul",
+        "_web._v2.service.consul",
+        "_web._tcp.consul",
+        "several.service.consul",
+        "HTTP.port.several.service.consul",
+        "nope.port.several.service.consul",
+        "nope.service.consul",
+        "web.service.dc9.consul",
+        "ext.service.consul",
+        "to.service.consul",
+        "n1.node.consul",
+        "h1.node.consul",
+        "nope.node.consul",
+        "7f000001.addr.consul",
+        "1.0.0.10.in-addr.arpa",
+        "1.0.9.10.in-addr.arpa",
+        "9.9.9.9.in-addr.arpa",
+        "6.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa",
+        "a.b.c.d.e.f.g.h.i.j.k.l.m.n.o.p.q.r.s.t.u.v.w.x.y.z.service.consul",
+        "a.b.c.d.e.f.g.h.i.j.k.l.m.n.o.p.q.r.s.t.u.v.w.x.y.z.consul",
+        "web.connect.consul",
+        "web.virtual.consul",
+        "w7.ids",
+        "_http._tcp.s.ids",
+        "_tcp.s.ids",
+        "nope.ids",
+        "ids",
+        "redis.marathon.mesos",
+        "redis.*.marathon.mesos",
+        "_redis._tcp.marathon.mesos",
+        "_tcp.marathon.mesos",
+        "nope.mesos",
+        "ns1.mesos",
+        "mesos",
+        "web.aws.test",
+        "i.web.aws.test",
+        "lb.aws.test",
+        "www.aws.test",
+        "nope.aws.test",
+        "ns1.aws.test",
+        "aws.test",
+        "data-localhost",
+        "data-api.elsewhere.test",
+        "example.test",
+        "consul",
+        "",
+    ] {
+        for qtype in ["A", "AAAA", "SRV", "ANY", "TXT", "SOA", "NS", "MX", "PTR", "CNAME", "AXFR"] {
+            let option =
+                |options| packet(&json!({"name": name, "type": qtype, "options": options}));
+            questions.extend([
+                query(name, qtype),
+                option(json!({"bufsize": 4096})),
+                option(json!({"bufsize": 1232, "ecs": "10.1.2.0/24", "dnssec": true})),
+                option(json!({"class": "CH", "norecurse": true})),
+            ]);
+        }
+    }
+    questions.push(vec![0; 5]);
+    questions.push(packet(&json!({"questions": [], "options": {"questions": []}})));
+    questions
+}
+
+fn count_allocations(config: Config) {
+    let world = World::new(config);
+    world.lines("task redis.1 10.2.0.1 discovery=redis port=http:1/tcp port=b:2/tcp ip=fd00::9");
+    world.lines("node n1 10.0.0.1 meta=rack:r1 meta=os:linux | consul consul n1:8300");
+    for number in 0..200 {
+        let node = format!("node m{number} 10.1.0.{number} meta=rack:r{number}");
+        let (tag, zone) = (number % 3, number % 2);
+        world.lines(&format!("{node} | web w{number} m{number}:80 tags=v{tag} zone=z{zone}"));
+    }
+    world.lines(
+        "ext e1 n1:1 address=web.service.consul | ext e2 n1:2 address=www.example.test
+         own o n1:3 address=10.9.0.1 | several s n1:1 ports=http:80,metrics:81 | to t n1:4 address=n1.node.consul | node h1 n1.node.consul",
+    );
+    world.lines(
+        "aws namespace p aws.test | aws namespace a aws.test vpc-a | aws service a/web A:1 SRV:2 custom
+         aws instance a/web i v4=10.3.0.1 port=1 | aws instance a/web j v4=10.3.0.2 port=1 | aws unhealthy a/web j
+         aws service a/lb A:1 weighted | aws instance a/lb i alias=www.aws.test
+         aws service a/www CNAME:1 weighted | aws instance a/www i cname=web.aws.test",
+    );
+    let client = Some([127, 0, 1, 1].into());
+    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let questions = questions();
+    let mut out = vec![0; 65_535];
+    for channel in [Channel::Udp, Channel::Tcp] {
+        for question in &questions {
+            let before = ALLOCATIONS.get();
+            let outcome = responder.round().answer_from(client, channel, question, &mut out);
+            let made = ALLOCATIONS.get() - before;
+            assert!(!matches!(outcome, Outcome::Detour(_)), "{question:?}");
+            assert_eq!(made, 0, "{}", question.escape_ascii());
+        }
+    }
+}
+
+#[test]
+fn answering_does_not_allocate_right_after_a_large_service_changed() {
+    let world = World::new(Config::default());
+    let lines = |range: std::ops::Range<u32>| {
+        let line = |n: u32| {
+            let node = n % 500;
+            format!("large l{n} m{node}:{n} tags=v{} | one o{n} m0:{n} tags=all", n % 3)
+        };
+        range.map(line).collect::<Vec<_>>().join("\n")
+    };
+    let nodes = (0..500).map(|n| format!("node m{n} 10.1.{}.{}", n / 250, n % 250));
+    world.lines_at_once(&nodes.collect::<Vec<_>>().join("\n"));
+    world.lines_at_once(&lines(0..5_000));
+    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut out = vec![0; 65_535];
+    for (nth, change) in [
+        "gone m7 l7",
+        "node m8 10.9.9.9",
+        "large new m9:1",
+        "one new m0:1",
+        "gone m10",
+        "node m0 10.8.8.8",
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        world.lines(change);
+        for name in [
+            "laRge.service.consul",
+            "V1.Large.SERVICE.consul",
+            "One.service.consul",
+            "nope.Service.consul",
+        ] {
+            for qtype in ["A", "SRV", "ANY", "AAAA"] {
+                for options in [json!({}), json!({"bufsize": 1232}), json!({"bufsize": 65_000})] {
+                    let question =
+                        packet(&json!({"name": name, "type": qtype, "options": options}));
+                    let before = ALLOCATIONS.get();
+                    let outcome = responder.round().answer(Channel::Udp, &question, &mut out);
+                    assert_eq!(ALLOCATIONS.get(), before, "{change}: {name} {qtype} {options}");
+                    let Outcome::Reply(reply) = outcome else { panic!("{name}: {outcome:?}") };
+                    let is_full = !name.starts_with("nope") && qtype != "AAAA";
+                    assert_eq!(u16::from_be_bytes([out[6], out[7]]) > 0, is_full, "{nth} {name}");
+                    assert!(reply.length > 0);
+                }
+            }
+        }
+    }
+}
+
+/// Memory per instance that a table needs, in bytes, with one node per instance.
+fn bytes_of_an_instance(instances: u32, line: impl Fn(u32) -> String) -> i64 {
+    let world = World::new(Config::default());
+    for number in 0..instances {
+        world.lines(&line(number));
+    }
+    let (view, before) = (world.catalog.view(), BYTES.get());
+    let table = dns::table(&world.config);
+    table.publish(&view, &Touched::everything());
+    (BYTES.get() - before) / i64::from(instances)
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn an_instance_and_its_address_need_few_bytes() {
+    let address =
+        |number: u32| format!("10.{}.{}.{}", number >> 16, number >> 8 & 255, number & 255);
+    let row = |number: u32| format!("node n{number} {} | web w n{number}:80", address(number));
+    let plain = bytes_of_an_instance(2_000, row);
+    let own = bytes_of_an_instance(2_000, |number| {
+        format!("{} address={}", row(number), address(number | 1 << 20))
+    });
+    println!("{plain} bytes an instance, {} more with an address of its own", own - plain);
+    assert!(plain < 800 && own - plain < 250, "{plain} {own}");
+}

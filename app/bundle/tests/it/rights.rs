@@ -1,0 +1,210 @@
+//! Every endpoint checks the token's rights.
+
+use crate::support::{Face, Reply, start_with};
+use catalog::{Acl, Command, KvCondition, KvWrite};
+use model::{Check, ConfigEntry, Instance, KvKey, PreparedQuery, Session, Status, empty_tags};
+use std::sync::Arc;
+use uuid::Uuid;
+
+const SESSION: Uuid = Uuid::from_u128(7);
+
+/// A server without any rights for clients, and a catalog with an object of each kind.
+fn deny_all() -> Face {
+    let face = start_with(Acl::DENY, |_| {});
+    let write = KvWrite {
+        key: KvKey::new(b"k"),
+        value: Arc::from(*b"v"),
+        flags: 0,
+        condition: KvCondition::Always,
+    };
+    let instance = Instance {
+        node: "n1".into(),
+        id: "w1".into(),
+        service: "web".into(),
+        tags: empty_tags(),
+        ..Instance::default()
+    };
+    let check = Check {
+        node: "n1".into(),
+        id: "c1".into(),
+        status: Status::Passing,
+        instance: "w1".into(),
+        ..Check::default()
+    };
+    let body =
+        format!(r#"{{"Name":"web","Sources":[{{"Name":"a","LegacyID":"{SESSION}"}}]}}"#).into();
+    let intentions = ConfigEntry { kind: "service-intentions".into(), name: "web".into(), body };
+    face.catalog.write(vec![
+        Command::KvPut(write),
+        Command::PutInstance(Box::new(instance)),
+        Command::PutCheck(Box::new(check)),
+        Command::CreateSession(Box::new(Session {
+            id: SESSION,
+            node: "n1".into(),
+            ..Session::default()
+        })),
+        Command::CreateQuery(Box::new(PreparedQuery {
+            id: SESSION,
+            name: "q".into(),
+            ..PreparedQuery::default()
+        })),
+        Command::PutConfigEntry(Box::new(intentions), None),
+    ]);
+    face
+}
+
+/// A path that matches a pattern, and a valid body for it.
+fn sample(pattern: &str) -> (String, &'static str) {
+    let name = match pattern {
+        "/v1/kv/" => "k",
+        "/v1/session/destroy/" | "/v1/session/renew/" | "/v1/session/info/" => {
+            return (format!("{pattern}{SESSION}"), "");
+        }
+        "/v1/query/" => return (format!("{pattern}{SESSION}"), ""),
+        "/v1/connect/intentions/" => return (format!("{pattern}{SESSION}"), "{}"),
+        p if p.starts_with("/v1/connect/intentions") => {
+            let body = r#"{"SourceName":"a","DestinationName":"web","Action":"deny"}"#;
+            return (format!("{pattern}?source=a&destination=web&by=source&name=a"), body);
+        }
+        p if p.starts_with("/v1/acl/") && !p.ends_with('/') => return (pattern.to_owned(), "{}"),
+        p if p.starts_with("/v1/acl/") => return (format!("{pattern}{SESSION}"), "{}"),
+        "/v1/health/state/" => "any",
+        "/v1/rutter/blame" => return (format!("{pattern}?node=n1"), ""),
+        "/v1/rutter/diff" => return (format!("{pattern}?since=0"), ""),
+        "/v1/rutter/overview/" => "services",
+        "/v1/rutter/stream/" => "kv/k",
+        p if p.contains("/check/") => "c1",
+        p if p.contains("/node") => "n1",
+        p if p.contains("deregister/") => "w1",
+        _ => "web",
+    };
+    let body = match pattern {
+        "/v1/agent/service/register" => r#"{"Name":"web"}"#,
+        "/v1/agent/check/register" => r#"{"Name":"c","TTL":"10s"}"#,
+        "/v1/agent/check/update/" => r#"{"Status":"passing"}"#,
+        "/v1/catalog/register" => r#"{"Node":"n1","Address":"10.0.0.1"}"#,
+        "/v1/catalog/deregister" => r#"{"Node":"n1"}"#,
+        "/v1/txn" => r#"[{"KV":{"Verb":"delete","Key":"k"}}]"#,
+        "/v1/coordinate/update" => r#"{"Node":"n1","Coord":{"Vec":[0,0,0,0,0,0,0,0]}}"#,
+        "/v1/operator/autopilot/configuration" => "{}",
+        "/v1/operator/keyring" => r#"{"Key":"eA=="}"#,
+        "/v1/operator/raft/peer" => return (format!("{pattern}?id=x"), ""),
+        "/v1/internal/ui/exported-services" => return (format!("{pattern}?peer=x"), ""),
+        "/v1/config/" => return (format!("{pattern}service-intentions/web"), ""),
+        "/v1/config" => r#"{"Kind":"mesh"}"#,
+        "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
+        "/v1/rutter/drain/" | "/v1/rutter/flapping/" => return (format!("{pattern}{name}@n1"), ""),
+        _ => "",
+    };
+    match pattern.ends_with('/') {
+        _ if pattern == "/v1/agent/maintenance" => (format!("{pattern}?enable=true"), body),
+        _ if pattern.contains("/maintenance/") => (format!("{pattern}{name}?enable=true"), body),
+        true => (format!("{pattern}{name}"), body),
+        false => (pattern.to_owned(), body),
+    }
+}
+
+/// Endpoints without access control, because they return nothing that needs protection.
+const OPEN: [&str; 11] = [
+    "/v1/status/leader",
+    "/v1/status/peers",
+    "/v1/catalog/datacenters",
+    "/v1/agent/token/",
+    // It requires the secret of its source instead of a token.
+    "/v1/sources/ecs/",
+    "/v1/acl/replication",
+    // They issue tokens to callers that have none.
+    "/v1/acl/bootstrap",
+    "/v1/acl/login",
+    // They concern only the caller's own token.
+    "/v1/acl/logout",
+    "/v1/acl/token/self",
+    "/v1/internal/acl/authorize",
+];
+
+/// Whether the feature is unsupported or disabled, which is independent of rights.
+fn is_absent(reply: &Reply) -> bool {
+    reply.body == "ACL support disabled"
+        || reply.body == "Connect must be enabled in order to use this endpoint"
+        || reply.body.ends_with(" is not supported by this version")
+}
+
+fn returns_nothing(reply: &Reply) -> bool {
+    let empty = matches!(reply.body.as_str(), "[]" | "{}" | "null" | "")
+        || reply.body == r#"{"Node":null,"Services":null}"#
+        || reply.body == r#"{"a":[]}"#
+        || reply.body == "Intention not found"
+        || reply.body.trim_end().ends_with(r#""Rows":[]}"#)
+        || reply.body.ends_with(r#""Findings":[]}"#)
+        || reply.body.ends_with(r#""Coordinates":[]}]"#);
+    match reply.status {
+        401 | 500 | 501 => is_absent(reply),
+        403 => reply.body.starts_with("Permission denied"),
+        // A transaction reports the error of each operation.
+        409 => reply
+            .body
+            .starts_with(r#"{"Results":null,"Errors":[{"OpIndex":0,"What":"Permission denied"#),
+        200 | 404 => empty,
+        _ => false,
+    }
+}
+
+#[tokio::test]
+async fn without_rights_every_endpoint_rejects_or_returns_nothing() {
+    let face = deny_all();
+    for (pattern, method) in crate::support::endpoints() {
+        // `OPTIONS` returns only the methods.
+        if OPEN.contains(&pattern) || method == "OPTIONS" {
+            continue;
+        }
+        let (path, body) = sample(pattern);
+        let reply = face.ask(method, &path, "", body).await;
+        assert!(returns_nothing(&reply), "{method} {path}: {} {}", reply.status, reply.body);
+        if method != "GET" {
+            let refused = match pattern {
+                "/v1/txn" => reply.status == 409,
+                _ => reply.status == 403 || is_absent(&reply),
+            };
+            assert!(refused, "{method} {path}: a write is refused");
+        }
+    }
+    for path in ["/v1/kv/?recurse", "/v1/kv/?keys", "/v1/health/service/web?passing"] {
+        let reply = face.get(path).await;
+        assert!(returns_nothing(&reply), "{path}: {} {}", reply.status, reply.body);
+    }
+    let view = seams::Reader::view(&*face.catalog);
+    let session = view.session(model::Tenant::DEFAULT, SESSION).unwrap().value;
+    assert!(session.is_some(), "nothing was changed");
+}
+
+#[tokio::test]
+async fn omitted_rows_are_only_reported_to_requests_with_a_token() {
+    let face = deny_all();
+    face.catalog.add_token("t", "");
+    let header = "X-Consul-Results-Filtered-By-ACLs";
+    let reply = face.get("/v1/catalog/nodes").await;
+    assert_eq!((reply.body.as_str(), reply.header(header)), ("[]", None));
+    for token in ["X-Consul-Token: t\r\n", "Authorization: bearer t\r\n"] {
+        let reply = face.ask("GET", "/v1/catalog/nodes", token, "").await;
+        assert_eq!((reply.body.as_str(), reply.header(header)), ("[]", Some("true")), "{token}");
+    }
+    let reply = face.get("/v1/catalog/nodes?token=t").await;
+    assert_eq!(reply.header(header), Some("true"));
+}
+
+#[tokio::test]
+async fn a_missing_session_is_obtained_before_its_right_is_checked() {
+    let face = deny_all();
+    for verb in ["destroy", "renew"] {
+        face.catalog.hold_nothing();
+        let reply = face.put(&format!("/v1/session/{verb}/{SESSION}"), "").await;
+        assert_eq!(reply.status, 403, "{verb}: {}", reply.body);
+    }
+    let index = seams::Reader::view(&*face.catalog).index();
+    let nobody = Uuid::from_u128(8);
+    let reply = face.put(&format!("/v1/session/destroy/{nobody}"), "").await;
+    assert_eq!(reply.said(), (200, "true"));
+    assert_eq!(face.put(&format!("/v1/session/renew/{nobody}"), "").await.status, 404);
+    let now = seams::Reader::view(&*face.catalog).index();
+    assert_eq!(now, index, "nothing is written for what is not there");
+}

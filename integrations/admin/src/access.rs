@@ -1,0 +1,66 @@
+//! `GET /v1/rutter/quotas`: what the token's quotas allow and use. `GET /v1/rutter/audit`: who changed what.
+
+use super::response::of_view;
+use catalog::Interest;
+use catalog::acl::quotas::{LIMITS, limits, usage};
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{ReadInput, ReadOutput};
+use jiff::Timestamp;
+use serde_json::json;
+
+/// The number of entries in a response without `limit`.
+const DEFAULT_ENTRIES: usize = 100;
+
+/// The most rows that are listed for one entry.
+const MOST_ROWS: usize = 100;
+
+/// Lists the quotas of the request's token.
+pub fn quotas(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let mut list = Vec::new();
+    for quota in input.auth.quotas() {
+        let most = limits(quota);
+        let used = usage(input.view, input.tenant(), quota, most.map(|most| most.is_some()))?;
+        let amount = |name| {
+            let at = LIMITS.iter().position(|limit| *limit == name)?;
+            Some(json!({ "Limit": most[at]?, "Used": used[at] }))
+        };
+        list.push(json!({
+            "Name": quota.name,
+            "WritesPerSecond": quota.writes_per_second,
+            "KeyPrefix": quota.key_prefix,
+            "Keys": amount("keys"),
+            "Bytes": amount("bytes"),
+            "ServicePrefix": quota.service_prefix,
+            "Instances": amount("instances"),
+        }));
+    }
+    Ok(of_view(input, &list))
+}
+
+/// Lists the entries of the history, the newest first. It names rows whatever their rules are, so it needs the right to
+/// change those.
+pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    Problem::unless(input.auth.acl_write(), "acl:write", "")?;
+    input.view.require(Interest::History)?;
+    let query = &input.call.query;
+    let limit = query.given("limit").map_or(Ok(DEFAULT_ENTRIES), str::parse);
+    let limit = limit.map_err(|_| Problem::bad("limit must be a whole number"))?;
+    let is = |name, value: &str| query.given(name).is_none_or(|wanted| wanted == value);
+    let entries = input.view.history().rev();
+    let entries = entries
+        .filter(|(_, it)| is("accessor", &it.author.actor) && is("request", &it.author.request));
+    let shapes = entries.take(limit).map(|(index, entry)| {
+        let (author, rows) = (&entry.author, entry.changed());
+        let time = Timestamp::from_millisecond(entry.time.0.cast_signed());
+        json!({
+            "Index": index.0,
+            "Time": format!("{:.3}", time.unwrap_or_default()),
+            "Accessor": author.actor,
+            "Request": author.request,
+            "Address": author.remote,
+            "Changed": rows[..rows.len().min(MOST_ROWS)],
+            "MoreChanged": rows.len().saturating_sub(MOST_ROWS),
+        })
+    });
+    Ok(of_view(input, &shapes.collect::<Vec<_>>()))
+}

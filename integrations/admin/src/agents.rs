@@ -1,0 +1,186 @@
+//! `/v1/rutter/agents` and `/v1/rutter/shut-out/`: what servers allow client agents, and which of them they refuse.
+
+use catalog::acl::Change;
+use catalog::{Command, NodeKey, View};
+use consul_api::members;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use model::acl::{AgentRules, Exclusion, Kind, Object};
+use model::{Folded, Tenant};
+use seams::{Condition, ConditionKind, Consistency, MemberStatus};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+const TENANT: Tenant = Tenant::DEFAULT;
+
+/// The most nodes that are or were shut out. Every agent has their names.
+const MOST_EXCLUSIONS: usize = 10_000;
+
+/// The body of a `PUT`; what is absent stays as it is.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+struct Wanted {
+    trust: Option<bool>,
+    require_tokens: Option<bool>,
+}
+
+/// `GET agents`: the rules, and the agents that depend on them.
+pub async fn rules(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
+    let (view, rules) = current(&call).await?;
+    let strictest = AgentRules { are_trusted: false, need_tokens: true };
+    Ok(Answer::json(&shape(&view, rules, &affected(&call, &view, rules, strictest).await)))
+}
+
+/// `PUT agents`. Nothing is written with `?dry-run`, or without `?force` if agents would be affected.
+pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    let wanted: Wanted = serde_json::from_slice(&call.body().await?)
+        .map_err(|it| Problem::Decode(it.to_string()))?;
+    let (view, old) = current(&call).await?;
+    let new = AgentRules {
+        are_trusted: wanted.trust.unwrap_or(old.are_trusted),
+        need_tokens: wanted.require_tokens.unwrap_or(old.need_tokens),
+    };
+    if new.are_trusted && new.need_tokens {
+        return Err(Problem::bad(
+            "agents cannot both be trusted and need tokens; nothing was changed",
+        ));
+    }
+    let affected = affected(&call, &view, old, new).await;
+    let is_applied = !flag(&call, "dry-run")? && (affected.is_empty() || flag(&call, "force")?);
+    if is_applied && new != old {
+        write(&call, vec![view.acl(TENANT).put(Object::AgentRules(new))]).await?;
+    }
+    let mut shape = shape(&view, if is_applied { new } else { old }, &affected);
+    shape["Applied"] = is_applied.into();
+    Ok(Answer::json(&shape))
+}
+
+/// `PUT shut-out/:node`.
+pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    let (node, (view, _)) = (call.required_name("node")?, current(&call).await?);
+    let objects = view.acl(TENANT);
+    if members::servers(&call.context)
+        .iter()
+        .any(|it| it.name.as_ref().is_some_and(|name| Folded::same(name, &node)))
+    {
+        return Err(Problem::Bad(format!(
+            "{node} is a server, which has all secrets, so nothing was changed. Stop it, remove it with `rutter operator \
+             raft remove-peer`, and replace the root, the gossip key and the tokens"
+        )));
+    }
+    let is_member =
+        members::of_datacenter(&call.context).iter().any(|it| Folded::same(&it.name, &node));
+    let is_known = is_member
+        || view.node_row(&NodeKey::new(TENANT, &node.as_str().into()))?.is_some()
+        || objects.enrolment(&node).is_some()
+        || objects.exclusion(&node).is_some();
+    if !is_known && !flag(&call, "force")? {
+        return Err(Problem::Absent(format!(
+            "no node is named {node:?}, so nothing was changed; -force shuts the name out nevertheless"
+        )));
+    }
+    if objects.all(Kind::Exclusion).count() >= MOST_EXCLUSIONS {
+        return Err(Problem::Invalid(format!(
+            "{MOST_EXCLUSIONS} nodes were shut out, which is the limit; nothing was changed"
+        )));
+    }
+    write(
+        &call,
+        vec![objects.put(Object::Exclusion(Exclusion { node: node.into(), lifted: None }))],
+    )
+    .await?;
+    Ok(Answer::json(&true))
+}
+
+/// `DELETE shut-out/:node`: the name is free for any machine, and its former certificates stay invalid.
+pub async fn admit(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    let (node, (view, _)) = (call.required_name("node")?, current(&call).await?);
+    let objects = view.acl(TENANT);
+    let known = objects
+        .exclusion(&node)
+        .ok_or_else(|| Problem::Absent(format!("{node:?} is not shut out")))?;
+    if known.lifted.is_none() {
+        let lifted = Exclusion { lifted: Some(call.here().reader.now()), ..known.clone() };
+        let freed = objects.enrolment(&node).map(|_| Change::Remove(Kind::Enrolment.key(&node)));
+        write(
+            &call,
+            freed.into_iter().chain([Change::Update(Object::Exclusion(lifted))]).collect(),
+        )
+        .await?;
+    }
+    Ok(Answer::json(&true))
+}
+
+async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {
+    let view = call.here().reader.current(Consistency::Default).await?;
+    let rules = call.membership().and_then(|it| it.agent_rules(&view));
+    Ok((
+        view,
+        rules.ok_or_else(|| {
+            Problem::invalid(
+                "this needs an upgraded server of that datacenter; nothing was changed",
+            )
+        })?,
+    ))
+}
+
+/// The agents that would lose something by a change of the rules, and the nodes of which that is not known.
+async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Condition> {
+    let (ends_trust, needs_tokens) =
+        (old.are_trusted && !new.are_trusted, new.need_tokens && !old.need_tokens);
+    let Some(membership) =
+        call.membership().filter(|_| (ends_trust || needs_tokens) && view.acl_settings().is_some())
+    else {
+        return Vec::new();
+    };
+    let mut found = membership.conditions(call.credential()).await;
+    found.retain(|it| match it.kind {
+        ConditionKind::AgentTrusted => ends_trust && !it.node.is_empty(),
+        ConditionKind::AgentWithoutToken => needs_tokens,
+        ConditionKind::Unreachable | ConditionKind::Rejected => true,
+        _ => false,
+    });
+    let members = membership.members();
+    found.retain(|it| {
+        !members.iter().any(|member| member.status == MemberStatus::Left && member.name == it.node)
+    });
+    let failed = members.iter().filter(|member| member.status == MemberStatus::Failed);
+    found.extend(failed.map(|it| {
+        ConditionKind::Unreachable
+            .about(&it.name, format!("{} has failed, so what it needs is not known", it.name))
+    }));
+    found.sort();
+    found.dedup();
+    found
+}
+
+fn shape(view: &View, rules: AgentRules, affected: &[Condition]) -> Value {
+    let agent =
+        |it: &Condition| json!({ "Node": it.node, "Kind": it.kind.word(), "Text": it.text });
+    json!({
+        "ACLs": view.acl_settings().is_some(),
+        "Trust": rules.are_trusted,
+        "RequireTokens": rules.need_tokens,
+        "ShutOut": view.acl(TENANT).shut_out().collect::<Value>(),
+        "Affected": affected.iter().map(agent).collect::<Value>(),
+    })
+}
+
+fn flag(call: &Call, name: &str) -> Result<bool, Problem> {
+    let value = call.query.given(name).map_or(Ok(call.query.has(name)), lang::number::parse_bool);
+    value.map_err(|error| Problem::Bad(format!("Invalid {name}: {error}")))
+}
+
+async fn write(call: &Call, changes: Vec<Change>) -> Result<(), Problem> {
+    let commands = changes.into_iter().map(|change| Command::Acl(change.into())).collect();
+    match call.write(call.here(), &call.authorizer(), commands, "").await? {
+        true => Ok(()),
+        false => Err(Problem::invalid("another request has changed the same; try again")),
+    }
+}

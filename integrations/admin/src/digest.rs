@@ -1,0 +1,32 @@
+//! `GET /v1/rutter/digest`: a digest of the whole catalog, to compare servers.
+//!
+//! It is computed for each request, which takes as long as writing a snapshot.
+
+use super::response::of_view;
+use catalog::Watch;
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{ReadInput, ReadOutput};
+use serde::Serialize;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct DigestShape {
+    /// The index of the last entry that is applied.
+    index: u64,
+    /// Servers with the same index must have the same digest.
+    digest: String,
+}
+
+/// Returns the digest of the catalog on this server.
+pub fn digest(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    Problem::unless(input.auth.operator_read(), "operator:read", "")?;
+    if !input.call.context.identity.server {
+        return Err(Problem::bad(
+            "this is a client agent, which has no log; send the request to a server",
+        )
+        .into());
+    }
+    let (index, digest) = (input.view.index().0, format!("{:032x}", input.view.digest()));
+    let watches = vec![Watch::Nodes(input.tenant())];
+    Ok(ReadOutput { watches, ..of_view(input, &DigestShape { index, digest }) })
+}

@@ -1,0 +1,225 @@
+//! `GET /v1/rutter/doctor`: registrations, clocks and connections between nodes that are wrong, before a client meets them.
+//!
+//! The rules about rows are in `catalog::doctor`. Those about DNS query the code that answers packets.
+
+use super::health::{self, Kind, Report};
+use catalog::doctor::{Finding, Severity, examine};
+use catalog::{Authorizer, Held, View};
+use consul_api::{blocking::with_meta, params};
+use httpapi::answer::{Answer, json};
+use httpapi::call::Call;
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{Body, ReadOutput};
+use seams::{ConditionKind, NameQuestion, Names};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The most findings of one kind that are listed; the others are counted.
+const MOST_OF_A_KIND: usize = 1_000;
+
+/// From this difference on, logs of two hosts are hard to compare, and tokens end at different times.
+const CLOCKS_APART_MS: i64 = 2_000;
+
+/// The size that resolvers offer by default since the DNS flag day of 2020.
+const USUAL_EDNS: u16 = 1232;
+
+/// The responses for fewer instances always fit.
+const FEWEST_TOO_LARGE: usize = 4;
+
+const SRV: u16 = 33;
+
+/// Examines what the token may read; 200 whatever is found.
+pub async fn doctor(call: Call) -> Result<Answer, Problem> {
+    let reader = &*call.requested_datacenter()?.reader;
+    let mut options = params::read_options(&call)?;
+    let rights = call.authorizer();
+    // The members and names of another datacenter are known only there.
+    let is_own = call.site.is_none();
+    // It contacts all members, so it is for operators.
+    let pool = call.context.pool.as_ref().filter(|_| is_own && rights.operator_read());
+    let of_members = async {
+        let (of_clocks, report) = tokio::join!(pool?.clocks(), health::report(&call));
+        let mut findings = of_cluster(report, clocks(of_clocks));
+        findings.retain(|it| it.node.is_empty() || rights.node_read(&it.node));
+        Some(findings)
+    };
+    let (view, of_members) = match tokio::join!(options.view(reader), of_members) {
+        (Ok(view), of_members) => (view, of_members),
+        // They say why there is no view.
+        (Err(_), Some(findings)) if !findings.is_empty() => {
+            return Ok(Answer::json(&shape(findings, &["catalog"])));
+        }
+        (Err(error), _) => return Err(error.into()),
+    };
+    let rights = view.authorizer(&call.token);
+    let names = call.context.names.as_deref().filter(|_| is_own);
+    let of_sources = super::sources::findings(&call);
+    let report = |view: &View| -> Result<ReadOutput, Stop> {
+        let mut findings = examine(view, &rights, reader.now())?;
+        findings.extend(
+            names.map(|names| of_dns(names, view, &rights)).transpose()?.into_iter().flatten(),
+        );
+        findings.extend(of_members.iter().flatten().chain(&of_sources).cloned());
+        let skipped = [
+            ("dns", names.is_none()),
+            ("clocks", of_members.is_none()),
+            ("hidden", !rights.reads_registry()),
+        ];
+        let skipped =
+            skipped.into_iter().filter_map(|(name, is_skipped)| is_skipped.then_some(name));
+        let body = Body::Json(json(&shape(findings, &skipped.collect::<Vec<_>>())));
+        Ok(ReadOutput { body, index: view.index(), watches: Vec::new(), filtered: false })
+    };
+    let found = call.search(view, || None, report).await?;
+    Ok(with_meta(Answer::list(found.body), found.index, options.contact(reader), false))
+}
+
+fn shape(mut findings: Vec<Finding>, skipped: &[&str]) -> Value {
+    findings.sort();
+    let problems = findings.iter().filter(|it| it.severity == Severity::Problem).count();
+    let mut counts = BTreeMap::new();
+    let listed = findings.iter().filter(|it| {
+        let count = counts.entry((it.severity, it.kind)).or_insert(0);
+        *count += 1;
+        *count <= MOST_OF_A_KIND
+    });
+    let shapes = listed.map(|it| {
+        json!({
+            "Severity": if it.severity == Severity::Problem { "problem" } else { "note" },
+            "Kind": it.kind,
+            "Service": it.service,
+            "Node": it.node,
+            "Instance": it.instance,
+            "Text": it.text,
+            "Advice": it.advice,
+        })
+    });
+    let (shapes, notes): (Value, _) = (shapes.collect(), findings.len() - problems);
+    json!({ "Problems": problems, "Notes": notes, "Skipped": skipped, "Findings": shapes })
+}
+
+fn of_dns(names: &dyn Names, view: &View, rights: &Authorizer) -> Held<Vec<Finding>> {
+    let mut findings = Vec::new();
+    for key in view.service_keys(rights.tenant())? {
+        let offers = view.service(key)?;
+        let Some(first) = offers.iter().find(|offer| rights.instance_read(offer.instance)) else {
+            continue;
+        };
+        let service = first.instance.service.as_str();
+        let name = names.of_service(service, None);
+        let of_size = name.as_ref().filter(|_| offers.len() >= FEWEST_TOO_LARGE);
+        let found = [
+            // Instances of Mesos and Cloud Map have other names too.
+            of_name(service, name.is_some()).map(|it| {
+                it.note_if(first.instance.mesos.is_some() || first.instance.cloud_map.is_some())
+            }),
+            of_size.and_then(|name| size(names, view, name)),
+        ];
+        let about = |it| Finding { service: service.to_owned(), ..it };
+        findings.extend(found.into_iter().flatten().map(about));
+    }
+    for node in view.nodes(rights.tenant())?.value {
+        let name = node.name.as_str();
+        let found = of_name(name, names.of_node(name).is_some()).filter(|_| rights.node_read(name));
+        findings.extend(found.map(|it| Finding { node: name.to_owned(), ..it }));
+    }
+    Ok(findings)
+}
+
+fn of_name(name: &str, is_in_dns: bool) -> Option<Finding> {
+    const ADVICE: &str = "use a name of at most 63 letters, digits and hyphens";
+    let has_only =
+        |more: &[u8]| name.bytes().all(|it| it.is_ascii_alphanumeric() || more.contains(&it));
+    if !is_in_dns {
+        return Some(Finding::new("dns-name", "DNS cannot carry this name", ADVICE));
+    }
+    let text = "this name is no valid host name, so resolvers and URL parsers may reject it";
+    (!has_only(b"-.")).then(|| Finding::new("dns-name", text, ADVICE).note_if(has_only(b"-._")))
+}
+
+fn size(names: &dyn Names, view: &View, name: &str) -> Option<Finding> {
+    let query = |tcp| {
+        let edns = Some(USUAL_EDNS);
+        let question =
+            NameQuestion { name, qtype: SRV, edns, tcp, passing: false, on: None, client: None };
+        names.explain(view, &question)
+    };
+    let by_udp = query(false)?;
+    let served = by_udp.instances.iter().filter(|(.., causes)| causes.is_empty()).count();
+    let reason = by_udp.reason.filter(|_| by_udp.records < served)?;
+    let by_tcp = query(true)?.records;
+    let text = format!(
+        "the DNS response is too large: of {served} instances, SRV has {} over UDP and {by_tcp} over TCP ({reason})",
+        by_udp.records
+    );
+    let advice =
+        "clients that need all instances must use HTTP, or TCP with dns_config.enable_truncate";
+    (by_udp.records < by_tcp).then(|| Finding::new("answer-size", text, advice))
+}
+
+/// Adds the servers that are missing, and the faults between nodes.
+fn of_cluster(report: Report, mut findings: Vec<Finding>) -> Vec<Finding> {
+    for (kind, text) in report.findings {
+        if matches!(kind, Kind::NoLeader | Kind::ServerDown | Kind::ServerSilent | Kind::Datacenter)
+        {
+            findings.push(Finding::new(kind.word(), text, "see `rutter operator health`"));
+        }
+    }
+    // The clocks of all members are among the findings already.
+    for it in report.conditions.into_iter().filter(|it| it.kind != ConditionKind::Clock) {
+        findings.push(Finding {
+            node: it.node,
+            ..Finding::new(it.kind.word(), it.text, it.kind.advice())
+        });
+    }
+    findings
+}
+
+/// The members whose clock differs from the median of all.
+fn clocks(members: Vec<(String, Result<i64, String>)>) -> Vec<Finding> {
+    let mut known: Vec<i64> = members.iter().filter_map(|(_, it)| it.clone().ok()).collect();
+    known.sort_unstable();
+    // Of two in the middle, the one nearer to this node's counts.
+    let middle = known.iter().skip(known.len().saturating_sub(1) / 2).take(2 - known.len() % 2);
+    let median = middle.copied().min_by_key(|ahead| ahead.unsigned_abs()).unwrap_or(0);
+    let finding = |(node, ahead): (String, Result<i64, String>)| {
+        let finding = match ahead.map(|ahead| ahead.saturating_sub(median)) {
+            Ok(ahead) if ahead.saturating_abs() < CLOCKS_APART_MS => return None,
+            Ok(ahead) => {
+                let seconds = ahead.unsigned_abs().saturating_add(500) / 1000;
+                let side = if ahead > 0 { "ahead of" } else { "behind" };
+                let text = format!("its clock is {seconds} s {side} those of the other members");
+                Finding::new("clock", text, ConditionKind::Clock.advice())
+            }
+            Err(why) => {
+                let advice = "see that this agent reaches its gossip port over TCP";
+                Finding::new("clock", format!("its clock is not known: {why}"), advice)
+                    .note_if(true)
+            }
+        };
+        Some(Finding { node, ..finding })
+    };
+    members.into_iter().filter_map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn check(ahead: &[i64], expected: &[&str]) {
+        let members = ahead.iter().enumerate().map(|(n, ahead)| (format!("n{n}"), Ok(*ahead)));
+        let found = clocks(members.collect());
+        let short = |it: &Finding| format!("{} {}", it.node, &it.text[13..it.text.len() - 27]);
+        assert_eq!(found.iter().map(short).collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn the_clocks_that_differ_from_most_are_reported() {
+        check(&[], &[]);
+        check(&[0, 1_999, -1_999], &[]);
+        check(&[0, -60_000], &["n1 60 s behind"]);
+        check(&[0, 5_000, 0], &["n1 5 s ahead of"]);
+        check(&[0, 5_000, 5_010], &["n0 5 s behind"]);
+    }
+}

@@ -1,0 +1,287 @@
+//! `/v1/rutter/drain/SERVICE@NODE`: takes the instances of a service on a node out of use in order.
+//!
+//! `PUT` writes the check that drains them (`catalog/drain`) and `DELETE` removes it. `GET` says what still uses them, and
+//! can wait for a change: connections of sinks, and DNS responses that clients may have kept.
+
+use super::response::seconds;
+use catalog::why::nearest;
+use catalog::{Command, InstanceKey, NodeKey, ServiceKey, View, drain};
+use consul_api::params;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use jiff::Timestamp;
+use model::{Check, Folded, Index, Instance, NodeName, Row, Tenant};
+use seams::{Complaint, Consistency, Position};
+use serde::Serialize;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often the connections of sinks are counted. Proxies do not report changes of these.
+const PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct DrainShape {
+    instances: Vec<InstanceShape>,
+    /// What still uses the instances; empty if nothing does.
+    uses: Vec<Use>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct InstanceShape {
+    node: String,
+    #[serde(rename = "ID")]
+    id: String,
+    service: String,
+    is_draining: bool,
+    reason: String,
+}
+
+/// Something that still uses an instance.
+#[derive(Debug, PartialEq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Use {
+    /// `dns`, or a sink as `KIND/NAME`.
+    by: String,
+    /// `served` or `cached` by DNS, or of a sink: `unapplied`, `connections` or `unknown`.
+    state: &'static str,
+    /// The number of connections, if they are known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    connections: Option<u64>,
+    /// How long clients may still use an earlier DNS response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seconds: Option<f64>,
+    /// The same in words.
+    text: String,
+}
+
+/// The instances that a request is about.
+type Subject<'v> = Vec<&'v Arc<Row<Instance>>>;
+
+/// `PUT`: begins to drain the instances. Those that drain already keep their reason.
+pub async fn begin(call: Call) -> Result<Answer, Problem> {
+    let reason = call.query.given("reason").unwrap_or("drained by an operator").to_owned();
+    let began = call.now().to_string();
+    change(&call, |view, row| match view.is_draining(Tenant::DEFAULT, row) {
+        true => Vec::new(),
+        false => vec![Command::PutCheck(Box::new(drain::check(row, &reason, &began)))],
+    })
+    .await
+}
+
+/// `DELETE`: puts the instances back into use.
+pub async fn end(call: Call) -> Result<Answer, Problem> {
+    // An instance may be drained by the check of another row for the same task.
+    let remove =
+        |check: &Arc<Row<Check>>| Command::RemoveCheck(check.node.clone(), check.id.clone());
+    change(&call, |view, row| view.draining(Tenant::DEFAULT, row).map(remove).into_iter().collect())
+        .await
+}
+
+async fn change(
+    call: &Call,
+    commands: impl Fn(&View, &Instance) -> Vec<Command>,
+) -> Result<Answer, Problem> {
+    write_for_subject(call, commands).await?;
+    let view = with_subject(call, call.here().reader.view()).await?;
+    Ok(answer(&view, &subject(call, &view)?, Vec::new()))
+}
+
+/// Writes the commands for each instance that `SERVICE@NODE` in the path means, if the token may write all of them.
+pub(super) async fn write_for_subject(
+    call: &Call,
+    mut commands: impl FnMut(&View, &Instance) -> Vec<Command>,
+) -> Result<(), Problem> {
+    let access = call.here();
+    // The instance may just have been registered at another server.
+    let view = with_subject(call, access.reader.current(Consistency::Default).await?).await?;
+    let authorizer = view.authorizer(&call.token);
+    let subject = subject(call, &view)?;
+    for row in &subject {
+        let service = row.service.as_str();
+        Problem::unless(authorizer.service_write(service), "service:write", service)?;
+    }
+    let commands: Vec<Command> = subject.iter().flat_map(|row| commands(&view, row)).collect();
+    if !commands.is_empty() {
+        call.write(access, &authorizer, commands, "").await?;
+    }
+    Ok(())
+}
+
+/// A view that holds the node of the request. On a client agent, DNS also knows its services then.
+async fn with_subject(call: &Call, view: Arc<View>) -> Result<View, Problem> {
+    let name = call.name();
+    let node = NodeName::new(name.rsplit_once('@').map_or("", |(_, node)| node));
+    let key = NodeKey::new(Tenant::DEFAULT, &node);
+    let holds = |view: &View| {
+        if view.node(&key)?.value.is_none() {
+            // For the most similar name.
+            view.nodes(key.tenant)?;
+        }
+        for row in view.instances_on(&key)? {
+            view.service_mark(&ServiceKey::new(key.tenant, &row.service))?;
+        }
+        Ok(view.clone())
+    };
+    call.evaluate(view, holds).await
+}
+
+/// `GET`: what still uses the instances. With `wait`, waits until that is other than `uses`, which has the users and states
+/// of an earlier response as `BY:STATE`, separated by commas.
+pub async fn uses(call: Call) -> Result<Answer, Problem> {
+    let (_, wait) = params::index_and_wait(&call.query)?;
+    let ends = Instant::now() + wait.unwrap_or_default().min(call.context.settings.max_query_time);
+    let known = call.query.first("uses").unwrap_or_default();
+    loop {
+        let view = with_subject(&call, call.here().reader.view()).await?;
+        let subject = subject(&call, &view)?;
+        let mut uses = Vec::new();
+        for row in &subject {
+            uses.extend(uses_of(&call, &view, row).await);
+        }
+        let names: Vec<String> =
+            uses.iter().map(|one| format!("{}:{}", one.by, one.state)).collect();
+        if names.join(",") != known || Instant::now() >= ends || call.ending.is_cancelled() {
+            return Ok(answer(&view, &subject, uses));
+        }
+        drop(view);
+        tokio::time::sleep(PAUSE.min(ends.saturating_duration_since(Instant::now()))).await;
+    }
+}
+
+/// What still uses an instance.
+async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<Use> {
+    let key = key_of(row);
+    let check = view.draining(Tenant::DEFAULT, row);
+    let mut uses: Vec<Use> = dns_use(call, view, row, check).into_iter().collect();
+    let Some(sinks) = &call.context.sinks else { return uses };
+    for (name, position) in sinks.positions() {
+        let Some((kind, sink)) = name.split_once('/') else { continue };
+        let Some(access) = sinks.find(kind, sink) else { continue };
+        let connections = match is_applied(&position, check) {
+            true => Some(access.connections(key.clone()).await),
+            false => None,
+        };
+        uses.extend(sink_use(name, &row.id.to_string(), connections));
+    }
+    uses
+}
+
+fn key_of(row: &Instance) -> InstanceKey {
+    NodeKey::new(Tenant::DEFAULT, &row.node).instance(&row.id)
+}
+
+/// Whether a sink has applied this check.
+fn is_applied(position: &Position, check: Option<&Arc<Row<Check>>>) -> bool {
+    let index = check.map_or(Index(0), |check| check.modified);
+    position.index(index) == Some(index)
+}
+
+/// How a sink uses an instance, given its connections; `None` if it has not applied the draining.
+fn sink_use(
+    by: String,
+    id: &str,
+    connections: Option<Result<Option<u64>, Complaint>>,
+) -> Option<Use> {
+    let (state, connections, text) = match connections {
+        None => ("unapplied", None, format!("{by} has not applied the change yet")),
+        Some(Ok(None | Some(0))) => return None,
+        Some(Ok(Some(1))) => ("connections", Some(1), format!("{by} has 1 connection to {id}")),
+        Some(Ok(Some(count))) => {
+            ("connections", Some(count), format!("{by} has {count} connections to {id}"))
+        }
+        Some(Err(Complaint { cause, detail })) => {
+            let text = format!("the connections of {by} are not known: {cause}: {detail}");
+            ("unknown", None, text)
+        }
+    };
+    Some(Use { by, state, connections, seconds: None, text })
+}
+
+/// Whether clients may still get an instance from DNS, or from a response that they have kept.
+fn dns_use(
+    call: &Call,
+    view: &View,
+    row: &Row<Instance>,
+    check: Option<&Arc<Row<Check>>>,
+) -> Option<Use> {
+    let names = call.context.names.as_ref()?;
+    let presence = names.presence(view, &key_of(row));
+    let dns = |state, seconds, text| {
+        Some(Use { by: "dns".to_owned(), state, connections: None, seconds, text })
+    };
+    if presence.is_served {
+        return dns(
+            "served",
+            None,
+            format!("DNS serves {}; see `rutter why {}@{}`", row.id, row.service, row.node),
+        );
+    }
+    let began: Timestamp = drain::began(check?)?.parse().ok()?;
+    let elapsed = Duration::try_from(call.now().duration_since(began)).unwrap_or_default();
+    let left = presence.ttl.checked_sub(elapsed).filter(|left| !left.is_zero())?;
+    let text = format!(
+        "clients may use an earlier DNS response with {} for {} more seconds",
+        row.id,
+        left.as_secs_f64().ceil()
+    );
+    dns("cached", Some(seconds(left)), text)
+}
+
+/// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. Of two rows for the same task,
+/// only the served one is used.
+fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
+    let name = call.name();
+    let Some((service, node)) = name.rsplit_once('@').filter(|(service, _)| !service.is_empty())
+    else {
+        return Err(Problem::Bad(format!("{name:?} has no node; use SERVICE@NODE")));
+    };
+    let authorizer = view.authorizer(&call.token);
+    Problem::unless(authorizer.node_read(node), "node:read", node)?;
+    let key = NodeKey::new(Tenant::DEFAULT, &NodeName::new(node));
+    if view.node(&key).ok().is_none_or(|found| found.value.is_none()) {
+        let nodes = view.nodes(Tenant::DEFAULT).map(|nodes| nodes.value).unwrap_or_default();
+        let names = nodes.iter().map(|node| node.name.as_str());
+        let similar = nearest(node, names.filter(|name| authorizer.node_read(name)));
+        return Err(absent(format!("there is no node {node:?}"), similar));
+    }
+    let mut on_node = view.instances_on(&key).unwrap_or_default();
+    on_node.retain(|row| authorizer.service_read(row.service.as_str()));
+    let is_served =
+        |row: &&&Arc<Row<Instance>>| view.served_instead(Tenant::DEFAULT, row).is_none();
+    let wanted = Folded::new(service);
+    let of_service = on_node.iter().filter(|row| row.service.fold() == wanted);
+    let mut rows: Vec<_> = of_service.filter(is_served).copied().collect();
+    if rows.is_empty() {
+        rows = on_node.iter().filter(|row| row.id.fold() == wanted).copied().collect();
+    }
+    if rows.is_empty() {
+        let names = on_node.iter().flat_map(|row| [row.service.as_str(), row.id.as_str()]);
+        let readable = if authorizer.reads_registry() { "" } else { " that the token may read" };
+        let what = format!("node {node:?} has no service or instance {service:?}{readable}");
+        return Err(absent(what, nearest(service, names)));
+    }
+    Ok(rows)
+}
+
+fn answer(view: &View, subject: &Subject<'_>, uses: Vec<Use>) -> Answer {
+    let shape = |row: &&Arc<Row<Instance>>| {
+        let check = view.draining(Tenant::DEFAULT, row);
+        InstanceShape {
+            node: row.node.to_string(),
+            id: row.id.to_string(),
+            service: row.service.to_string(),
+            is_draining: check.is_some(),
+            reason: check.map(|check| check.output.to_string()).unwrap_or_default(),
+        }
+    };
+    Answer::json(&DrainShape { instances: subject.iter().map(shape).collect(), uses })
+}
+
+fn absent(what: String, similar: Option<&str>) -> Problem {
+    let hint = similar.map(|name| format!("; did you mean {name:?}?")).unwrap_or_default();
+    Problem::Absent(format!("{what}{hint}"))
+}

@@ -1,0 +1,44 @@
+//! `DELETE /v1/rutter/flapping/SERVICE@NODE`: releases instances that are withheld because they flap.
+//!
+//! It only removes their checks (`catalog/damping`). The leader finds that in the history, and counts from zero.
+
+use super::drain::write_for_subject;
+use catalog::Command;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use model::Tenant;
+use serde::Serialize;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ReleaseShape {
+    instances: Vec<InstanceShape>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct InstanceShape {
+    node: String,
+    #[serde(rename = "ID")]
+    id: String,
+    service: String,
+    was_withheld: bool,
+}
+
+/// Releases the instances, and returns for each whether it was withheld.
+pub async fn release(call: Call) -> Result<Answer, Problem> {
+    let mut instances = Vec::new();
+    write_for_subject(&call, |view, row| {
+        let check = view.damping(Tenant::DEFAULT, row);
+        instances.push(InstanceShape {
+            node: row.node.to_string(),
+            id: row.id.to_string(),
+            service: row.service.to_string(),
+            was_withheld: check.is_some(),
+        });
+        Vec::from_iter(check.map(|it| Command::RemoveCheck(it.node.clone(), it.id.clone())))
+    })
+    .await?;
+    Ok(Answer::json(&ReleaseShape { instances }))
+}

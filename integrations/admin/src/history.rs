@@ -1,0 +1,205 @@
+//! `/v1/rutter/history`, `diff` and `blame`: what changed, when and by whom.
+//!
+//! All three read the history until their view, so `?at=` sets their end. A token sees the changes of the rows that it
+//! may read. Decision 0032.
+
+mod fields;
+pub mod limits;
+mod subject;
+
+use super::why::shapes::TraceShape;
+use catalog::timeline::{Change, RowId, Subject, Version};
+use fields::{Difference, Fields, RowShape, differences, fields, may_read};
+use httpapi::answer::json;
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{At, Body, ReadInput, ReadOutput, time_text};
+use model::Index;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The number of changes in a history without `limit`.
+const DEFAULT_CHANGES: usize = 100;
+
+/// The most changes or rows in a response.
+const MOST_ROWS: usize = 10_000;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Response<T> {
+    /// `service`, `node`, `key`, `prefix`, `sessions` or `everything`.
+    subject: &'static str,
+    /// The index after which changes are included.
+    since: u64,
+    /// The index of the view.
+    index: u64,
+    /// The oldest state that history reaches, and the time of its first entry.
+    oldest_index: u64,
+    oldest_time: String,
+    /// Whether rows were omitted because of their number.
+    more: bool,
+    rows: Vec<T>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ChangeShape {
+    #[serde(flatten)]
+    entry: TraceShape,
+    /// `created`, `changed` or `removed`.
+    action: &'static str,
+    #[serde(flatten)]
+    row: RowShape,
+    fields: Vec<Difference>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct BlamedRow {
+    #[serde(flatten)]
+    row: RowShape,
+    fields: Vec<BlamedField>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct BlamedField {
+    name: String,
+    value: String,
+    /// The entry that gave it this value; `None` if that is before the history.
+    set: Option<TraceShape>,
+}
+
+/// `GET history`: the changes, the newest first. A blocking query waits for the next one.
+pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let subject = subject::of(input)?;
+    // A time before the history means all of it. The response says how far that reaches.
+    let since = match since(input)?.map(|since| since.index(input.view)) {
+        Some(Err(Stop::NotHeld(missing))) => return Err(missing.into()),
+        Some(Err(Stop::Problem(problem @ Problem::Bad(_)))) => return Err(problem.into()),
+        Some(Ok(index)) => index,
+        Some(Err(_)) | None => Index(0),
+    };
+    let limit = input.call.query.given("limit").map_or(Ok(DEFAULT_CHANGES), str::parse);
+    let limit = limit.map_err(|_| Problem::bad("Invalid limit: it must be a whole number"))?;
+    let (mut rows, mut last, mut more) = (Vec::new(), None, false);
+    for change in input.view.changes_of(&subject, since)? {
+        let index = change.index;
+        let Some(shape) = shape(input, &subject, change) else { continue };
+        // An entry is completed, so that the next page can begin before its index.
+        more = rows.len() == MOST_ROWS || rows.len() >= limit && last != Some(index);
+        if more {
+            break;
+        }
+        last = Some(index);
+        rows.push(shape);
+    }
+    respond(input, &subject, since, rows, more)
+}
+
+/// `GET diff`: the rows that differ from those at `since`, each with its last change.
+pub fn diff(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let subject = subject::of(input)?;
+    let missing = || Problem::bad("Missing since: the index or time to compare with");
+    let since = since(input)?.ok_or_else(missing)?.index(input.view)?;
+    let changes = input.view.difference(&subject, since)?.into_iter();
+    let mut shapes = changes.filter_map(|change| shape(input, &subject, change));
+    let rows = shapes.by_ref().take(MOST_ROWS).collect();
+    respond(input, &subject, since, rows, shapes.next().is_some())
+}
+
+/// `GET blame`: the rows, each field with the entry that gave it its value.
+pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let subject = subject::of(input)?;
+    if matches!(subject, Subject::Everything(_)) {
+        return Err(Problem::bad("Missing name: a service, a node or a key").into());
+    }
+    let mut rows = input.view.rows_in(&subject)?;
+    rows.retain(|(_, version)| may_read(input, &subject, version));
+    let more = rows.len() > MOST_ROWS;
+    rows.truncate(MOST_ROWS);
+    let mut entries: BTreeMap<&RowId, BTreeMap<String, Index>> =
+        rows.iter().map(|(id, _)| (id, BTreeMap::new())).collect();
+    // A node's rows may be older than the instance that makes them part of a service.
+    let wider = match &subject {
+        Subject::Service(key, _) => &Subject::Registry(key.tenant),
+        other => other,
+    };
+    for change in input.view.changes_of(wider, Index(0))? {
+        let Some(known) = entries.get_mut(&change.row) else { continue };
+        for field in
+            differences(&fields_of(change.before.as_ref()), &fields_of(change.after.as_ref()))
+        {
+            known.entry(field.name).or_insert(change.index);
+        }
+    }
+    let blamed = rows.iter().map(|(id, version)| {
+        let field = |(name, value)| {
+            let set = entries[id].get(&name).map(|index| TraceShape::of(input.view.trace(*index)));
+            BlamedField { name, value, set }
+        };
+        BlamedRow {
+            row: RowShape::of(version),
+            fields: fields(version).into_iter().map(field).collect(),
+        }
+    });
+    respond(input, &subject, Index(0), blamed.collect(), more)
+}
+
+fn since(input: &ReadInput) -> Result<Option<At>, Problem> {
+    input
+        .call
+        .query
+        .given("since")
+        .map(|text| At::of_parameter(input.call, "since", text))
+        .transpose()
+}
+
+fn fields_of(version: Option<&Version>) -> Fields {
+    version.map(fields).unwrap_or_default()
+}
+
+/// A change as the caller may see it; `None` if that is nothing.
+fn shape(input: &ReadInput, subject: &Subject, change: Change) -> Option<ChangeShape> {
+    let readable = |version: Option<Version>| version.filter(|it| may_read(input, subject, it));
+    let (before, after) = (readable(change.before), readable(change.after));
+    let (action, version) = match (&before, &after) {
+        (None, None) => return None,
+        (None, Some(after)) => ("created", after),
+        (Some(_), Some(after)) => ("changed", after),
+        (Some(before), None) => ("removed", before),
+    };
+    let fields = differences(&fields_of(before.as_ref()), &fields_of(after.as_ref()));
+    // A check is written again when the tags of its instance change.
+    if fields.is_empty() && matches!(version, Version::Check(_)) {
+        return None;
+    }
+    let entry = TraceShape::known(change.index, &change.entry);
+    Some(ChangeShape { entry, action, row: RowShape::of(version), fields })
+}
+
+fn respond<T: Serialize>(
+    input: &ReadInput,
+    subject: &Subject,
+    since: Index,
+    rows: Vec<T>,
+    more: bool,
+) -> Result<ReadOutput, Stop> {
+    let view = input.view;
+    let oldest = view.state().window().oldest;
+    let response = Response {
+        subject: subject::kind(subject),
+        since: since.max(oldest).0,
+        index: view.index().0,
+        oldest_index: oldest.0,
+        oldest_time: time_text(view.history().next().map_or(view.time(), |(_, entry)| entry.time)),
+        more,
+        rows,
+    };
+    let index = view.last_change(subject)?.max(Index(1));
+    Ok(ReadOutput {
+        body: Body::Json(json(&response)),
+        index,
+        watches: subject.watches(),
+        filtered: false,
+    })
+}

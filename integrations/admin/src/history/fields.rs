@@ -1,0 +1,207 @@
+//! A row as named texts, so that rows of all tables are compared and shown in one way.
+//!
+//! The names are those of Consul's JSON, with a dot between the levels. Fields with their default value are omitted.
+
+use crate::response::shortened;
+use catalog::timeline::{Subject, Version};
+use catalog::{Authorizer, ValueDigest};
+use consul_api::shapes::{BareCheck, NodeService, NodeShape, SessionShape};
+use consul_api::{config, query};
+use httpapi::blocked::Data;
+use httpapi::read::ReadInput;
+use model::{Owner, Phase};
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Longer values are cut off, after they were compared.
+const LONGEST_VALUE: usize = 1_024;
+
+/// Fields that are in the row's name, or that only repeat another row.
+const OMITTED: [&str; 10] = [
+    "CreateIndex",
+    "ModifyIndex",
+    "Datacenter",
+    "Node",
+    "CheckID",
+    "ServiceID",
+    "ServiceName",
+    "ServiceTags",
+    "Kind",
+    "Hash",
+];
+
+/// The fields of a row by name.
+pub type Fields = BTreeMap<String, String>;
+
+/// Which row it is.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RowShape {
+    /// `node`, `instance`, `check`, `key`, `session`, `query` or `config`.
+    kind: &'static str,
+    /// Its id or name.
+    name: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    node: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    service: String,
+    /// The index of the entry that wrote this version.
+    modify_index: u64,
+}
+
+/// A field with different values; `None` where it is not set.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Difference {
+    /// The field.
+    pub name: String,
+    before: Option<String>,
+    after: Option<String>,
+}
+
+impl RowShape {
+    /// Names a row.
+    pub fn of(version: &Version) -> RowShape {
+        let (kind, name, node) = match version {
+            Version::Node(row) => ("node", row.name.to_string(), ""),
+            Version::Instance(row) => ("instance", row.id.to_string(), row.node.as_str()),
+            Version::Check(row) => ("check", row.id.to_string(), row.node.as_str()),
+            Version::Key(key, ..) => ("key", key.to_string(), ""),
+            Version::Session(row) => ("session", row.id.to_string(), row.node.as_str()),
+            Version::Query(row) => ("query", row.id.to_string(), ""),
+            Version::ConfigEntry(row) => ("config", format!("{}/{}", row.kind, row.name), ""),
+        };
+        let service = version.service().unwrap_or_default().to_owned();
+        RowShape { kind, name, node: node.to_owned(), service, modify_index: version.modified().0 }
+    }
+}
+
+/// Whether the endpoints of a row's table return it to this caller.
+pub fn may_read(input: &ReadInput, subject: &Subject, version: &Version) -> bool {
+    is_permitted(input.auth, subject, version) && !is_blocked(&input.call.context.settings, version)
+}
+
+fn is_blocked(settings: &httpapi::Settings, version: &Version) -> bool {
+    if settings.block_endpoints.is_empty() {
+        return false;
+    }
+    let RowShape { name, node, service, .. } = RowShape::of(version);
+    let (data, name) = match version {
+        Version::Node(_) => (Data::Nodes, name),
+        Version::Check(_) if service.is_empty() => (Data::Nodes, node),
+        Version::Instance(_) | Version::Check(_) => (Data::Services, service),
+        Version::Key(..) => (Data::Keys, name),
+        Version::Session(_) => (Data::Sessions, name),
+        Version::Query(_) => (Data::Queries, name),
+        Version::ConfigEntry(_) => (Data::ConfigEntries, name),
+    };
+    settings.blocked(data).has(name)
+}
+
+fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool {
+    match version {
+        Version::Node(row) => auth.node_read(row.name.as_str()),
+        Version::Instance(row) => auth.instance_read(row),
+        Version::Check(row) => {
+            auth.node_read(row.node.as_str())
+                && version.service().is_none_or(|it| auth.service_read(it))
+        }
+        Version::Key(key, ..) => {
+            let key = key.to_string();
+            auth.key_read(&key) && (matches!(subject, Subject::Key(_)) || auth.key_list(&key))
+        }
+        Version::Session(row) => auth.session_read(row.node.as_str()),
+        Version::Query(row) => query::may_read(auth, row),
+        Version::ConfigEntry(row) => {
+            row.kind != httpapi::imported::KIND && config::may_read(auth, &row.kind, &row.name)
+        }
+    }
+}
+
+/// The fields of a row.
+pub fn fields(version: &Version) -> Fields {
+    let owned = |mut value: Value, owner: &Owner| {
+        value["Owner"] = owner.as_str().into();
+        value
+    };
+    let value = match version {
+        Version::Node(row) => owned(json!(NodeShape(row, "")), &row.owner),
+        Version::Instance(row) => {
+            let mut value = owned(json!(NodeService(row)), &row.owner);
+            value["ID"].take();
+            value["ServiceKind"] = value["Kind"].take();
+            if row.weights == model::Weights::ONE {
+                value["Weights"].take();
+            }
+            if row.phase != Phase::Running {
+                value["Phase"] = format!("{:?}", row.phase).to_lowercase().into();
+            }
+            value
+        }
+        Version::Check(row) => owned(json!(BareCheck(row)), &row.owner),
+        Version::Key(_, row, digest) => json!({
+            "Value": digest_text(digest),
+            "Flags": row.flags,
+            "LockIndex": row.lock_index,
+            "Session": row.session.map(|id| id.to_string()),
+        }),
+        Version::Session(row) => {
+            let mut value = json!(SessionShape(row));
+            value["ID"].take();
+            value
+        }
+        // Its token is a secret.
+        Version::Query(row) => json!({
+            "Name": row.name,
+            "Service": row.service.service,
+            "Tags": row.service.tags,
+            "OnlyPassing": row.service.only_passing,
+            "Near": row.service.near,
+            "Failover": { "NearestN": row.service.failover.nearest, "Datacenters": row.service.failover.datacenters },
+        }),
+        Version::ConfigEntry(row) => serde_json::from_str(&row.body).unwrap_or_default(),
+    };
+    let mut fields = Fields::new();
+    for (name, member) in value.as_object().into_iter().flatten() {
+        if !OMITTED.contains(&name.as_str()) {
+            flatten(name.clone(), member, &mut fields);
+        }
+    }
+    fields
+}
+
+fn digest_text(digest: &ValueDigest) -> String {
+    let unit = if digest.size == 1 { "byte" } else { "bytes" };
+    format!("{} {unit}, SHA-256 {:.12}", digest.size, digest.to_string())
+}
+
+fn flatten(name: String, value: &Value, fields: &mut Fields) {
+    let text = match value {
+        Value::Null | Value::Bool(false) => return,
+        Value::Object(members) => {
+            return members
+                .iter()
+                .for_each(|(key, it)| flatten(format!("{name}.{key}"), it, fields));
+        }
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    let is_default = matches!(text.as_str(), "" | "[]" | "0" | "0s");
+    if !is_default || name.starts_with("Meta.") {
+        fields.insert(name, text);
+    }
+}
+
+/// The fields whose values differ.
+pub fn differences(before: &Fields, after: &Fields) -> Vec<Difference> {
+    let shown = |text: Option<&String>| text.map(|text| shortened(text, LONGEST_VALUE));
+    let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let changed = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
+    let difference = |name: &String| Difference {
+        name: name.clone(),
+        before: shown(before.get(name)),
+        after: shown(after.get(name)),
+    };
+    changed.map(difference).collect()
+}

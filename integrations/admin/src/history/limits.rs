@@ -1,0 +1,55 @@
+//! `/v1/rutter/history-limits`: how much history the cluster keeps. The limits are replicated.
+
+use catalog::{Command, HistoryLimits};
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use seams::Consistency;
+use serde_json::json;
+use std::ops::RangeInclusive;
+
+/// With less history, client agents would get all their rows again after most changes. More would take the memory of
+/// a large catalog, on each server and on each agent that explains something.
+const ENTRIES: RangeInclusive<u64> = 1_000..=1_000_000;
+const BYTES: RangeInclusive<u64> = 1 << 20..=256 << 20;
+const AGE_MS: RangeInclusive<u64> = 60_000..=366 * 24 * 3_600_000;
+
+/// `GET`.
+pub async fn get(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
+    Ok(answer(present(&call).await?))
+}
+
+/// `PUT` with `entries`, `bytes` or `age`; the others keep their values.
+pub async fn put(call: Call) -> Result<Answer, Problem> {
+    let rights = call.authorizer();
+    Problem::unless(rights.operator_write(), "operator:write", "")?;
+    let old = present(&call).await?;
+    let value = |name, old, parse: fn(&str) -> Option<u64>, range: RangeInclusive<u64>, allowed| {
+        let Some(text) = call.query.given(name) else { return Ok(old) };
+        let invalid =
+            || Problem::Bad(format!("Invalid {name}: it must be {allowed}; nothing changed"));
+        parse(text).filter(|value| range.contains(value)).ok_or_else(invalid)
+    };
+    let number = |text: &str| text.parse().ok();
+    let millis = |text: &str| u64::try_from(lang::duration::parse(text).ok()? / 1_000_000).ok();
+    let limits = HistoryLimits {
+        entries: value("entries", old.entries, number, ENTRIES, "from 1000 to 1000000")?,
+        bytes: value("bytes", old.bytes, number, BYTES, "from 1048576 to 268435456")?,
+        age_ms: value("age", old.age_ms, millis, AGE_MS, "a duration from 1m to 8784h")?,
+    };
+    call.write(call.here(), &rights, vec![Command::SetHistoryLimits(limits)], "").await?;
+    Ok(answer(limits))
+}
+
+async fn present(call: &Call) -> Result<HistoryLimits, Problem> {
+    let view = call.requested_datacenter()?.reader.current(Consistency::Default).await?;
+    let text = "only the servers of a datacenter have its limits; send the request to one of them";
+    view.history_limits().ok_or_else(|| Problem::bad(text))
+}
+
+fn answer(limits: HistoryLimits) -> Answer {
+    let nanos = i64::try_from(limits.age_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
+    let age = lang::duration::format(nanos);
+    Answer::json(&json!({ "Entries": limits.entries, "Bytes": limits.bytes, "Age": age }))
+}

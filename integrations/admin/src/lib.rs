@@ -1,0 +1,92 @@
+//! rutter's own endpoints below `/v1/rutter/`, a file for each, and the web page in `ui`.
+//!
+//! They are served with Consul's API, and use its parameters and its JSON for rows. Decisions 0032, 0034.
+
+mod access;
+mod agents;
+mod allow_join;
+mod converge;
+mod digest;
+mod doctor;
+mod drain;
+mod flapping;
+mod health;
+mod hidden;
+mod history;
+mod import;
+mod overview;
+mod overviews;
+mod reset_time;
+mod response;
+mod rows;
+mod secure;
+mod sinks;
+mod sources;
+mod stream;
+mod ui;
+mod why;
+
+use consul_api::blocking::ReadKind;
+use httpapi::admission::Class::{Bulk, Read, Write};
+use httpapi::blocked::Data::{Nodes, Services};
+use httpapi::dialect::WebPage;
+use httpapi::problem::Stop;
+use httpapi::read::{self, ReadInput, ReadOutput};
+use httpapi::routes::Verb::{Delete, Get, Post, Put};
+use httpapi::routes::{Handler, Route};
+use httpapi::{act, wait};
+use integration::Integration;
+
+/// What it adds to the program.
+pub const INTEGRATION: Integration = Integration {
+    routes: ROUTES,
+    web_page: Some(WebPage { file: ui::file, report_hidden: hidden::notice }),
+    ..Integration::new("admin")
+};
+
+/// A read that examines much more than it returns, such as the history or the whole registry.
+const fn search(evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>) -> Handler {
+    Handler::Read(read::Read { searches: true, ..read::Read::new(&ReadKind::Plain, evaluate) })
+}
+
+const IMPORT: Handler = Handler::Read(read::Read::new(&ReadKind::Plain, import::record));
+const SINK_PAGE: Handler = act!(sinks::page);
+
+/// Our own endpoints.
+#[rustfmt::skip]
+const ROUTES: &[Route] = &[
+    // The history, and what tokens have used.
+    Route::new("/v1/rutter/audit", Bulk, &[(Get, search(access::audit))]).with_dc(),
+    Route::new("/v1/rutter/blame", Bulk, &[(Get, search(history::blame))]).with_dc(),
+    Route::new("/v1/rutter/blame/", Bulk, &[(Get, search(history::blame))]).with_dc(),
+    Route::new("/v1/rutter/diff", Bulk, &[(Get, search(history::diff))]).with_dc(),
+    Route::new("/v1/rutter/diff/", Bulk, &[(Get, search(history::diff))]).with_dc(),
+    Route::new("/v1/rutter/history", Bulk, &[(Get, search(history::history))]).with_dc(),
+    Route::new("/v1/rutter/history-limits", Read, &[(Get, act!(history::limits::get)), (Put, act!(history::limits::put))]).with_dc(),
+    Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]).with_dc(),
+    Route::new("/v1/rutter/quotas", Bulk, &[(Get, search(access::quotas))]),
+
+    Route::new("/v1/rutter/agents", Read, &[(Get, wait!(agents::rules)), (Put, act!(agents::set_rules))]),
+    Route::new("/v1/rutter/allow-join", Write, &[(Put, act!(allow_join::allow_join))]),
+    Route::new("/v1/rutter/converge", Read, &[(Get, wait!(converge::converge))]),
+    Route::new("/v1/rutter/digest", Bulk, &[(Get, search(digest::digest))]).with_dc(),
+    Route::new("/v1/rutter/doctor", Bulk, &[(Get, wait!(doctor::doctor))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/drain/", Read, &[(Get, wait!(drain::uses)), (Put, act!(drain::begin)), (Delete, act!(drain::end))]),
+    Route::new("/v1/rutter/flapping/", Write, &[(Delete, act!(flapping::release))]),
+    Route::new("/v1/rutter/health", Read, &[(Get, wait!(health::health))]),
+    Route::new("/v1/rutter/import", Bulk, &[(Get, IMPORT)]),
+    Route::new("/v1/rutter/import/managed", Bulk, &[(Get, search(import::managed))]),
+    Route::new("/v1/rutter/import/record", Write, &[(Put, act!(import::write)), (Delete, act!(import::forget))]),
+    Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
+    Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
+    Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
+    Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
+    Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
+    Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
+    Route::new("/v1/rutter/shut-out/", Write, &[(Put, act!(agents::shut_out)), (Delete, act!(agents::admit))]),
+    Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
+    Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE)]),
+    Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),
+    Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]).with_dc(),
+    Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]).with_dc().showing(&[Services, Nodes]),
+];

@@ -1,0 +1,240 @@
+//! `GET /v1/rutter/overview/services` and `…/nodes`: the lists of the web page, whole or the rows changed after `index`.
+//!
+//! With `follow`, changed rows are sent as a line whenever a second begins. So all open pages have the same index, and
+//! those with the same rights get the same bytes, which are made once. Decision 0032.
+
+use crate::overviews::{List, Overviews, Request};
+use bytes::Bytes;
+use catalog::timeline::{Subject, Version};
+use catalog::{Authorizer, Health, Held, Interest, NodeKey, ServiceKey, View};
+use consul_api::{blocking::with_meta, params};
+use http::StatusCode;
+use httpapi::answer::{Answer, Content, accepts_gzip, append, compressed};
+use httpapi::blocked::{Data, reject_if};
+use httpapi::call::Call;
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{Body, ReadOutput};
+use model::{Folded, Index};
+use net::http::{NextPiece, PieceSource};
+use seams::{BoxFuture, Consistency};
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{sleep_until, timeout};
+
+/// After this time without a change, a line without rows is sent, which has the age of the list.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Overview {
+    index: u64,
+    known_leader: bool,
+    age_seconds: u64,
+    is_whole: bool,
+    /// Of a removed row there is only the name.
+    rows: Vec<Value>,
+}
+
+/// Returns a list as this node has it, with its age if there is no leader.
+pub async fn overview(mut call: Call) -> Result<Answer, Problem> {
+    let (list, data) = match &call.rest[..] {
+        b"services" => (List::Services, Data::Services),
+        b"nodes" => (List::Nodes, Data::Nodes),
+        _ => return Err(Problem::Absent("there are overviews of services and nodes".to_owned())),
+    };
+    reject_if(call.context.settings.blocks_any(&[data]))?;
+    let (since, follows) =
+        (Index(params::index_and_wait(&call.query)?.0), call.query.has("follow"));
+    let gzip = !follows && accepts_gzip(&call.request.head.headers);
+    let reader = call.access()?.reader;
+    if !reader.is_complete() {
+        reader.current(Consistency::Default).await?;
+    }
+    let rights = call.authorizer();
+    call.must_be_known(&rights)?;
+    let site = call.site.as_ref().map(|site| site.name.to_string());
+    let request = Request { site, list, since, rights, gzip };
+    if !follows {
+        let (bytes, index) = response(&call, &request).await?;
+        let answer = Answer::new(StatusCode::OK, Content::Encoded(bytes, gzip));
+        return Ok(with_meta(answer, index, reader.contact(), false));
+    }
+    let end = super::stream::begin(&mut call).await;
+    Ok(super::stream::answer("application/x-ndjson", Lines { call, request, end }))
+}
+
+/// The response that another page got in this second, or a new one.
+async fn response(call: &Call, request: &Request) -> Result<(Bytes, Index), Problem> {
+    let reader = &*call.here().reader;
+    let find_made = || call.state(Overviews::default).find(request);
+    let make = |view: &View| {
+        make(view, request, reader.contact())
+            .inspect(|it| call.state(Overviews::default).keep(request, it))
+    };
+    let found = match find_made() {
+        Some(found) => found,
+        None => Box::pin(call.search(reader.view(), find_made, make)).await?,
+    };
+    let Body::Raw(bytes) = found.body else { unreachable!("`make` returns raw bytes") };
+    Ok((bytes, found.index))
+}
+
+/// A line for each second with changes. They end with any error and when the token's rights change; the page then
+/// requests the whole list.
+struct Lines {
+    call: Call,
+    request: Request,
+    /// Ends with the client or the server.
+    end: BoxFuture<'static, ()>,
+}
+
+impl PieceSource for Lines {
+    fn next(mut self: Box<Self>) -> NextPiece {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = next_change(&self.call, &self.request) => {}
+                () = &mut self.end => return None,
+            }
+            self.call.check_token().transpose().ok()?;
+            if self.call.authorizer() != self.request.rights {
+                return None;
+            }
+            let (line, index) = response(&self.call, &self.request).await.ok()?;
+            self.request.since = index;
+            Some((line, self as Box<dyn PieceSource>))
+        })
+    }
+
+    /// A line may be large, but all pages share it.
+    fn waits(&self) -> bool {
+        true
+    }
+}
+
+/// Waits for the first second that begins after a change, or for a heartbeat.
+async fn next_change(call: &Call, request: &Request) {
+    let (reader, since) = (&call.here().reader, request.since);
+    let registry = Subject::Registry(request.rights.tenant());
+    let has_changed = || {
+        let view = reader.view();
+        since > view.index() || view.last_change(&registry).map_or(true, |last| last > since)
+    };
+    sleep_until(call.state(Overviews::default).next_second()).await;
+    if has_changed() {
+        return;
+    }
+    let mut subscription = reader.subscribe(&registry.watches());
+    subscription.extend(&[call.token.watch()]);
+    if !has_changed() {
+        let _heartbeat = timeout(HEARTBEAT, subscription.changed()).await;
+    }
+    sleep_until(call.state(Overviews::default).next_second()).await;
+}
+
+fn make(
+    view: &View,
+    request: &Request,
+    (has_leader, age): (bool, Duration),
+) -> Result<ReadOutput, Stop> {
+    let (rights, since, tenant) = (&request.rights, request.since, request.rights.tenant());
+    view.require(Interest::Registry(tenant))?;
+    // Without a server, a client agent cannot obtain the history.
+    let is_whole = since.0 == 0 || !has_leader && view.require(Interest::History).is_err() || {
+        view.require(Interest::History)?;
+        let window = view.state().window();
+        !(window.oldest..=window.newest).contains(&since)
+    };
+    let names: BTreeSet<Folded> = match (is_whole, request.list) {
+        (true, List::Services) => {
+            view.service_keys(tenant)?.map(|key| key.service.clone()).collect()
+        }
+        (true, List::Nodes) => {
+            view.nodes(tenant)?.value.iter().map(|row| row.name.fold()).collect()
+        }
+        (false, _) => changed(view, request)?,
+    };
+    let mut rows = Vec::with_capacity(names.len());
+    for name in names {
+        let row = match request.list {
+            List::Services if rights.service_read(name.as_str()) => service(view, rights, &name)?,
+            List::Nodes if rights.node_read(name.as_str()) => node(view, rights, &name)?,
+            _ => continue,
+        };
+        rows.extend(row.or_else(|| (!is_whole).then(|| json!([name.as_str()]))));
+    }
+    let index = view.index().max(Index(1));
+    let mut text = Vec::new();
+    let age_seconds = if has_leader { 0 } else { age.as_secs() };
+    append(
+        &mut text,
+        &Overview { index: index.0, known_leader: has_leader, age_seconds, is_whole, rows },
+    );
+    text.push(b'\n');
+    let body = Body::Raw(if request.gzip { compressed(&text) } else { text.into() });
+    Ok(ReadOutput { body, index, watches: Vec::new(), filtered: false })
+}
+
+/// The names of the rows that may have changed.
+fn changed(view: &View, request: &Request) -> Held<BTreeSet<Folded>> {
+    let tenant = request.rights.tenant();
+    let (mut services, mut nodes, mut whole_nodes) =
+        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for change in view.changes_of(&Subject::Registry(tenant), request.since)? {
+        for version in change.before.iter().chain(&change.after) {
+            let node = match version {
+                Version::Node(row) => row.name.fold(),
+                Version::Instance(row) => row.node.fold(),
+                Version::Check(row) => row.node.fold(),
+                _ => continue,
+            };
+            match version.service() {
+                Some(service) => services.insert(Folded::new(service)),
+                None => whole_nodes.insert(node.clone()),
+            };
+            nodes.insert(node);
+        }
+    }
+    if request.list == List::Nodes {
+        return Ok(nodes);
+    }
+    for node in whole_nodes {
+        let instances = view.instances_on(&NodeKey { tenant, node })?;
+        services.extend(instances.iter().map(|row| row.service.fold()));
+    }
+    Ok(services)
+}
+
+/// `[folded name, passing, warning, critical]`, and the name as it is spelled if that differs.
+fn service(view: &View, rights: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+    let tenant = rights.tenant();
+    let offers = view.service(&ServiceKey { tenant, service: name.clone() })?;
+    let (mut counts, mut spelled) = ([0_u64; 3], None);
+    for row in offers.iter().map(|offer| offer.instance) {
+        if rights.instance_read(row) && view.served_instead(tenant, row).is_none() {
+            counts[view.health(tenant, row) as usize] += 1;
+            spelled.get_or_insert(row.service.as_str());
+        }
+    }
+    Ok(spelled.map(|spelled| row(name, counts.map(Value::from), spelled)))
+}
+
+/// `[folded name, address, instances, health of its own checks from 0 to 2]`, and the name as for a service.
+fn node(view: &View, rights: &Authorizer, name: &Folded) -> Held<Option<Value>> {
+    let key = NodeKey { tenant: rights.tenant(), node: name.clone() };
+    let Some(node) = view.node(&key)?.value else { return Ok(None) };
+    let instances = view.instances_on(&key)?.iter().filter(|row| rights.instance_read(row)).count();
+    let health = Health::worst(view.node_checks(&key)) as u8;
+    Ok(Some(row(
+        name,
+        [node.address.as_str().into(), instances.into(), health.into()],
+        node.name.as_str(),
+    )))
+}
+
+fn row(name: &Folded, cells: [Value; 3], spelled: &str) -> Value {
+    let spelled = (spelled != name.as_str()).then(|| spelled.into());
+    std::iter::once(name.as_str().into()).chain(cells).chain(spelled).collect()
+}

@@ -1,0 +1,85 @@
+//! The lists that open web pages got during the current second, so that each is made once for all of them.
+//!
+//! Unlike the responses in `cache`, they stay valid although their rows change.
+
+use catalog::Authorizer;
+use httpapi::read::ReadOutput;
+use model::Index;
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The most different responses that are kept during a second. Further ones are made for each request.
+const MOST_SHARED: usize = 256;
+
+/// The responses of the current second.
+pub struct Overviews {
+    began: Instant,
+    made: Mutex<Second>,
+}
+
+#[derive(Default)]
+struct Second {
+    number: u64,
+    responses: HashMap<Request, ReadOutput>,
+}
+
+/// What a response depends on, besides the view.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Request {
+    /// The name of another datacenter.
+    pub site: Option<String>,
+    /// The list.
+    pub list: List,
+    /// The index that the page has; 0 for the whole list.
+    pub since: Index,
+    /// The rights of its token.
+    pub rights: Authorizer,
+    /// Whether the response is compressed.
+    pub gzip: bool,
+}
+
+/// A list of the page.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum List {
+    /// The services with the health of their instances.
+    Services,
+    /// The nodes with their own health.
+    Nodes,
+}
+
+impl Default for Overviews {
+    fn default() -> Overviews {
+        Overviews { began: Instant::now(), made: Mutex::default() }
+    }
+}
+
+impl Overviews {
+    /// When the next second begins.
+    pub fn next_second(&self) -> Instant {
+        self.began + Duration::from_secs(self.began.elapsed().as_secs() + 1)
+    }
+
+    /// The response that another page got in this second.
+    pub fn find(&self, request: &Request) -> Option<ReadOutput> {
+        self.current().responses.get(request).cloned()
+    }
+
+    /// Keeps a response for the rest of this second.
+    pub fn keep(&self, request: &Request, found: &ReadOutput) {
+        let responses = &mut self.current().responses;
+        if responses.len() < MOST_SHARED {
+            responses.insert(request.clone(), found.clone());
+        }
+    }
+
+    fn current(&self) -> MutexGuard<'_, Second> {
+        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let number = self.began.elapsed().as_secs();
+        if made.number != number {
+            *made = Second { number, responses: HashMap::new() };
+        }
+        made
+    }
+}

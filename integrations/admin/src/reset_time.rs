@@ -1,0 +1,17 @@
+//! `PUT /v1/rutter/reset-time`: sets the time of the log to that of the servers' clocks.
+
+use catalog::Command;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use httpapi::read::time_text;
+use model::Timestamp;
+
+/// Writes the entry, whose time the leader fills in, and returns the new time.
+pub async fn reset_time(call: Call) -> Result<Answer, Problem> {
+    let rights = call.authorizer();
+    Problem::unless(rights.operator_write(), "operator:write", "")?;
+    let catalog = call.requested_datacenter()?;
+    call.write(catalog, &rights, vec![Command::SetTime(Timestamp(0))], "").await?;
+    Ok(Answer::json(&serde_json::json!({ "Time": time_text(catalog.reader.view().time()) })))
+}

@@ -1,0 +1,103 @@
+//! `GET /v1/rutter/rows?interest=HEX&interest=…`: rows of the catalog, in the format in which a client agent gets them.
+//!
+//! `rutter template` renders from them, so that a template reads the environment and the files of its caller, and never
+//! those of the agent.
+
+use catalog::acl::{Access, Resource};
+use catalog::format::{decode_interest, encode_changes};
+use catalog::{Authorizer, Interest, Interests, Position, View};
+use http::{HeaderName, HeaderValue, StatusCode};
+use httpapi::answer::{Answer, Content};
+use httpapi::blocked::{Data, reject_if};
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use seams::Consistency;
+use std::time::Duration;
+
+/// How long a client agent waits for rows that it does not hold.
+const FETCH_LIMIT: Duration = Duration::from_secs(10);
+
+/// Returns the rows of the interests, all at one index.
+pub async fn rows(call: Call) -> Result<Answer, Problem> {
+    call.requested_datacenter()?;
+    let rights = call.authorizer();
+    let reads = |resource| rights.allows_any(resource, Access::Read);
+    Problem::unless(
+        reads(Resource::Service) || reads(Resource::Node) || reads(Resource::Key),
+        "service:read",
+        "",
+    )?;
+    let wanted = wanted(&call)?;
+    for one in &wanted {
+        must_read(&call, &rights, one)?;
+    }
+    let reader = &call.here().reader;
+    let mut view = reader.current(Consistency::Default).await.map_err(Problem::Read)?;
+    let missing =
+        |view: &View| wanted.iter().find(|one| view.require((*one).clone()).is_err()).cloned();
+    // A sweep may hide what was fetched before.
+    for _ in 0..=2 * wanted.len() {
+        let Some(one) = missing(&view) else { break };
+        view = reader.hold(one, FETCH_LIMIT).await.map_err(Problem::Read)?;
+    }
+    if let Some(one) = missing(&view) {
+        return Err(Problem::Read(seams::ReadError::NotHeld(one)));
+    }
+    let changes = move || {
+        view.visible_to(&rights).changes(Position::default(), None, &Interests::default(), &wanted)
+    };
+    let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
+    let bytes = bytes.map_err(|_| Problem::Read(seams::ReadError::Stopped))?;
+    let mut answer =
+        Answer::new(StatusCode::OK, Content::Typed("application/octet-stream", bytes.into()));
+    // Templates need both, and `agent/self` needs the right to read the agent's whole configuration.
+    let own = &call.context.identity;
+    for (name, value) in
+        [("x-rutter-node", own.node_name.as_str()), ("x-rutter-datacenter", &own.datacenter)]
+    {
+        if let Ok(value) = HeaderValue::from_str(value) {
+            answer = answer.with(HeaderName::from_static(name), value);
+        }
+    }
+    Ok(answer)
+}
+
+/// Applies the guards of the rows' own endpoints.
+fn must_read(call: &Call, rights: &Authorizer, interest: &Interest) -> Result<(), Problem> {
+    let blocked = |data| call.context.settings.blocked(data);
+    reject_if(match interest {
+        Interest::Key(row) => blocked(Data::Keys).has(row.key.as_bytes()),
+        Interest::Kv(row) => blocked(Data::Keys).has_below(row.key.as_bytes()),
+        Interest::Service(key) => blocked(Data::Services).has(key.service.as_str()),
+        Interest::Services(_) => blocked(Data::Services).has_below(""),
+        Interest::Nodes(_) => blocked(Data::Nodes).has_below(""),
+        Interest::Coordinates(_) => call.context.settings.blocks(b"/v1/coordinate/nodes"),
+        _ => blocked(Data::Services).has_below("") || blocked(Data::Nodes).has_below(""),
+    })?;
+    rights.lacks_for(interest).map_or(Ok(()), |(right, name)| Problem::unless(false, right, &name))
+}
+
+/// The interests of a request.
+pub fn wanted(call: &Call) -> Result<Vec<Interest>, Problem> {
+    call.query.all("interest").map(interest).collect()
+}
+
+fn interest(digits: &str) -> Result<Interest, Problem> {
+    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+    let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
+    match bytes.and_then(|bytes| decode_interest(&bytes)) {
+        Some(
+            known @ (Interest::Nodes(_)
+            | Interest::Node(_)
+            | Interest::Services(_)
+            | Interest::Service(_)
+            | Interest::Registry(_)
+            | Interest::Key(_)
+            | Interest::Kv(_)
+            | Interest::Coordinates(_)),
+        ) => Ok(known),
+        _ => {
+            Err(Problem::bad("unknown interest; use the `rutter` program of this agent's version"))
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! `/v1/rutter/secure`: the steps of `rutter operator secure`.
+
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use seams::Securing;
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+
+fn securing(call: &Call) -> Result<Arc<dyn Securing>, Problem> {
+    let securing = call.context.lifecycle.securing();
+    securing.ok_or_else(|| {
+        Problem::invalid("this server runs without gossip, because its port is in use")
+    })
+}
+
+/// A step can lock everyone else out, and the files let a node join.
+fn must_manage(call: &Call) -> Result<(), Problem> {
+    let rights = call.authorizer();
+    Problem::unless(rights.acl_write(), "acl:write", "")?;
+    Problem::unless(rights.operator_write(), "operator:write", "")
+}
+
+/// `GET`: the steps of each member, and the next one.
+pub async fn progress(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
+    let progress = securing(&call)?.progress().await.map_err(Problem::invalid)?;
+    let members = progress.members.iter().map(|(name, done)| json!({"Name": name, "Done": done}));
+    Ok(Answer::json(&json!({"Next": progress.next, "Members": members.collect::<Value>()})))
+}
+
+/// `PUT step/:name`.
+pub async fn take(call: Call) -> Result<Answer, Problem> {
+    must_manage(&call)?;
+    if !call.context.datacenters.sites().is_empty() {
+        let why = "other datacenters are joined, and would be cut off; give all of them certificates in files, and the same key";
+        return Err(Problem::invalid(why));
+    }
+    securing(&call)?.take(call.credential(), &call.name()).await.map_err(Problem::invalid)?;
+    Ok(Answer::empty())
+}
+
+/// `POST files/server` and `files/agent`: the texts by their paths.
+pub async fn files(call: Call) -> Result<Answer, Problem> {
+    must_manage(&call)?;
+    let is_server = match call.name().as_str() {
+        "server" => true,
+        "agent" => false,
+        _ => return Err(Problem::bad("a new node is a server or an agent")),
+    };
+    let files = securing(&call)?.files_for_new_node(is_server).await.map_err(Problem::invalid)?;
+    Ok(Answer::json(
+        &files.into_iter().map(|(path, text)| (path, text.into())).collect::<Map<_, _>>(),
+    ))
+}

@@ -1,0 +1,110 @@
+//! `/v1/rutter/sinks`: the sinks that update other programs from the catalog, with their state and their own pages.
+
+use super::response::seconds;
+use consul_api::rights::must_write_agent;
+use http::{Method, StatusCode};
+use httpapi::answer::{Answer, Content};
+use httpapi::call::Call;
+use httpapi::complaints::{ComplaintShape, by_cause, failure};
+use httpapi::problem::Problem;
+use httpapi::sink_pages;
+use seams::{Page, SinkReport, Sinks};
+use serde::Serialize;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct SinkShape<'r> {
+    kind: &'r str,
+    name: &'r str,
+    /// `waiting` before it was applied completely, then `current` or `behind`.
+    state: &'static str,
+    /// Up to which index of the catalog it is applied.
+    index: Option<u64>,
+    /// How long it has been behind the catalog.
+    behind_seconds: Option<f64>,
+    complaints: Vec<ComplaintShape<'r>>,
+}
+
+/// Lists the sinks by kind and name.
+pub async fn sinks(call: Call) -> Result<Answer, Problem> {
+    call.must_read_agent()?;
+    let reports = call.context.sinks.as_ref().map(|sinks| sinks.reports()).unwrap_or_default();
+    let shapes: Vec<SinkShape> = reports.iter().map(shape).collect();
+    Ok(Answer::json(&shapes))
+}
+
+fn shape(report: &SinkReport) -> SinkShape<'_> {
+    let state = match (report.index, report.behind) {
+        (None, _) => "waiting",
+        (_, Some(_)) => "behind",
+        _ => "current",
+    };
+    SinkShape {
+        kind: report.kind,
+        name: &report.name,
+        state,
+        index: report.index.map(|index| index.0),
+        behind_seconds: report.behind.map(seconds),
+        complaints: by_cause(&report.complaints),
+    }
+}
+
+/// Returns a page of a sink: `KIND/NAME/PAGE`. Programs that a sink controls forward requests of their users here, so the
+/// response is that of the sink.
+pub async fn page(call: Call) -> Result<Answer, Problem> {
+    if call.request.head.method != Method::GET {
+        must_write_agent(&call)?;
+    }
+    let path = call.name();
+    let mut parts = path.splitn(3, '/');
+    let [kind, name, page] = [(); 3].map(|()| parts.next().unwrap_or_default());
+    sink_pages::must_use(&call, page)?;
+    let sinks = call.context.sinks.as_deref();
+    let Some(sink) = sinks.and_then(|sinks| sinks.find(kind, name)) else {
+        return Err(unknown(sinks, kind, name));
+    };
+    sink_pages::must_read_keys(&call, &*sink, page)?;
+    match sink.page(page).await {
+        Some(Ok(Page::Text(text))) => Ok(Answer::text(StatusCode::OK, text)),
+        Some(Ok(Page::Json(text))) => Ok(Answer::new(StatusCode::OK, Content::Json(text.into()))),
+        Some(Err(complaint)) => Err(failure(complaint)),
+        None => Err(Problem::Absent(format!("sink {kind}/{name} has no page {page:?}"))),
+    }
+}
+
+fn unknown(sinks: Option<&dyn Sinks>, kind: &str, name: &str) -> Problem {
+    let known = sinks.map(|sinks| sinks.reports()).unwrap_or_default();
+    let known: Vec<String> =
+        known.iter().map(|sink| format!("{}/{}", sink.kind, sink.name)).collect();
+    let known = match known.is_empty() {
+        true => "no sink is configured".to_owned(),
+        false => format!("there are {}", known.join(", ")),
+    };
+    Problem::Absent(format!("there is no sink {:?}; {known}", format!("{kind}/{name}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use model::Index;
+    use serde_json::json;
+    use std::time::Duration;
+
+    #[test]
+    fn the_state_of_a_sink_says_whether_it_is_applied() {
+        let report = |index: Option<u64>, behind: Option<u64>| SinkReport {
+            kind: "haproxy",
+            name: "edge".to_owned(),
+            index: index.map(Index),
+            behind: behind.map(Duration::from_millis),
+            complaints: Vec::new(),
+        };
+        let expected = json!({
+            "Kind": "haproxy", "Name": "edge", "State": "behind", "Index": 7,
+            "BehindSeconds": 1.2, "Complaints": [],
+        });
+        assert_eq!(json!(shape(&report(Some(7), Some(1234)))), expected);
+        assert_eq!(shape(&report(None, Some(1))).state, "waiting");
+        assert_eq!(shape(&report(Some(7), None)).state, "current");
+    }
+}

@@ -1,0 +1,407 @@
+//! `GET /v1/rutter/why/NAME`: whether each instance is served, and the reasons if it is withheld.
+//!
+//! This module evaluates no conditions itself. DNS explains its own responses ([`seams::Names`]). For HTTP,
+//! the conditions are those that its endpoints filter by. Everything else is read from the view and the log's
+//! history.
+
+mod denied;
+mod edges;
+mod options;
+mod outcome;
+mod quoting;
+mod remedy;
+mod requests;
+pub(super) mod shapes;
+mod subject;
+mod warnings;
+
+use super::response::of_view;
+use catalog::why::{Absence, Causes, Judge, nearest};
+use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
+use consul_api::catalog::{datacenter, may_read};
+use consul_api::params;
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{ReadInput, ReadOutput};
+use model::{Folded, InstanceId, NodeName, Owner, ServiceName, Text};
+use options::{Options, Protocol};
+use outcome::{
+    DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, preferred_zone, render_instances,
+};
+use seams::{NameAnswer, NameQuestion};
+use shapes::{
+    CauseShape, ElsewhereShape, Explanation, GoneShape, InstanceShape, ProtocolShape, TraceShape,
+};
+use std::collections::BTreeMap;
+use subject::Subject;
+
+/// The most removed instances that are listed.
+const MOST_GONE: usize = 10;
+
+/// The most nodes of a service that are listed.
+const MOST_NODES: usize = 10;
+
+/// The most services of a node that are explained.
+const MOST_SERVICES: usize = 64;
+
+/// Explains a name.
+pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let options = Options::of(input)?;
+    // Without a server, a client agent explains what it can from the rows that it holds.
+    if input.call.here().reader.contact().0 {
+        input.view.require(Interest::Registry(input.tenant()))?;
+        input.view.require(Interest::History)?;
+    }
+    let subject = subject::of(input, &options)?;
+    let explainer = Explainer { input, options: &options };
+    let answer = match &subject {
+        Subject::Service(query) => {
+            let name = &query.service;
+            Problem::unless(input.auth.service_read(name), "service:read", name)?;
+            explainer.service(query)?
+        }
+        Subject::Node { node, name } => {
+            Problem::unless(input.auth.node_read(node), "node:read", node)?;
+            explainer.node(node, name.as_deref())?
+        }
+        Subject::Name { name, default_type } => {
+            Problem::unless(input.auth.service_read(name), "service:read", name)?;
+            explainer.name(name, default_type)?
+        }
+    };
+    let watches = vec![Watch::Services(input.tenant()), Watch::Checks(input.tenant())];
+    Ok(ReadOutput { watches, ..of_view(input, &answer) })
+}
+
+/// A query for a service.
+struct ServiceQuery {
+    service: String,
+    tag: Option<String>,
+    /// Only instances on this node.
+    node: Option<String>,
+    /// The DNS name in the request, if it was one.
+    name: Option<String>,
+}
+
+/// The instances of a service, and the response of each protocol.
+struct ServiceOutcome<'v> {
+    judged: Vec<JudgedInstance<'v>>,
+    protocols: Vec<ProtocolShape>,
+}
+
+struct Explainer<'s, 'c> {
+    input: &'s ReadInput<'c>,
+    options: &'s Options,
+}
+
+impl Explainer<'_, '_> {
+    fn service(&self, query: &ServiceQuery) -> Result<Explanation, Stop> {
+        let (input, tenant) = (self.input, self.input.tenant());
+        let key = ServiceKey::new(tenant, &ServiceName::new(query.service.as_str()));
+        let ServiceOutcome { judged, protocols } = self.judged(&key, query)?;
+        let mut answer = Explanation::new("service", &query.service, input);
+        answer.tag = query.tag.clone().unwrap_or_default();
+        answer.node = query.node.clone().unwrap_or_default();
+        if judged.is_empty() {
+            let dns_absence = protocols.iter().find_map(|protocol| protocol.absence);
+            self.missing(&mut answer, query, &key, dns_absence)?;
+        }
+        (answer.unsynced, answer.more_unsynced) = self.unsynced(&key);
+        answer.denied = denied::of(input, &key)?;
+        answer.warnings = warnings::of(input, &query.service, &judged);
+        answer.gone = self.gone(&key, query.node.as_deref());
+        (answer.instances, answer.more_instances) = render_instances(input, judged);
+        answer.protocols = protocols;
+        Ok(answer)
+    }
+
+    /// Reports why there are no instances: where the service is instead, or the most similar name.
+    fn missing(
+        &self,
+        answer: &mut Explanation,
+        query: &ServiceQuery,
+        key: &ServiceKey,
+        dns_absence: Option<Absence>,
+    ) -> Result<(), Stop> {
+        if dns_absence == Some(Absence::NoSuchDatacenter) {
+            answer.absence(Absence::NoSuchDatacenter);
+            answer.nearest = Some(datacenter(self.input).to_owned());
+            return Ok(());
+        }
+        let elsewhere = self.elsewhere(key)?;
+        let known = elsewhere.count > 0;
+        let (absence, nearest) = match &query.node {
+            Some(node) if !self.node_is_known(node)? => {
+                let nearest = match known {
+                    true => self.nearest_node(node)?,
+                    false => self.nearest_service(&query.service)?,
+                };
+                (Absence::NoSuchNode, nearest)
+            }
+            Some(_) if known => (Absence::NotOnNode, None),
+            _ => (Absence::NoSuchService, self.nearest_service(&query.service)?),
+        };
+        answer.absence(absence);
+        answer.nearest = nearest;
+        answer.elsewhere = known.then_some(elsewhere);
+        Ok(())
+    }
+
+    /// The nodes that have the service and that the caller may read.
+    fn elsewhere(&self, key: &ServiceKey) -> Result<ElsewhereShape, Stop> {
+        let offers = self.input.view.service(key)?.into_iter();
+        let seen = offers.filter(|offer| may_read(self.input, offer));
+        let mut nodes: Vec<&str> = seen.map(|offer| offer.node.name.as_str()).collect();
+        nodes.dedup();
+        let count = nodes.len();
+        let nodes = nodes.into_iter().take(MOST_NODES).map(str::to_owned).collect();
+        Ok(ElsewhereShape { nodes, count })
+    }
+
+    /// Determines for each instance whether DNS and HTTP serve it.
+    fn judged(&self, key: &ServiceKey, query: &ServiceQuery) -> Result<ServiceOutcome<'_>, Stop> {
+        let (input, tenant) = (self.input, self.input.tenant());
+        let mut dns = self.options.includes(Protocol::Dns).then(|| self.query_dns(query));
+        let elsewhere = matches!(&dns, Some((_, Some(answer)))
+            if answer.absence == Some(Absence::NoSuchDatacenter));
+        let offers = match query.node.as_deref() {
+            _ if elsewhere => Vec::new(),
+            Some(node) => input.view.service_on(key, &NodeName::new(node))?,
+            None => input.view.service(key)?,
+        };
+        let preferred_zone = dns.as_ref().and_then(|(_, answer)| preferred_zone(answer.as_ref()));
+        let mut dns_outcomes = dns
+            .as_mut()
+            .map(|(_, answer)| DnsOutcomes::of(answer.as_mut(), self.default_name(query)));
+        let tags = query.tag.iter().map(|tag| Folded::new(tag)).collect();
+        let http = self
+            .options
+            .includes(Protocol::Http)
+            .then(|| Judge::new(params::terms(self.options.passing, tags), input.view, tenant));
+        let mut explained = 0;
+        let seen = offers.into_iter().filter(|offer| may_read(input, offer));
+        let judged = seen.map(|offer| JudgedInstance {
+            dns: dns_outcomes.as_mut().map(|outcomes| outcomes.take(&offer)),
+            http: http.as_ref().map(|judge| {
+                let mut causes = judge.causes(offer.instance);
+                causes.settle(&mut explained);
+                Outcome::Causes(causes)
+            }),
+            offer,
+            preferred_zone: preferred_zone.clone(),
+        });
+        let judged: Vec<JudgedInstance<'_>> = judged.collect();
+        let count_served = |outcome: for<'j> fn(&'j JudgedInstance<'_>) -> Option<&'j Outcome>| {
+            judged.iter().filter_map(outcome).filter(|outcome| outcome.is_served()).count()
+        };
+        let mut protocols = Vec::new();
+        if let Some((question, answer)) = dns {
+            let served = count_served(|judged| judged.dns.as_ref());
+            protocols.push(ProtocolShape::dns(question, answer, served, judged.len()));
+        }
+        if http.is_some() && !elsewhere {
+            let question = self.options.request(&query.service, query.tag.as_deref());
+            let served = count_served(|judged| judged.http.as_ref());
+            protocols.push(ProtocolShape::http(question, served, judged.len()));
+        }
+        Ok(ServiceOutcome { judged, protocols })
+    }
+
+    /// The default DNS name of a service.
+    fn default_name(&self, query: &ServiceQuery) -> Option<String> {
+        let names = self.input.call.context.names.as_ref();
+        names.and_then(|names| names.of_service(&query.service, query.tag.as_deref()))
+    }
+
+    /// The DNS query and its response; empty if the name is not possible in DNS.
+    fn query_dns(&self, query: &ServiceQuery) -> (String, Option<NameAnswer>) {
+        let name = query.name.clone().or_else(|| self.default_name(query));
+        let on = query.node.as_deref();
+        name.map_or_else(Default::default, |name| self.query_name(&name, "SRV", on))
+    }
+
+    fn query_name(
+        &self,
+        name: &str,
+        default_type: &'static str,
+        on: Option<&str>,
+    ) -> (String, Option<NameAnswer>) {
+        let Some(names) = &self.input.call.context.names else { return Default::default() };
+        let (qtype, number) = self.options.qtype(default_type);
+        let question = NameQuestion {
+            name,
+            qtype: number,
+            edns: self.options.edns,
+            tcp: self.options.tcp,
+            passing: self.options.passing,
+            on,
+            client: self.options.from,
+        };
+        (format!("{name} {qtype}"), names.explain(self.input.view, &question))
+    }
+
+    fn node(&self, node: &str, name: Option<&str>) -> Result<Explanation, Stop> {
+        let (input, tenant) = (self.input, self.input.tenant());
+        let mut answer = Explanation::new("node", node, input);
+        answer.node = node.to_owned();
+        answer.tag = self.options.tag.clone().unwrap_or_default();
+        let key = NodeKey::new(tenant, &NodeName::new(node));
+        // DNS has the addresses of nodes only as they are now.
+        if self.options.includes(Protocol::Dns) && !input.view.is_past() {
+            let own = input.call.context.names.as_ref().and_then(|names| names.of_node(node));
+            let (question, dns_answer) = name
+                .map(str::to_owned)
+                .or(own)
+                .map_or_else(Default::default, |name| self.query_name(&name, "ANY", None));
+            answer.protocols.push(ProtocolShape::dns(question, dns_answer, 0, 0));
+        }
+        let Some(row) = input.view.node(&key)?.value else {
+            answer.absence(Absence::NoSuchNode);
+            answer.nearest = self.nearest_node(node)?;
+            return Ok(answer);
+        };
+        let dns_absence = answer.protocols.iter().find_map(|protocol| protocol.absence);
+        if dns_absence == Some(Absence::NoSuchDatacenter) {
+            answer.absence(Absence::NoSuchDatacenter);
+            answer.nearest = Some(datacenter(input).to_owned());
+            return Ok(answer);
+        }
+        answer.registered = Some(TraceShape::of(input.view.trace(row.created)));
+        (answer.owner, answer.address) = (row.owner.to_string(), row.address.to_string());
+        let checks = input.view.node_checks(&key).take(shapes::MOST_CHECKS);
+        answer.checks = checks.map(|check| shapes::CheckShape::of(check)).collect();
+        // Names that differ only in case are the same service.
+        let mut services: BTreeMap<ServiceKey, &ServiceName> = BTreeMap::new();
+        for instance in input.view.instances_on(&key)? {
+            if input.auth.service_read(instance.service.as_str()) {
+                let key = ServiceKey::new(tenant, &instance.service);
+                services.entry(key).or_insert(&instance.service);
+            }
+        }
+        answer.more_services = services.len().saturating_sub(MOST_SERVICES);
+        let mut judged = Vec::new();
+        for (key, service) in services.into_iter().take(MOST_SERVICES) {
+            let (service, tag) = (service.to_string(), self.options.tag.clone());
+            let query = ServiceQuery { service, tag, node: Some(node.to_owned()), name: None };
+            judged.extend(self.judged(&key, &query)?.judged);
+        }
+        (answer.instances, answer.more_instances) = render_instances(input, judged);
+        Ok(answer)
+    }
+
+    /// Explains a name in a DNS zone that is neither a service nor a node, or a reverse name. In other zones than
+    /// Consul's, the response has the instances that the name refers to.
+    fn name(&self, name: &str, default_type: &'static str) -> Result<Explanation, Stop> {
+        let mut answer = Explanation::new("name", name, self.input);
+        let (question, mut dns_answer) = self.query_name(name, default_type, None);
+        if let Some(absence) = dns_answer.as_ref().and_then(|dns_answer| dns_answer.absence) {
+            answer.absence(absence);
+        }
+        let listed =
+            dns_answer.as_mut().map(|dns_answer| std::mem::take(&mut dns_answer.instances));
+        let judged =
+            self.of_dns(listed.unwrap_or_default(), preferred_zone(dns_answer.as_ref()).as_ref())?;
+        answer.warnings = warnings::of(self.input, name, &judged);
+        let served = judged.iter().filter(|judged| judged.is_served()).count();
+        answer.protocols.push(ProtocolShape::dns(question, dns_answer, served, judged.len()));
+        (answer.instances, answer.more_instances) = render_instances(self.input, judged);
+        Ok(answer)
+    }
+
+    /// The instances in a DNS response that the caller may read.
+    fn of_dns(
+        &self,
+        listed: Vec<(NodeName, InstanceId, Causes)>,
+        preferred_zone: Option<&Text>,
+    ) -> Result<Vec<JudgedInstance<'_>>, Stop> {
+        let (view, tenant) = (self.input.view, self.input.tenant());
+        let mut judged = Vec::new();
+        for (node, id, causes) in listed {
+            let key = NodeKey::new(tenant, &node);
+            let (node, instance) = (view.node(&key)?.value, view.instance(&key.instance(&id))?);
+            // Either may have been removed since the response was made.
+            let Some((node, instance)) = node.zip(instance) else { continue };
+            let offer = Offer { node, instance };
+            if may_read(self.input, &offer) {
+                judged.push(JudgedInstance {
+                    offer,
+                    dns: Some(Outcome::Causes(causes)),
+                    http: None,
+                    preferred_zone: preferred_zone.cloned(),
+                });
+            }
+        }
+        Ok(judged)
+    }
+
+    /// The instances of this node's agent that are not in the catalog, or are there with another owner.
+    fn unsynced(&self, key: &ServiceKey) -> (Vec<InstanceShape>, usize) {
+        let ReadInput { view, call, auth } = self.input;
+        let datacenters = &call.context.datacenters;
+        if view.is_past() || !datacenter(self.input).eq_ignore_ascii_case(datacenters.own()) {
+            return (Vec::new(), 0);
+        }
+        let node = &call.context.identity.node_name;
+        let owner = Owner::agent(&node.fold());
+        let on = NodeKey::new(key.tenant, node);
+        let own = call.context.registrar.instances().into_iter();
+        let own = own.filter(|own| {
+            ServiceKey::new(key.tenant, &own.service) == *key
+                && auth.service_read(own.service.as_str())
+        });
+        let unsynced = own.filter_map(|own| {
+            let row = view.instance(&on.instance(&own.id)).ok().flatten();
+            let cause = match row {
+                None => CauseShape::plain(
+                    "unsynced",
+                    "registered with the agent, but not in the catalog yet",
+                    "wait for the agent's next sync; if that fails, the agent's log has the reason",
+                ),
+                Some(row) if row.owner != owner => CauseShape::plain(
+                    "taken",
+                    format!(
+                        "registered with the agent, but its id is taken in the catalog by {}, for service {}",
+                        row.owner, row.service
+                    ),
+                    "register it under another id",
+                ),
+                Some(_) => return None,
+            };
+            Some(InstanceShape::unsynced(&own, &owner, cause))
+        });
+        let mut unsynced: Vec<InstanceShape> = unsynced.collect();
+        let more = unsynced.len().saturating_sub(MOST_INSTANCES);
+        unsynced.truncate(MOST_INSTANCES);
+        (unsynced, more)
+    }
+
+    fn gone(&self, key: &ServiceKey, node: Option<&str>) -> Vec<GoneShape> {
+        let on = node.map(Folded::new);
+        let gone = self.input.view.gone(key, MOST_GONE, |row| {
+            self.input.auth.node_read(row.node.as_str())
+                && on.as_ref().is_none_or(|on| row.node.fold() == *on)
+        });
+        gone.into_iter().map(GoneShape::of).collect()
+    }
+
+    fn node_is_known(&self, node: &str) -> Result<bool, Stop> {
+        Ok(subject::is_node(self.input, node)? && self.input.auth.node_read(node))
+    }
+
+    /// The most similar name among the services and nodes that the caller may read.
+    fn nearest_service(&self, name: &str) -> Result<Option<String>, Stop> {
+        let keys = self.input.view.service_keys(self.input.tenant())?;
+        let names = keys.map(|key| key.service.as_str());
+        let near = nearest(name, names.filter(|name| self.input.auth.service_read(name)));
+        match near {
+            Some(near) => Ok(Some(near.to_owned())),
+            None => self.nearest_node(name),
+        }
+    }
+
+    fn nearest_node(&self, name: &str) -> Result<Option<String>, Stop> {
+        let nodes = self.input.view.nodes(self.input.tenant())?.value.into_iter();
+        let names = nodes.map(|row| row.name.as_str());
+        let near = nearest(name, names.filter(|name| self.input.auth.node_read(name)));
+        Ok(near.map(str::to_owned))
+    }
+}

@@ -1,0 +1,46 @@
+//! What the proxies of this agent's sinks say of instances.
+
+use catalog::InstanceKey;
+use httpapi::read::ReadInput;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A [`seams::AtEdge`], with its sink.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct EdgeShape {
+    sink: String,
+    server: String,
+    served: bool,
+    state: String,
+    last_check: String,
+    complaints: Vec<String>,
+}
+
+/// The states of these instances. Complaints can name other apps, so they need the right to read the agent.
+pub fn of(
+    input: &ReadInput,
+    instances: &BTreeSet<InstanceKey>,
+) -> BTreeMap<InstanceKey, Vec<EdgeShape>> {
+    let (call, mut found) = (input.call, BTreeMap::<_, Vec<_>>::new());
+    let Some(sinks) = call.context.sinks.as_ref().filter(|_| !input.view.is_past()) else {
+        return found;
+    };
+    let (site, may_read) =
+        (call.site.as_ref().map(|site| site.name.as_str()), call.must_read_agent().is_ok());
+    for report in sinks.reports() {
+        for (key, edge) in
+            sinks.find(report.kind, &report.name).iter().flat_map(|it| it.explain(instances, site))
+        {
+            found.entry(key).or_default().push(EdgeShape {
+                sink: format!("{}/{}", report.kind, report.name),
+                server: edge.server,
+                served: edge.is_served,
+                state: edge.state,
+                last_check: edge.last_check,
+                complaints: if may_read { edge.complaints } else { Vec::new() },
+            });
+        }
+    }
+    found
+}

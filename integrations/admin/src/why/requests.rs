@@ -1,0 +1,134 @@
+//! The requests that get a withheld instance served again.
+//!
+//! Programs can send them unchanged. The text for people is in `remedy`.
+
+use super::quoting::path_segment;
+use catalog::why::Remedy;
+use consul_api::catalog::datacenter;
+use consul_api::shapes::{BareCheck, NO_PROXY, NodeService};
+use httpapi::read::ReadInput;
+use model::{Check, Instance, Row};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// A request to this agent, or to that of another node.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RequestShape {
+    method: &'static str,
+    path: String,
+    #[serde(skip_serializing_if = "Value::is_null")]
+    body: Value,
+    /// The node whose agent must get the request; empty for any agent.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    node: String,
+}
+
+impl RequestShape {
+    fn any(path: &str, body: Value) -> RequestShape {
+        RequestShape { method: "PUT", path: path.to_owned(), body, node: String::new() }
+    }
+
+    fn agent(node: &str, path: String, body: Value) -> RequestShape {
+        RequestShape { method: "PUT", path, body, node: node.to_owned() }
+    }
+}
+
+/// The request of a remedy; `None` if no request can achieve it.
+pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Option<RequestShape> {
+    Some(match remedy {
+        Remedy::Register(check) => pass(input, check),
+        Remedy::Deregister(check) | Remedy::EndDrain(check) | Remedy::Release(check) => RequestShape::any(
+            "/v1/catalog/deregister",
+            json!({
+                "Datacenter": datacenter(input),
+                "Node": check.node.as_str(),
+                "CheckID": check.id.as_str(),
+            }),
+        ),
+        Remedy::Resume(check) => {
+            let path = match check.instance.as_str() {
+                "" => "/v1/agent/maintenance?enable=false".to_owned(),
+id => format!("/v1/agent/service/maintenance/{}?enable=false", path_segment(id)?),
+};
+            RequestShape::agent(check.node.as_str(), path, Value::Null)
+        }
+        Remedy::Report(check) => {
+            let path = format!("/v1/agent/check/pass/{}", path_segment(check.id.as_str())?);
+            RequestShape::agent(check.node.as_str(), path, Value::Null)
+        }
+        Remedy::Tag { asked, .. } => tagged(input, row, asked)?,
+        Remedy::SameTask(_)
+        | Remedy::Follow { .. }
+        | Remedy::Run(_)
+        | Remedy::Source
+        // Only the owner knows the port's number.
+        | Remedy::Port(_)
+        | Remedy::Query
+        | Remedy::Address(_)
+        | Remedy::Resolve(_)
+        | Remedy::HostName
+        | Remedy::Far => return None,
+})
+}
+
+/// Registers the check again with the status `passing`.
+fn pass(input: &ReadInput, row: &Row<Check>) -> RequestShape {
+    let mut check = json!(BareCheck(row));
+    check["Status"] = "passing".into();
+    let stale = ["Output", "CreateIndex", "ModifyIndex", "ServiceName", "ServiceTags", "Node"];
+    tidy(&mut check, &stale);
+    let body = json!({
+        "Datacenter": datacenter(input),
+        "Node": row.node.as_str(),
+        "SkipNodeUpdate": true,
+        "Check": check,
+    });
+    RequestShape::any("/v1/catalog/register", body)
+}
+
+/// Registers the instance again with an additional tag, through its owner.
+fn tagged(input: &ReadInput, row: &Row<Instance>, tag: &str) -> Option<RequestShape> {
+    let mut service = json!(NodeService(row));
+    let tags = row.tags.iter().map(|own| own.as_str()).chain([tag]);
+    service["Tags"] = tags.collect();
+    tidy(&mut service, &["CreateIndex", "ModifyIndex", "PeerName"]);
+    let node = row.node.as_str();
+    if !row.owner.reconciles() {
+        let body = json!({
+            "Datacenter": datacenter(input),
+            "Node": node,
+            "SkipNodeUpdate": true,
+            "Service": service,
+        });
+        return Some(RequestShape::any("/v1/catalog/register", body));
+    }
+    if !row.owner.as_str().starts_with("agent/") {
+        return None;
+    }
+    let name = service["Service"].take();
+    tidy(&mut service, &["Service"]);
+    service["Name"] = name;
+    Some(RequestShape::agent(node, "/v1/agent/service/register".to_owned(), service))
+}
+
+/// Removes these members and those with default values, because people also read the JSON.
+fn tidy(value: &mut Value, keys: &[&str]) {
+    let Some(members) = value.as_object_mut() else { return };
+    members.retain(|key, value| {
+        let usual = match value {
+            Value::Null | Value::Bool(false) => true,
+            Value::String(text) => text.is_empty(),
+            Value::Array(items) => items.is_empty(),
+            Value::Object(members) => members.is_empty() || *value == no_proxy(),
+            Value::Number(number) => number.as_i64() == Some(0),
+            Value::Bool(true) => false,
+        };
+        !usual && !keys.contains(&key.as_str())
+    });
+}
+
+/// The JSON of a service without a `Proxy` block.
+fn no_proxy() -> Value {
+    serde_json::from_str(NO_PROXY).unwrap_or_default()
+}

@@ -1,0 +1,208 @@
+//! The API of AWS Cloud Map (`servicediscovery`), in AWS JSON 1.1 and in Smithy RPC v2 CBOR.
+//!
+//! All operations take the same way: `serve` verifies the signature, decodes the body (`protocol`) and validates it by
+//! the service model (`shapes`). Then a pure function of the request and one view (`scope`) returns the response, or
+//! the change to propose. There is a file of these functions for each kind of resource.
+//!
+//! Source: AWS Cloud Map API Reference. Decision 0020.
+
+mod attributes;
+mod consul_namespace;
+mod discover;
+mod error;
+mod input;
+mod instances;
+mod namespaces;
+mod operations;
+mod paging;
+mod protocol;
+mod rate;
+mod scope;
+mod serve;
+mod services;
+mod shapes;
+mod tags;
+
+use crate::SharedSettings;
+use error::{Code, Error};
+use http::HeaderValue;
+use httpapi::admission::Class;
+use httpapi::answer::Answer;
+use httpapi::context::Context;
+use httpapi::dialect::{Dialect, Hints, Matched, Routing};
+use httpapi::problem::Problem;
+use httpapi::routes::{Handler, Route, Routes, Verb::Post};
+use model::Owner;
+use net::http::Request;
+use protocol::Protocol;
+use serve::Freshness;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The API in one protocol.
+pub struct CloudMap {
+    protocol: Protocol,
+    /// `None` if the API is not enabled.
+    api: Option<Arc<Api>>,
+}
+
+/// What the protocols share.
+struct Api {
+    settings: SharedSettings,
+    prepared: discover::Cache,
+    discover_rate: rate::Bucket,
+    revision_rate: rate::Bucket,
+}
+
+impl CloudMap {
+    /// The dialects of both protocols, JSON last. Without settings they reject all their requests, and say how to
+    /// enable the API.
+    pub fn dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
+        let api = settings.map(|settings| {
+            let (discover_rate, revision_rate) = Default::default();
+            Arc::new(Api { settings, prepared: Default::default(), discover_rate, revision_rate })
+        });
+        let dialect =
+            |protocol| Arc::new(CloudMap { protocol, api: api.clone() }) as Arc<dyn Dialect>;
+        vec![dialect(Protocol::Cbor), dialect(Protocol::Json)]
+    }
+
+    fn find(&self, context: &Context, request: &Request) -> Result<Matched, Error> {
+        if self.api.is_none() {
+            let text = "Cloud Map is not enabled on this server; add the block `cloud_map {}` to its configuration";
+            return Err(Error::new(Code::UnknownOperationException, text));
+        }
+        if context.settings.blocks(request.head.uri.path().as_bytes()) {
+            return Err((&Problem::Blocked).into());
+        }
+        let name = self.protocol.operation(&request.head);
+        let endpoint = name.and_then(|name| ROUTES.named(name));
+        let matched = endpoint.and_then(|found| Matched::new(found, request.head.method.as_str()));
+        let matched = matched.ok_or_else(|| {
+            let text = format!(
+                "{} {} is no operation of Cloud Map; this endpoint is for the AWS CLI and SDKs",
+                request.head.method,
+                name.unwrap_or(request.head.uri.path())
+            );
+            Error::new(Code::UnknownOperationException, text)
+        })?;
+        // The SDKs of AWS do not all decompress what they accept.
+        Ok(Matched { hints: Hints { uncompressed: true, ..Hints::default() }, ..matched })
+    }
+
+    fn error(&self, error: &Error) -> Answer {
+        let is_modelled =
+            self.api.as_ref().is_some_and(|api| api.settings.load().has_modelled_statuses);
+        self.protocol.error(error, is_modelled)
+    }
+}
+
+/// An operation: its name, and the function that evaluates it.
+macro_rules! operation {
+    (read $name:literal $evaluate:path) => {
+        operation!(Query Read Current $name $evaluate)
+    };
+    (discovery $name:literal $evaluate:path) => {
+        operation!(Query Read LastKnown $name $evaluate)
+    };
+    (write $name:literal $evaluate:path) => {
+        operation!(Act Write Current $name $evaluate)
+    };
+    ($handler:ident $class:ident $freshness:ident $name:literal $evaluate:path) => {{
+        const HANDLER: Handler =
+            Handler::$handler(|call| Box::pin(serve::serve(call, Freshness::$freshness, $evaluate)));
+        Route::new($name, Class::$class, &[(Post, HANDLER)])
+    }};
+}
+
+static ROUTES: Routes = Routes::new(&[
+    operation!(write "CreateHttpNamespace" namespaces::create_http),
+    operation!(write "CreatePrivateDnsNamespace" namespaces::create_private),
+    operation!(write "CreatePublicDnsNamespace" namespaces::create_public),
+    operation!(read "GetNamespace" namespaces::get),
+    operation!(read "ListNamespaces" namespaces::list),
+    operation!(write "UpdateHttpNamespace" namespaces::update_http),
+    operation!(write "UpdatePrivateDnsNamespace" namespaces::update_private),
+    operation!(write "UpdatePublicDnsNamespace" namespaces::update_public),
+    operation!(write "DeleteNamespace" namespaces::delete),
+    operation!(write "CreateService" services::create),
+    operation!(read "GetService" services::get),
+    operation!(read "ListServices" services::list),
+    operation!(write "UpdateService" services::update),
+    operation!(write "DeleteService" services::delete),
+    operation!(read "GetServiceAttributes" services::get_attributes),
+    operation!(write "UpdateServiceAttributes" services::update_attributes),
+    operation!(write "DeleteServiceAttributes" services::delete_attributes),
+    operation!(write "RegisterInstance" instances::register),
+    operation!(write "DeregisterInstance" instances::deregister),
+    operation!(read "GetInstance" instances::get),
+    operation!(read "ListInstances" instances::list),
+    operation!(read "GetInstancesHealthStatus" instances::health),
+    operation!(write "UpdateInstanceCustomHealthStatus" instances::set_health),
+    operation!(discovery "DiscoverInstances" discover::instances),
+    operation!(discovery "DiscoverInstancesRevision" discover::revision),
+    operation!(read "GetOperation" operations::get),
+    operation!(read "ListOperations" operations::list),
+    operation!(read "ListTagsForResource" tags::list),
+    operation!(write "TagResource" tags::tag),
+    operation!(write "UntagResource" tags::untag),
+]);
+
+impl Dialect for CloudMap {
+    fn claims(&self, request: &Request) -> bool {
+        self.protocol.claims(&request.head)
+    }
+
+    fn routes(&self) -> &'static Routes {
+        &ROUTES
+    }
+
+    fn route(&self, context: &Context, request: &Request) -> Routing {
+        let refused = |error| {
+            let id = HeaderValue::from_str(&Uuid::new_v4().to_string()).expect("a UUID is ASCII");
+            Routing::Refused(self.add_headers(self.error(&error), &id))
+        };
+        self.find(context, request).map_or_else(refused, Routing::Endpoint)
+    }
+
+    fn refuse(&self, problem: &Problem) -> Answer {
+        self.error(&problem.into())
+    }
+
+    fn add_headers(&self, answer: Answer, id: &HeaderValue) -> Answer {
+        answer.with(crate::REQUEST_ID, crate::request_id(id))
+    }
+
+    /// The token is that of the key, which is known when the signature has been verified.
+    fn is_open(&self, _: httpapi::routes::Endpoint) -> bool {
+        true
+    }
+
+    fn owner(&self) -> Owner {
+        Owner::cloud_map("")
+    }
+}
+
+/// For the fuzzer: decodes a body in both protocols, and validates it. The first byte selects the operation.
+#[doc(hidden)]
+pub fn fuzz(bytes: &[u8]) {
+    let Some((number, body)) = bytes.split_first() else { return };
+    let Some(route) = ROUTES.iter().nth(usize::from(*number)) else { return };
+    for input in [Protocol::Json, Protocol::Cbor].into_iter().flat_map(|one| one.decode(body)) {
+        drop(shapes::validate(route.pattern, &input));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_operation_of_the_model_is_served() {
+        let mut served: Vec<&str> = ROUTES.iter().map(|route| route.pattern).collect();
+        let mut modelled: Vec<&str> = shapes::operations().collect();
+        served.sort_unstable();
+        modelled.sort_unstable();
+        assert_eq!(served, modelled);
+    }
+}

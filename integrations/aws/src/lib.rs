@@ -1,0 +1,57 @@
+//! What the dialects of AWS share: their settings, the verification of signatures, names, and the outcome of a change.
+
+pub mod cloud_map;
+pub(crate) mod names;
+mod naming;
+pub mod probes;
+pub mod route53;
+mod settings;
+mod signature;
+
+pub use naming::CloudMapDns;
+pub use settings::{AccessKey, Settings, SharedSettings, Signatures};
+pub use signature::{SignatureError, token_of, verify};
+
+use catalog::cloud_map::Rejection;
+use catalog::{Outcome, Refusal, Reply};
+use cloud_map::CloudMap;
+use http::HeaderValue;
+use http::header::HeaderName;
+use httpapi::dialect::Dialect;
+use httpapi::problem::Problem;
+use model::Text;
+use route53::Route53;
+use std::sync::Arc;
+
+/// The header in which SDKs expect the id of the request.
+pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
+
+/// The largest body of a request, in bytes.
+pub const BODY_MAX: usize = 1 << 20;
+
+/// The id of a request as AWS writes it. The server's own ids become UUIDs with the same digits.
+pub fn request_id(id: &HeaderValue) -> HeaderValue {
+    let uuid = uuid::Uuid::try_parse_ascii(id.as_bytes()).ok();
+    let text = uuid.map(|uuid| HeaderValue::from_str(uuid.hyphenated().encode_lower(&mut [0; 36])));
+    text.and_then(Result::ok).unwrap_or_else(|| id.clone())
+}
+
+/// The id that a change replies with, which is empty if it has none; or why the catalog rejected the change.
+pub(crate) fn id_of(outcome: Outcome) -> Result<Result<Text, Rejection>, Problem> {
+    match outcome {
+        Outcome::Done(mut replies) => match replies.pop() {
+            Some(Reply::Id(id)) => Ok(Ok(id)),
+            _ => Ok(Ok(Text::EMPTY)),
+        },
+        Outcome::Refused(Refusal::CloudMap(rejection)) => Ok(Err(rejection)),
+        Outcome::Refused(refusal) => Err(Problem::Refused { prefix: "", refusal: refusal.into() }),
+    }
+}
+
+/// The dialects of AWS, for their own port and for the HTTP port. Without settings they only report that they are not
+/// enabled.
+pub fn dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
+    // Cloud Map's come last, because the last dialect of a port gets all other requests.
+    let route53: Arc<dyn Dialect> = Arc::new(Route53::new(settings.clone()));
+    [vec![route53], CloudMap::dialects(settings)].concat()
+}

@@ -1,0 +1,208 @@
+//! `/v1/agent/`: this node's own registrations.
+//!
+//! Writes go to the agent's local store and complete when it is synced to disk. Source: Consul, "Agent HTTP
+//! API"
+
+use super::checks::{DefinedIn, Definition};
+use super::filter::{self, CheckRow, InstanceRow};
+use super::json::{FieldPath, members};
+use super::names::{check_check, check_registration};
+use super::services::agent_service;
+use super::shapes::{AgentService, CheckShape};
+use super::sidecar;
+use super::{local_rows, rights};
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::long::{self, Rows, member};
+use httpapi::problem::Problem;
+use model::{Check, CheckId, Instance, Status, Text};
+use seams::{ExistingChecks, RegisterError};
+
+/// `PUT service/register`: a service and its sidecar.
+pub async fn register(mut call: Call) -> Result<Answer, Problem> {
+    let body = call.json().await?;
+    let (registration, sidecar) = agent_service(&body)?;
+    let registrar = &call.context.registrar;
+    let sidecar = sidecar
+        .map(|given| sidecar::complete(*given, &registration.instance, &registrar.instances()));
+    let registrations = [Some(registration), sidecar.transpose()?];
+    registrations.iter().flatten().try_for_each(check_registration)?;
+    let authorizer = call.authorizer();
+    for registration in registrations.iter().flatten() {
+        rights::allow_with_agent(&call, &authorizer, registration)?;
+    }
+    let node = &call.context.identity.node_name;
+    let counted =
+        authorizer.quotas().next().into_iter().flat_map(|_| registrations.iter().flatten());
+    let counted = counted.map(|given| Instance { node: node.clone(), ..given.instance.clone() });
+    let counted: Vec<_> = counted.map(|it| catalog::Command::PutInstance(Box::new(it))).collect();
+    let _reserved = call.reserve(call.here(), &authorizer, &counted).await?;
+    let existing = match call.query.first("replace-existing-checks") {
+        Some("" | "true") => ExistingChecks::Replace,
+        _ => ExistingChecks::Keep,
+    };
+    // These are two separate writes, as in Consul. If the sidecar's fails, the service stays registered.
+    for mut registration in registrations.into_iter().flatten() {
+        registration.instance.node = node.clone();
+        registration.token = call.token_to_keep();
+        for check in &mut registration.checks {
+            check.node = node.clone();
+        }
+        registrar.register(registration, existing, call.author()).await?;
+    }
+    Ok(Answer::empty())
+}
+
+/// `PUT service/deregister/:id`; also removes its sidecar.
+pub async fn deregister(call: Call) -> Result<Answer, Problem> {
+    let instance = rights::instance_to_write(&call, &call.name())?;
+    if let Some(row) = local_rows::of_source(&call, &instance.id) {
+        let (id, owner) = (lang::quote(row.id.as_str()), &row.owner);
+        return Err(Problem::Absent(format!(
+            "Unknown service ID {id}: it belongs to {owner}. Remove it there, or use maintenance mode"
+        )));
+    }
+    let registrar = &call.context.registrar;
+    let sidecar = sidecar::registered(&**registrar, &instance.id);
+    registrar.deregister(instance.id, call.author()).await?;
+    if let Some(sidecar) = sidecar {
+        match registrar.deregister(sidecar.id, call.author()).await {
+            // Another request has removed it meanwhile.
+            Ok(()) | Err(RegisterError::UnknownInstance(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(Answer::empty())
+}
+
+/// `PUT check/register`.
+pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
+    let body = call.json().await?;
+    let definition = Definition::read(&body, DefinedIn::CheckRequest, &FieldPath::alias())?;
+    definition.validate_request()?;
+    let instance = match definition.instance.as_str() {
+        "" => None,
+        id => {
+            let absent =
+                || Problem::Absent(format!("ServiceID {} does not exist", lang::quote(id)));
+            Some(call.context.registrar.instance(&id.into()).ok_or_else(absent)?)
+        }
+    };
+    allow_check(&call, instance.as_ref().map(|is| is.service.as_str()))?;
+    let mut check = definition.into_check_of_request();
+    check_check(&check)?;
+    rights::allow_replacing(&call, &call.authorizer(), &check)?;
+    check.node = call.context.identity.node_name.clone();
+    if let Some(instance) = instance {
+        check.instance = instance.id;
+        check.service = instance.service;
+        check.service_tags = instance.tags;
+    }
+    call.context.registrar.register_check(check, call.token_to_keep(), call.author()).await?;
+    Ok(Answer::empty())
+}
+
+fn allow_check(call: &Call, service: Option<&str>) -> Result<(), Problem> {
+    let node = call.context.identity.node_name.as_str();
+    Ok(call.authorizer().require_for_check(node, service.unwrap_or_default())?)
+}
+
+/// The id of the check in the path, if it exists and the caller may write it.
+fn known_check(call: &Call) -> Result<CheckId, Problem> {
+    let id = call.name();
+    let check = call.context.registrar.check(&CheckId::from(id.as_str()));
+    let service = check.as_ref().map(|check| check.service.as_str());
+    allow_check(call, service)?;
+    check.map(|check| check.id).ok_or_else(|| RegisterError::UnknownCheck(id).into())
+}
+
+/// `PUT check/deregister/:id`.
+pub async fn deregister_check(call: Call) -> Result<Answer, Problem> {
+    let id = known_check(&call)?;
+    call.context.registrar.deregister_check(id, call.author()).await?;
+    Ok(Answer::empty())
+}
+
+/// `PUT check/pass/:id`.
+pub async fn pass(call: Call) -> Result<Answer, Problem> {
+    observe(call, Status::Passing).await
+}
+
+/// `PUT check/warn/:id`.
+pub async fn warn(call: Call) -> Result<Answer, Problem> {
+    observe(call, Status::Warning).await
+}
+
+/// `PUT check/fail/:id`.
+pub async fn fail(call: Call) -> Result<Answer, Problem> {
+    observe(call, Status::Critical).await
+}
+
+async fn observe(call: Call, status: Status) -> Result<Answer, Problem> {
+    let id = known_check(&call)?;
+    let note = call.query.first("note").unwrap_or_default().to_owned();
+    call.context.registrar.observe(id, status, note).await?;
+    Ok(Answer::empty())
+}
+
+/// `PUT check/update/:id`: the status and the output are in the body.
+pub async fn update(mut call: Call) -> Result<Answer, Problem> {
+    let body = call.json().await?;
+    let path = FieldPath::root("checkUpdate");
+    let (mut status, mut output) = (Text::default(), Text::default());
+    members(&body, "agent.checkUpdate", true, &mut |key, value| {
+        match key {
+            "status" => path.text("Status", value, &mut status)?,
+            "output" => path.text("Output", value, &mut output)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    })?;
+    let status = match Status::parse(&status) {
+        Status::Other(text) => {
+            return Err(Problem::Bad(format!("Invalid check status: '{text}'")));
+        }
+        status => status,
+    };
+    let id = known_check(&call)?;
+    call.context.registrar.observe(id, status, output.into()).await?;
+    Ok(Answer::empty())
+}
+
+/// `GET services`: the instances that are registered here, by id.
+pub async fn services(call: Call) -> Result<Answer, Problem> {
+    let search = filter::of(&call, &filter::INSTANCE)?;
+    let authorizer = call.authorizer();
+    let mut instances = local_rows::instances(&call, None);
+    instances.retain(|instance| authorizer.service_read(instance.service.as_str()));
+    filter::retain(&mut instances, search.as_ref(), |search, is| {
+        search.keeps(&InstanceRow::new(is))
+    })?;
+    instances.sort_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
+    let datacenter = call.context.identity.datacenter.clone();
+    let render = move |is: &Instance, out: &mut Vec<u8>| {
+        let shown = AgentService { instance: is, datacenter: &datacenter, hash: None };
+        member(out, is.id.as_str(), &shown);
+    };
+    Ok(Answer::list(long::body(&call, Rows::object(instances, render))))
+}
+
+/// `GET checks`: the checks that are registered here, by id.
+pub async fn checks(call: Call) -> Result<Answer, Problem> {
+    let authorizer = call.authorizer();
+    let node = call.context.identity.node_name.as_str();
+    let mut checks = local_rows::checks(&call);
+    let seen = |check: &Check| match check.service.as_str() {
+        "" => authorizer.node_read(node),
+        service => authorizer.service_read(service),
+    };
+    let search = filter::of_first_row(&call, &filter::CHECK, checks.iter().any(seen))?;
+    checks.retain(seen);
+    filter::retain(&mut checks, search.as_ref(), |search, check| search.keeps(&CheckRow(check)))?;
+    checks.sort_by(|a, b| a.id.as_str().cmp(b.id.as_str()));
+    let render = |check: &Check, out: &mut Vec<u8>| {
+        let shown = CheckShape { check, indexes: (0, 0), definition: false };
+        member(out, check.id.as_str(), &shown);
+    };
+    Ok(Answer::list(long::body(&call, Rows::object(checks, render))))
+}

@@ -1,0 +1,191 @@
+//! `/v1/health/`: instances with their checks, and checks by node, service and state.
+//!
+//! Source: Consul, "Health HTTP API"; stories 24 and 25.
+
+use super::catalog::{InstanceFilter, Located, datacenter, empty_list, matching_nodes, may_read};
+use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
+use super::mesh::{ServiceInstances, mesh_instances};
+use super::shapes::{CheckShape, NodeService, NodeShape};
+use super::{near, params};
+use catalog::{NodeKey, ServiceKey, Watch};
+use httpapi::answer::append;
+use httpapi::cache::AnyRow;
+use httpapi::call::Shared;
+use httpapi::long::{self, Rows};
+use httpapi::problem::{Problem, Stop};
+use httpapi::read::{Body, ReadInput, ReadOutput};
+use model::{Check, Index, Instance, NodeName, Row, ServiceName};
+use std::sync::Arc;
+
+fn service_key(input: &ReadInput) -> Result<ServiceKey, Problem> {
+    Ok(ServiceKey::new(
+        input.tenant(),
+        &ServiceName::new(input.call.required_name("service name")?),
+    ))
+}
+
+/// `GET service/:name`: the instances with the checks that apply to them; with `?passing` only healthy ones.
+pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let passing = params::passing(&input.call.query)?;
+    let key = service_key(input)?;
+    let search = filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
+    if input.call.query.given("peer").is_some() {
+        return Ok(empty_list(Index(1), Vec::new()));
+    }
+    let offers = input.view.service(&key)?;
+    let index = input.view.service_mark(&key)?.health;
+    let found = ServiceInstances { offers, watches: vec![Watch::Service(key)], index };
+    instances(input, search.as_ref(), passing, found)
+}
+
+/// The index of `GET service/:name`.
+pub fn service_index(input: &ReadInput) -> Result<Index, Stop> {
+    Ok(near::cached_index(input, input.view.service_mark(&service_key(input)?)?.health))
+}
+
+/// The instances that match the query and that the caller may read, with their checks.
+fn instances(
+    input: &ReadInput,
+    search: Option<&Search<'_>>,
+    passing: bool,
+    found: ServiceInstances,
+) -> Result<ReadOutput, Stop> {
+    let ServiceInstances { offers, watches, index } = found;
+    let (wanted, tenant) = (InstanceFilter::of(input, passing), input.tenant());
+    let matching: Vec<_> =
+        offers.into_iter().filter(|offer| wanted.matches(input, offer)).collect();
+    let mut readable: Vec<_> = matching.iter().filter(|offer| may_read(input, offer)).collect();
+    let filtered = readable.len() < matching.len();
+    filter::retain(&mut readable, search, |search, offer| {
+        let checks = ChecksOf { view: input.view, tenant, instance: offer.instance };
+        let node = NodeShape(offer.node, datacenter(input));
+        let instance = InstanceRow::new(offer.instance);
+        search.keeps(&InstanceWithChecks { node, instance, checks })
+    })?;
+    near::sort_instances(input, &mut readable)?;
+    let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
+    let body = rendered(input, rows.collect());
+    Ok(ReadOutput { filtered, body, index, watches })
+}
+
+/// Renders the instances with their nodes and checks. Each row comes from the cache, if it is there.
+fn rendered(input: &ReadInput, rows: Vec<Located>) -> Body {
+    let (view, tenant) = (Arc::clone(input.view), input.tenant());
+    let (shared, name) = (Arc::clone(&input.call.shared), datacenter(input).to_owned());
+    let render = move |(node, instance): &Located, out: &mut Vec<u8>| {
+        let put = |out: &mut Vec<u8>, row| put(&shared, &name, out, row);
+        out.extend_from_slice(b"{\"Node\":");
+        put(out, AnyRow::Node(Arc::clone(node)));
+        out.extend_from_slice(b",\"Service\":");
+        put(out, AnyRow::Instance(Arc::clone(instance)));
+        let mut before: &[u8] = b",\"Checks\":[";
+        for check in view.checks_for(tenant, instance) {
+            out.extend_from_slice(before);
+            match check.instance.is_empty() || check.instance == instance.id {
+                true => put(out, AnyRow::Check(Arc::clone(check))),
+                false => append(out, &CheckShape::of(&adopted(check, instance))),
+            }
+            before = b",";
+        }
+        out.extend_from_slice(if before == b"," { b"]}" } else { b",\"Checks\":[]}" });
+    };
+    long::body(input.call, Rows::list(rows, render))
+}
+
+/// A check of another row for the same task, as a check of this one: clients find a check's instance by its id.
+pub fn adopted(check: &Row<Check>, instance: &Instance) -> Row<Check> {
+    let mut check = check.clone();
+    check.claim.instance = instance.id.clone();
+    check
+}
+
+/// Appends a row. Cached nodes contain the datacenter's name in its own spelling, so others are rendered
+/// anew.
+fn put(shared: &Shared, datacenter: &str, out: &mut Vec<u8>, row: AnyRow) {
+    let render = |out: &mut Vec<u8>| match &row {
+        AnyRow::Node(node) => append(out, &NodeShape(node, datacenter)),
+        AnyRow::Instance(instance) => append(out, &NodeService(instance)),
+        AnyRow::Check(check) => append(out, &CheckShape::of(check)),
+    };
+    match datacenter == shared.context.datacenters.own() {
+        true => shared.cache.append_row(out, &row, render),
+        false => render(out),
+    }
+}
+
+/// `GET connect/:service`: the instances that serve it in a mesh.
+pub fn connect(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let passing = params::passing(&input.call.query)?;
+    let key = service_key(input)?;
+    let search = filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
+    let found = mesh_instances(input, &key, |mark| mark.health)?;
+    instances(input, search.as_ref(), passing, found)
+}
+
+/// `GET ingress/:service`: empty, because the services of a gateway cannot be configured.
+pub fn ingress(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    service_key(input)?;
+    filter::of(input.call, &filter::INSTANCE_WITH_CHECKS)?;
+    Ok(empty_list(Index(1), Vec::new()))
+}
+
+type Checks<'v> = Vec<&'v Arc<Row<Check>>>;
+
+/// The checks that match `node-meta` and that the caller may read.
+fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<ReadOutput, Stop> {
+    let search = filter::of(input.call, &filter::CHECK)?;
+    let nodes = matching_nodes(input, &mut watches)?;
+    let mut rows = Vec::new();
+    let mut filtered = false;
+    for row in checks {
+        if nodes.as_ref().is_some_and(|nodes| !nodes.contains(&row.node.fold())) {
+            continue;
+        }
+        let of_service = row.service.as_str();
+        let readable = input.auth.node_read(row.node.as_str())
+            && (of_service.is_empty() || input.auth.service_read(of_service));
+        match readable {
+            true => rows.push(Arc::clone(row)),
+            false => filtered = true,
+        }
+    }
+    filter::retain(&mut rows, search.as_ref(), |search, row| search.keeps(&CheckRow(row)))?;
+    near::sort(input, &mut rows, |row| &row.node)?;
+    let index = input.view.tables().checks.max(Index(1));
+    let render = |row: &Arc<Row<Check>>, out: &mut Vec<u8>| append(out, &CheckShape::of(row));
+    let body = long::body(input.call, Rows::list(rows, render));
+    Ok(ReadOutput { body, index, watches, filtered })
+}
+
+/// The index of reads of checks.
+pub fn checks_index(input: &ReadInput) -> Result<Index, Stop> {
+    Ok(near::cached_index(input, input.view.tables().checks.max(Index(1))))
+}
+
+/// `GET node/:node`: the checks of the node and of its instances.
+pub fn node(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let name = NodeName::new(input.call.required_name("node name")?);
+    let key = NodeKey::new(input.tenant(), &name);
+    let checks = input.view.checks_on(&key)?.value;
+    answer(input, checks, vec![Watch::Node(key)])
+}
+
+/// `GET checks/:service`: the checks of the service's instances.
+pub fn checks(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let key = service_key(input)?;
+    let mut checks: Checks = Vec::new();
+    for offer in input.view.service(&key)? {
+        let node = NodeKey::new(input.tenant(), &offer.node.name);
+        checks.extend(input.view.instance_checks(&node.instance(&offer.instance.id)));
+    }
+    checks.sort_by_cached_key(|row| (row.node.fold(), row.id.fold()));
+    answer(input, checks, vec![Watch::Service(key)])
+}
+
+/// `GET state/:state`: the checks with this status; all checks for `any`.
+pub fn state(input: &ReadInput) -> Result<ReadOutput, Stop> {
+    let state = input.call.required_name("check state")?;
+    let all = input.view.checks(input.tenant())?.value;
+    let checks = all.into_iter().filter(|row| state == "any" || row.status.as_str() == state);
+    answer(input, checks.collect(), vec![Watch::Checks(input.tenant())])
+}

@@ -1,0 +1,126 @@
+//! Consul's HTTP API, with a file for each family of endpoints.
+//!
+//! `routes` lists the endpoints and `paths` finds that of a request; `shapes` and `json` are for bodies, `params` for query
+//! strings, `blocking` for the headers of reads. The public modules are what other integrations and the configuration use.
+
+mod absent;
+mod acl;
+mod agent;
+pub mod autopilot;
+pub mod blocking;
+pub mod bodies;
+mod ca;
+pub mod catalog;
+mod checks;
+pub mod config;
+mod coordinate;
+pub mod definitions;
+pub mod error;
+mod event;
+mod event_log;
+mod filter;
+mod hashed;
+mod health;
+mod host;
+mod intentions;
+mod json;
+mod jwt;
+mod keyring;
+mod kv;
+mod local_health;
+mod local_rows;
+mod maintenance;
+mod majority;
+pub mod members;
+mod mesh;
+mod mesh_guards;
+mod metrics;
+mod monitor;
+mod names;
+mod near;
+mod objects;
+mod operations;
+mod operator;
+pub mod params;
+mod paths;
+mod proxy;
+pub mod query;
+mod recent;
+mod register;
+pub mod rights;
+mod routes;
+mod services;
+mod session;
+pub mod shapes;
+mod sidecar;
+mod snapshot;
+mod status;
+mod stored;
+mod txn;
+mod ui;
+
+use http::{HeaderName, HeaderValue};
+use httpapi::answer::Answer;
+use httpapi::call::Shared;
+use httpapi::context::Context;
+use httpapi::dialect::{Call, Dialect, Routing, WebPage};
+use httpapi::problem::Problem;
+use httpapi::routes::Routes;
+use model::Owner;
+use net::http::Request;
+use std::sync::Arc;
+
+pub use ca::settings::of_config as authority_settings;
+pub use jwt::parse_all as parse_jwt;
+pub use mesh_guards::{config_entry, tags as mesh_tags};
+
+/// Consul's HTTP API.
+pub struct Consul {
+    routes: Routes,
+    web_page: Option<WebPage>,
+}
+
+impl Consul {
+    /// The API with the endpoints of these integrations, which get its errors and headers.
+    pub fn with(integrations: &[integration::Integration]) -> Arc<dyn Dialect> {
+        let more = integrations.iter().map(|it| it.routes).collect();
+        let web_page = integrations.iter().find_map(|it| it.web_page);
+        Arc::new(Consul { routes: Routes::joined(routes::ROUTES, more), web_page })
+    }
+}
+
+impl Dialect for Consul {
+    fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
+    fn start(&self, shared: &Arc<Shared>) {
+        if let Some(pool) = shared.context.pool.clone() {
+            tokio::spawn(event::receive(Arc::clone(shared), pool));
+        }
+    }
+
+    fn route(&self, context: &Context, request: &Request) -> Routing {
+        paths::route(self, context, request)
+    }
+
+    fn refuse(&self, problem: &Problem) -> Answer {
+        error::answer(problem)
+    }
+
+    fn add_headers(&self, answer: Answer, _: &HeaderValue) -> Answer {
+        paths::with_acl_policy(answer)
+    }
+
+    fn report_acls(&self, answer: &mut Answer, context: &Context) {
+        paths::correct_acl_policy(answer, context);
+    }
+
+    fn report_hidden(&self, call: &Call) -> Option<Box<(HeaderName, HeaderValue)>> {
+        (self.web_page?.report_hidden)(call)
+    }
+
+    fn owner(&self) -> Owner {
+        Owner::http()
+    }
+}

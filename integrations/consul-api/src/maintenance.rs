@@ -1,0 +1,102 @@
+//! `/v1/agent/maintenance` and `/v1/agent/service/maintenance/`: maintenance mode.
+//!
+//! Maintenance mode is a critical check that is never run, so it works with all clients that evaluate checks.
+//! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
+
+use super::{local_rows, rights};
+use catalog::Command;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use lang::{number, quote};
+use model::{Check, CheckDetails, CheckId, Status, Text};
+use seams::RegisterError;
+
+/// The id of the node's check.
+const NODE_MAINTENANCE: &str = "_node_maintenance";
+/// The beginning of the id of an instance's check; the instance's id follows.
+const SERVICE_MAINTENANCE: &str = "_service_maintenance:";
+
+/// `PUT /v1/agent/maintenance`: this node.
+pub async fn of_node(call: Call) -> Result<Answer, Problem> {
+    let enable = enable(&call)?;
+    let node = call.context.identity.node_name.as_str();
+    Problem::unless(call.authorizer().node_write(node), "node:write", node)?;
+    let check = Check {
+        id: CheckId::from(NODE_MAINTENANCE),
+        name: Text::new("Node Maintenance Mode"),
+        details: CheckDetails { notes: reason(&call, "node"), ..CheckDetails::default() }.into(),
+        ..Check::default()
+    };
+    set(&call, enable, check).await
+}
+
+/// `PUT /v1/agent/service/maintenance/:id`: one instance.
+pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
+    let id = call.required_name("service ID")?;
+    let enable = enable(&call)?;
+    let instance = rights::instance_to_write(&call, &id)?;
+    let check = Check {
+        id: CheckId::new(Text::from(format!("{SERVICE_MAINTENANCE}{}", instance.id))),
+        name: Text::new("Service Maintenance Mode"),
+        instance: instance.id,
+        service: instance.service,
+        service_tags: instance.tags,
+        details: CheckDetails { notes: reason(&call, "service"), ..CheckDetails::default() }.into(),
+        ..Check::default()
+    };
+    set(&call, enable, check).await
+}
+
+/// Whether maintenance mode is to be enabled.
+fn enable(call: &Call) -> Result<bool, Problem> {
+    let given = call.query.first("enable");
+    let given = given.ok_or_else(|| Problem::bad("Missing value for enable"))?;
+    number::parse_bool(given)
+        .map_err(|_| Problem::Bad(format!("Invalid value for enable: {}", quote(given))))
+}
+
+fn reason(call: &Call, what: &str) -> Text {
+    match call.query.given("reason") {
+        Some(reason) => Text::new(reason),
+        None => Text::from(format!(
+            "Maintenance mode is enabled for this {what}, but no reason was provided. This is a \
+             default message."
+        )),
+    }
+}
+
+/// Registers or removes the check. If it exists already, its reason is not changed.
+async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem> {
+    let node = call.context.identity.node_name.clone();
+    let mut check = Check { node, status: Status::Critical, ..check };
+    check.kind = Text::new("maintenance");
+    if local_rows::of_source(call, &check.instance).is_some() {
+        return set_in_catalog(call, enable, check).await;
+    }
+    let registrar = &call.context.registrar;
+    match (enable, registrar.check(&check.id).is_some()) {
+        (true, false) => {
+            registrar.register_check(check, call.token_to_keep(), call.author()).await?;
+        }
+        (false, true) => match registrar.deregister_check(check.id, call.author()).await {
+            // Another request has removed it meanwhile.
+            Ok(()) | Err(RegisterError::UnknownCheck(_)) => {}
+            Err(error) => return Err(error.into()),
+        },
+        _ => {}
+    }
+    Ok(Answer::empty())
+}
+
+/// The same for the instance of a source. The check is not the source's, so it stays until the instance is removed.
+async fn set_in_catalog(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem> {
+    let exists = local_rows::checks_of(call, &check.instance).iter().any(|it| it.id == check.id);
+    let command = match (enable, exists) {
+        (true, false) => Command::PutCheck(Box::new(check)),
+        (false, true) => Command::RemoveCheck(check.node, check.id),
+        _ => return Ok(Answer::empty()),
+    };
+    call.write(call.here(), &call.authorizer(), vec![command], "").await?;
+    Ok(Answer::empty())
+}

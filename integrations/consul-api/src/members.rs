@@ -1,0 +1,333 @@
+//! `/v1/agent/self` and the members of the cluster.
+//!
+//! Many clients begin with this request. Patroni, Vault, Prometheus and Nomad each use different fields.
+//! Source: Consul, "Agent HTTP API"
+
+use super::coordinate::coordinate_shape;
+use super::filter::{self, MemberRow};
+use super::shapes::Pairs;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::context::{Context, Identity};
+use httpapi::problem::Problem;
+use lang::duration;
+use seams::{Leadership, LogPosition, LogServer, Member, MemberStatus, PoolStats};
+use serde_json::{Map, Value, json};
+use std::net::SocketAddr;
+
+/// `GET self`.
+pub async fn own(call: Call) -> Result<Answer, Problem> {
+    call.must_read_agent()?;
+    let is = &call.context.identity;
+    let min = call.context.settings.session_ttl_min;
+    let tcp = |port| format!("tcp://{}", SocketAddr::new(is.address, port)); // as Consul writes it
+    let members = of_datacenter(&call.context);
+    let own = members.iter().find(|member| member.name == is.node_name.as_str()).cloned();
+    let own = own.unwrap_or_else(|| own_member(is));
+    let wan = if is.server { of_wan(&call.context).await? } else { Vec::new() };
+    let wan: Vec<_> = wan.into_iter().map(|(member, _)| member).collect();
+    let mut shown = json!({
+        "Config": {
+            "Datacenter": is.datacenter,
+            "PrimaryDatacenter": is.primary_datacenter,
+            "NodeName": is.node_name.as_str(),
+            "NodeID": is.node_id.to_string(),
+            "Revision": is.revision,
+            "Server": is.server,
+            "Version": is.version,
+            "BuildDate": is.build_date,
+        },
+        "DebugConfig": {
+            "ACLsEnabled": call.authorizer().is_enforced(),
+            "Bootstrap": is.bootstrap,
+            "DataDir": is.data_dir,
+            "DevMode": is.dev_mode,
+            "DNSPort": is.dns_port,
+            "GRPCPort": -1,
+            "HTTPPort": is.http_port,
+            "SerfAdvertiseAddrLAN": tcp(is.serf_lan_port),
+            "SerfAdvertiseAddrWAN": tcp(is.serf_wan_port),
+            "ServerMode": is.server,
+            "ServerPort": is.server_address.port(),
+            "SessionTTLMin": duration::format(min.0),
+            "UIConfig": { "Enabled": false },
+        },
+        "Coord": call.context.settings.coordinates.then(|| coordinate(&call.context)),
+        "Member": shape(&own),
+        "Stats": stats(&call, &members, &wan),
+        "Meta": Pairs(&is.node_meta),
+    });
+    if call.context.settings.xds {
+        shown["xDS"] = no_proxies();
+    }
+    Ok(Answer::json(&shown))
+}
+
+/// The value of a Consul that supports no proxies: no port and no versions.
+fn no_proxies() -> Value {
+    let ports = json!({ "Plaintext": -1, "TLS": -1 });
+    json!({ "SupportedProxies": {}, "Port": -1, "Ports": ports })
+}
+
+/// The coordinate of this node, which is newer than its row in the catalog.
+pub fn coordinate(context: &Context) -> Value {
+    coordinate_shape(&context.pool.as_ref().map(|pool| pool.coordinate()).unwrap_or_default())
+}
+
+/// This node, as it is listed without gossip.
+fn own_member(is: &Identity) -> Member {
+    Member {
+        name: is.node_name.to_string(),
+        address: is.address,
+        port: is.serf_lan_port,
+        tags: is.tags(),
+        status: MemberStatus::Alive,
+    }
+}
+
+/// This server in the pool between datacenters, as it is listed without a port for that.
+fn wan_member(is: &Identity) -> Member {
+    let name = format!("{}.{}", is.node_name, is.datacenter);
+    let mut member = Member { name, port: is.serf_wan_port, ..own_member(is) };
+    member.tags.remove("wan_join_port");
+    member
+}
+
+/// The members of this node's datacenter.
+pub fn of_datacenter(context: &Context) -> Vec<Member> {
+    match &context.membership {
+        Some(membership) => membership.members(),
+        None => vec![own_member(&context.identity)],
+    }
+}
+
+/// The servers of the log, as this server knows them.
+pub fn servers(context: &Context) -> Vec<LogServer> {
+    let is = &context.identity;
+    match &context.membership {
+        Some(membership) => membership.servers(),
+        None => vec![LogServer {
+            id: is.node_id.to_string(),
+            name: Some(is.node_name.to_string()),
+            address: is.server_address.to_string(),
+            is_leader: context.datacenters.here().reader.leadership().is_leader,
+            has_vote: true,
+        }],
+    }
+}
+
+/// The same for the datacenter that a request is for.
+pub fn servers_for(call: &Call) -> Vec<LogServer> {
+    call.site.as_ref().map_or_else(|| servers(&call.context), |site| site.membership.servers())
+}
+
+/// The servers of all datacenters with their coordinates; without a pool for them only this node.
+pub async fn of_wan(context: &Context) -> Result<Vec<seams::WanMember>, Problem> {
+    let members = match context.datacenters.wan() {
+        Some(wan) => wan.members().await?,
+        None => Vec::new(),
+    };
+    Ok(if members.is_empty() {
+        vec![(wan_member(&context.identity), Some(Default::default()))]
+    } else {
+        members
+    })
+}
+
+/// The name of a node that is named `NODE.DATACENTER` between datacenters.
+pub fn node_of(member: &Member) -> &str {
+    let node =
+        member.tags.get("dc").and_then(|name| member.name.strip_suffix(name)?.strip_suffix('.'));
+    node.unwrap_or(&member.name)
+}
+
+/// Whether a member is a server.
+pub fn is_server(member: &Member) -> bool {
+    member.tags.get("role").is_some_and(|role| role == "consul")
+}
+
+fn shape(member: &Member) -> Value {
+    let status = match member.status {
+        MemberStatus::Alive => 1,
+        MemberStatus::Leaving => 2,
+        MemberStatus::Left => 3,
+        MemberStatus::Failed => 4,
+    };
+    json!({
+        "Name": member.name,
+        "Addr": member.address.to_string(),
+        "Port": member.port,
+        "Tags": member.tags,
+        "Status": status,
+        "ProtocolMin": 1,
+        "ProtocolMax": 5,
+        "ProtocolCur": 2,
+        "DelegateMin": 2,
+        "DelegateMax": 5,
+        "DelegateCur": 4,
+    })
+}
+
+/// `GET members`; with `?wan` those of the pool between datacenters.
+pub async fn members(call: Call) -> Result<Answer, Problem> {
+    let is_wan = call.query.given("wan").is_some();
+    let wan = if is_wan && call.context.identity.server {
+        of_wan(&call.context).await?
+    } else {
+        Vec::new()
+    };
+    let search = filter::of(&call, &filter::MEMBER)?;
+    if call.query.given("segment").is_some_and(|segment| segment != "_all") {
+        return Err(match is_wan {
+            true => Problem::bad("Cannot provide a segment with wan=true"),
+            false => {
+                Problem::invalid("Network segments are not supported in this version of Consul")
+            }
+        });
+    }
+    let authorizer = call.authorizer();
+    let mut members = match is_wan {
+        true => wan.into_iter().map(|(member, _)| member).collect(),
+        false => of_datacenter(&call.context),
+    };
+    members
+        .retain(|member| authorizer.node_read(if is_wan { node_of(member) } else { &member.name }));
+    let mut members: Vec<_> = members.iter().map(|one| (shape(one), one.address)).collect();
+    filter::retain(&mut members, search.as_ref(), |search, (shown, address)| {
+        search.keeps(&MemberRow::new(shown, *address))
+    })?;
+    let members: Vec<Value> = members.into_iter().map(|(shown, _)| shown).collect();
+    Ok(Answer::json(&members))
+}
+
+/// `GET version`.
+pub async fn version(call: Call) -> Result<Answer, Problem> {
+    call.must_read_agent()?;
+    let is = &call.context.identity;
+    Ok(Answer::json(&json!({
+        "SHA": is.revision,
+        "BuildDate": is.build_date,
+        "HumanVersion": is.version,
+        "FIPS": "",
+    })))
+}
+
+/// Statistics. All values are text, as in Consul, and unknown ones are 0.
+fn stats(call: &Call, members: &[Member], wan: &[Member]) -> Value {
+    let is = &call.context.identity;
+    let reader = &call.context.datacenters.here().reader;
+    let leadership = reader.leadership();
+    let registrar = &call.context.registrar;
+    let checks = registrar.checks();
+    let of_ttl = checks.iter().filter(|check| check.kind == "ttl").count();
+    let pool = call.context.pool.as_ref().map(|pool| pool.stats());
+    let acl = if call.authorizer().is_enforced() { "enabled" } else { "disabled" };
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
+    let mut stats = json!({
+        "agent": {
+            "check_monitors": (checks.len() - of_ttl).to_string(),
+            "check_ttls": of_ttl.to_string(),
+            "checks": checks.len().to_string(),
+            "services": registrar.instances().len().to_string(),
+        },
+        "build": {
+            "prerelease": "",
+            "revision": is.revision,
+            "version": is.version,
+            "version_metadata": "",
+        },
+        "consul": {
+            "acl": acl,
+            "bootstrap": is.bootstrap.to_string(),
+            "known_datacenters": call.context.datacenters.names().len().to_string(),
+            "leader": leadership.is_leader.to_string(),
+            "leader_addr": leadership.leader.clone().unwrap_or_default(),
+            "server": is.server.to_string(),
+        },
+        "raft": raft_stats(&servers(&call.context), reader.log_position(), &leadership),
+        "runtime": {
+            "arch": std::env::consts::ARCH,
+            "cpu_count": cpus,
+            "goroutines": "0",
+            "max_procs": cpus,
+            "os": std::env::consts::OS,
+            "version": "rust",
+        },
+        "serf_lan": serf_stats(members, is.encrypted, pool.unwrap_or_default()),
+        "serf_wan": serf_stats(wan, is.encrypted, PoolStats::default()),
+    });
+    if let (false, Value::Object(stats)) = (is.server, &mut stats) {
+        // A client agent has no log and is not in the pool between datacenters.
+        let known = members.iter().filter(|it| it.status == MemberStatus::Alive && is_server(it));
+        let known = known.count().to_string();
+        stats.retain(|name, _| !["raft", "serf_wan"].contains(&name.as_str()));
+        stats["consul"] = json!({ "acl": acl, "known_servers": known, "server": "false" });
+    }
+    stats
+}
+
+fn zeros(names: &[&str]) -> Map<String, Value> {
+    names.iter().map(|name| ((*name).to_owned(), Value::from("0"))).collect()
+}
+
+/// The servers as Consul prints them: a slice of Go's structures.
+fn configuration(servers: &[LogServer]) -> String {
+    let shown = servers.iter().map(|server| {
+        let suffrage = if server.has_vote { "Voter" } else { "Nonvoter" };
+        format!("{{Suffrage:{suffrage} ID:{} Address:{}}}", server.id, server.address)
+    });
+    format!("[{}]", shown.collect::<Vec<_>>().join(" "))
+}
+
+fn raft_stats(
+    servers: &[LogServer],
+    log: LogPosition,
+    leadership: &Leadership,
+) -> Map<String, Value> {
+    // Committed entries are applied immediately, and there is only one snapshot version.
+    let mut stats = zeros(&["fsm_pending", "snapshot_version_max", "snapshot_version_min"]);
+    for (name, figure) in [
+        ("term", log.term),
+        ("last_log_index", log.last_index),
+        ("last_log_term", log.last_term),
+        ("commit_index", log.commit_index),
+        ("applied_index", log.applied_index),
+        ("last_snapshot_index", log.snapshot_index),
+        ("last_snapshot_term", log.snapshot_term),
+        ("latest_configuration_index", 0),
+        ("num_peers", log.peers as u64),
+    ] {
+        stats.insert(name.to_owned(), Value::from(figure.to_string()));
+    }
+    for name in ["protocol_version", "protocol_version_max", "protocol_version_min"] {
+        stats.insert(name.to_owned(), Value::from("3"));
+    }
+    let contact = leadership.last_contact.as_nanos();
+    let contact = match (&leadership.leader, leadership.is_leader) {
+        (None, false) => "never".to_owned(),
+        _ => duration::format(contact.try_into().unwrap_or(i64::MAX)),
+    };
+    let state = if leadership.is_leader { "Leader" } else { "Follower" };
+    stats.insert("last_contact".to_owned(), Value::from(contact));
+    stats.insert("latest_configuration".to_owned(), Value::from(configuration(servers)));
+    stats.insert("state".to_owned(), Value::from(state));
+    stats
+}
+
+fn serf_stats(members: &[Member], is_encrypted: bool, pool: PoolStats) -> Map<String, Value> {
+    let mut stats = zeros(&["intent_queue", "member_time", "query_queue", "query_time"]);
+    let count = |status| members.iter().filter(|member| member.status == status).count();
+    for (name, value) in [
+        ("coordinate_resets", pool.coordinate_resets.to_string()),
+        ("event_queue", pool.unsent_events.to_string()),
+        ("event_time", pool.event_time.to_string()),
+        ("health_score", pool.health_score.to_string()),
+        ("encrypted", (is_encrypted || pool.has_key).to_string()),
+        ("failed", count(MemberStatus::Failed).to_string()),
+        ("left", count(MemberStatus::Left).to_string()),
+        ("members", members.len().to_string()),
+    ] {
+        stats.insert(name.to_owned(), Value::from(value));
+    }
+    stats
+}

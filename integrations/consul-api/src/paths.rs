@@ -1,0 +1,216 @@
+//! Routes requests to Consul's endpoints.
+//!
+//! Errors are checked in Consul's order: unprintable characters, a path that is not clean, an unknown path, a
+//! malformed query string, a blocked path, an unsupported method, a client that may not write, and parameters
+//! of the Enterprise edition.
+
+use super::Consul;
+use super::error;
+use super::params::token;
+use super::stored::names_stored_object;
+use http::header::{ALLOW, HeaderName, HeaderValue, LOCATION};
+use http::{Method, StatusCode};
+use httpapi::answer::{Answer, Content};
+use httpapi::context::{Context, Settings};
+use httpapi::dialect::{Hints, Matched, Routing};
+use httpapi::problem::Problem;
+use httpapi::routes::{Endpoint, Handler, PathMatch, Route, Verb};
+use httpapi::target::{Query, clean, decode, is_clean, is_printable};
+use net::http::Request;
+use std::borrow::Cow;
+
+const POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
+const ALLOW_ALL: HeaderValue = HeaderValue::from_static("allow");
+
+/// Adds the default ACL policy, which all endpoints report.
+pub fn with_acl_policy(answer: Answer) -> Answer {
+    answer.with(POLICY, ALLOW_ALL)
+}
+
+/// Corrects that header, if a response has it, for an agent that has ACLs.
+pub fn correct_acl_policy(answer: &mut Answer, context: &Context) {
+    let settings = context.datacenters.here().reader.view().acl_settings();
+    if settings.is_some_and(|settings| !settings.default_allows) {
+        let policy = answer.headers.iter_mut().filter(|(name, _)| *name == POLICY);
+        policy.for_each(|(_, value)| *value = HeaderValue::from_static("deny"));
+    }
+}
+
+/// Finds the endpoint of a request.
+pub fn route(
+    Consul { routes, web_page }: &Consul,
+    context: &Context,
+    request: &Request,
+) -> Routing {
+    let settings = &context.settings;
+    let (method, path) = (&request.head.method, request.head.uri.path());
+    let query = request.head.uri.query().unwrap_or_default();
+    let Some(decoded) = decoded(path) else {
+        let text = "400 Bad Request: malformed escape in the path";
+        return Routing::Bare(Answer::text(StatusCode::BAD_REQUEST, text));
+    };
+    let is_plain = || decoded.iter().all(u8::is_ascii_graphic);
+    let is_shown = || is_plain() || is_printable(&String::from_utf8_lossy(&decoded));
+    let is_rejected = settings.printable_paths && !is_shown();
+    if is_rejected && !is_removal(method, path) && !names_stored_object(routes, context, path) {
+        return Routing::Bare(Answer::new(StatusCode::BAD_REQUEST, Content::Nothing));
+    }
+    if *method == Method::OPTIONS && path == "*" {
+        return Routing::Bare(Answer::new(StatusCode::OK, Content::Nothing));
+    }
+    if !is_clean(path) {
+        return Routing::Bare(redirect(method, &clean(path), query));
+    }
+    match routes.find(path) {
+        PathMatch::MissingSlash => Routing::Bare(redirect(method, &format!("{path}/"), query)),
+        PathMatch::None => match settings.ui_path.as_deref() {
+            Some(page) if page.strip_suffix('/') == Some(path) => {
+                Routing::Bare(redirect(method, page, query))
+            }
+            Some(page) if path == "/" && page != "/" => {
+                Routing::Refused(redirect_with(StatusCode::MOVED_PERMANENTLY, method, page, ""))
+            }
+            Some(page) if path.starts_with(page) && !path.starts_with("/v1/") => {
+                Routing::Refused(match settings.blocks(&decoded) {
+                    true => error::answer(&Problem::Blocked),
+                    false => web_page.map_or_else(
+                        || not_found(path, method),
+                        |it| (it.file)(page, &request.head),
+                    ),
+                })
+            }
+            _ => Routing::Refused(not_found(path, method)),
+        },
+        PathMatch::Endpoint(endpoint, rest) => {
+            // An agent applies its own list to what it passes on.
+            let is_blocked = request.forwarded_for.is_none()
+                && (settings.blocks(&decoded) || settings.blocks_any(endpoint.shows));
+            let matched = parse_query(query, is_blocked)
+                .and_then(|query| match_endpoint(settings, endpoint, rest, request, query));
+            match matched {
+                Ok(matched) => Routing::Endpoint(matched),
+                Err(answer) => Routing::Refused(with_acl_policy(answer)),
+            }
+        }
+    }
+}
+
+/// Whether the request removes something. Such requests may have any path, so that names which were stored in
+/// another way can be removed.
+fn is_removal(method: &Method, path: &str) -> bool {
+    let of_agent = ["/v1/agent/service/deregister/", "/v1/agent/check/deregister/"];
+    *method == Method::DELETE || of_agent.iter().any(|door| path.starts_with(door))
+}
+
+/// The decoded path, without a copy if nothing is encoded.
+fn decoded(path: &str) -> Option<Cow<'_, [u8]>> {
+    match path.contains('%') {
+        true => decode(path, false).map(Cow::Owned),
+        false => Some(Cow::Borrowed(path.as_bytes())),
+    }
+}
+
+/// Parses the query string and checks that the path is not blocked. Otherwise returns the response.
+fn parse_query(query: &str, is_blocked: bool) -> Result<Query, Answer> {
+    let Some(query) = Query::parse(query) else {
+        return Err(Answer::text(StatusCode::INTERNAL_SERVER_ERROR, ""));
+    };
+    match is_blocked {
+        true => Err(error::answer(&Problem::Blocked)),
+        false => Ok(query),
+    }
+}
+
+/// Validates a request for an endpoint. Otherwise returns the response.
+fn match_endpoint(
+    settings: &Settings,
+    endpoint: Endpoint,
+    rest: &str,
+    request: &Request,
+    query: Query,
+) -> Result<Matched, Answer> {
+    let (method, headers) = (&request.head.method, &request.head.headers);
+    let handler = endpoint.handler(method.as_str()).or_else(|| tolerated(&endpoint, method));
+    let Some((verb, handler)) = handler else { return Err(not_allowed(&endpoint, method)) };
+    let reads = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
+    if !reads && !settings.may_write_for(request) {
+        return Err(error::answer(&Problem::Restricted));
+    }
+    (endpoint.guard)(&query, headers).map_err(|problem| error::answer(&problem))?;
+    let hints = Hints {
+        pretty: query.has("pretty"),
+        could_wait: query.has("index") || query.has("hash"),
+        searches: query.given("filter").is_some(),
+        lists: query.has("recurse") || query.has("keys"),
+        uncompressed: false,
+    };
+    let (token, rest) = (token(&query, headers), decode(rest, false).unwrap_or_default());
+    Ok(Matched { endpoint, verb, handler, rest, query, token, hints })
+}
+
+/// Methods that Consul rejects but some clients send: (pattern, method, the method that it is treated as).
+/// `Allow` does not list them.
+const TOLERATED: &[(&str, Method, Method)] = &[
+    // Spring Cloud Consul fires events with POST.
+    ("/v1/event/fire/", Method::POST, Method::PUT),
+    // Consul's documentation used PUT in the past.
+    ("/v1/operator/raft/transfer-leader", Method::PUT, Method::POST),
+];
+
+fn tolerated(route: &Route, method: &Method) -> Option<(Verb, Handler)> {
+    let mut rows = TOLERATED.iter();
+    let row = rows.find(|(pattern, sent, _)| *pattern == route.pattern && sent == method)?;
+    route.handler(row.2.as_str())
+}
+
+fn not_allowed(route: &Route, method: &Method) -> Answer {
+    let allow =
+        HeaderValue::from_str(&route.allowed()).expect("method names are valid in a header");
+    let answer = match *method == Method::OPTIONS {
+        true => Answer::empty(),
+        false => error::answer(&Problem::WrongMethod(method.to_string())),
+    };
+    answer.with(ALLOW, allow)
+}
+
+fn redirect(method: &Method, path: &str, query: &str) -> Answer {
+    redirect_with(StatusCode::TEMPORARY_REDIRECT, method, path, query)
+}
+
+/// A redirect as Go writes it: with an HTML page for GET, and without a body for other methods.
+fn redirect_with(status: StatusCode, method: &Method, path: &str, query: &str) -> Answer {
+    let target = match query {
+        "" => path.to_owned(),
+        query => format!("{path}?{query}"),
+    };
+    let Ok(location) = HeaderValue::from_str(&target) else {
+        return Answer::new(StatusCode::BAD_REQUEST, Content::Nothing);
+    };
+    let reason = status.canonical_reason().unwrap_or_default();
+    let answer = match *method == Method::GET {
+        true => {
+            let page = format!("<a href=\"{}\">{reason}</a>.\n\n", escaped(&target));
+            Answer::new(status, Content::Typed("text/html; charset=utf-8", page.into()))
+        }
+        false => Answer::new(status, Content::Nothing),
+    };
+    answer.with(LOCATION, location)
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&#34;")
+}
+
+const NO_UI: &str = "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in the agent \
+                     configuration and restart.";
+
+fn not_found(path: &str, method: &Method) -> Answer {
+    if path == "/" && *method == Method::GET {
+        return Answer::text(StatusCode::OK, NO_UI);
+    }
+    // In Consul these paths exist only with `enable_debug`.
+    if path.starts_with("/debug/pprof/") {
+        return Answer::new(StatusCode::NOT_FOUND, Content::Nothing);
+    }
+    error::answer(&Problem::NoEndpoint(path.to_owned()))
+}

@@ -1,0 +1,279 @@
+//! `/v1/catalog/register` and `deregister`: write to the catalog without an agent.
+//!
+//! The node, the service and the checks are written in one entry of the log, so they are applied together or
+//! not at all. Source: Consul, "Catalog HTTP API"; stories 21 and 22.
+
+use super::checks::{DefinedIn, kind, run_member};
+use super::json::{FieldPath, each_member, members};
+use super::names::{check_check, check_instance, check_node};
+use super::services::{catalog_service, locality};
+use catalog::Command;
+use httpapi::answer::Answer;
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use lang::json::Json;
+use model::{
+    Check, CheckDefinition, CheckId, Instance, InstanceId, Node, NodeId, NodeName, PathError,
+    Status, Text, check_in_path,
+};
+use seams::RegisterError;
+
+/// A parsed registration.
+#[derive(Default)]
+struct Registration {
+    datacenter: Text,
+    id: Text,
+    node: Node,
+    service: Option<Instance>,
+    /// The error in the service, which is reported after errors in the node.
+    service_error: Option<Problem>,
+    checks: Vec<ParsedCheck>,
+    skip_node: bool,
+}
+
+/// A parsed check.
+struct ParsedCheck {
+    /// The node in the check; empty for that of the registration.
+    node: Text,
+    /// The check, without its node.
+    check: Check,
+}
+
+/// `PUT register`.
+pub async fn register(mut call: Call) -> Result<Answer, Problem> {
+    let json = call.json().await?;
+    let mut given = read(&json)?;
+    call.move_to(&given.datacenter).await?;
+    let access = call.access()?;
+    validate(&mut given)?;
+    check_names(&given)?;
+    // The view is dropped here. If it were kept during the write, it would keep replaced rows in memory.
+    let authorizer = access.reader.view().authorizer(&call.token);
+    let commands = commands(given);
+    call.write(&access, &authorizer, commands, "").await?;
+    Ok(Answer::json(&true))
+}
+
+/// The commands that a body results in.
+pub(super) fn commands_of(json: &Json) -> Result<Vec<Command>, Problem> {
+    let mut given = read(json)?;
+    validate(&mut given)?;
+    Ok(commands(given))
+}
+
+fn read(json: &Json) -> Result<Registration, Problem> {
+    let path = FieldPath::root("RegisterRequest");
+    let mut given = Registration::default();
+    members(json, "structs.RegisterRequest", true, &mut |key, value| {
+        match key {
+            "datacenter" => path.text("Datacenter", value, &mut given.datacenter)?,
+            "id" => path.text("ID", value, &mut given.id)?,
+            "node" => {
+                let mut name = Text::default();
+                path.text("Node", value, &mut name)?;
+                given.node.name = NodeName::new(name);
+            }
+            "address" => path.text("Address", value, &mut given.node.address)?,
+            "taggedaddresses" => {
+                path.map("TaggedAddresses", value, &mut given.node.tagged_addresses)?;
+            }
+            "nodemeta" => path.map("NodeMeta", value, &mut given.node.meta)?,
+            "locality" => given.node.locality = locality(&path, value)?,
+            "service" => match catalog_service(&path, value) {
+                Err(validation_error @ Problem::Invalid(_)) => {
+                    given.service_error = Some(validation_error)
+                }
+                read => given.service = read?,
+            },
+            "check" => {
+                if *value != Json::Null {
+                    let inside = path.inside("Check", "HealthCheck");
+                    given.checks.push(check(value, &inside)?);
+                }
+            }
+            "checks" => {
+                let inside = path.inside("Checks", "HealthCheck");
+                for item in path.items("Checks", value, "structs.HealthChecks")?.unwrap_or_default()
+                {
+                    given.checks.push(check(item, &inside)?);
+                }
+            }
+            "skipnodeupdate" => path.boolean("SkipNodeUpdate", value, &mut given.skip_node)?,
+            "token" | "peername" | "createindex" | "modifyindex" => {}
+            _ => return Ok(false),
+        }
+        Ok(true)
+    })?;
+    Ok(given)
+}
+
+/// Parses a check of the catalog.
+fn check(json: &Json, path: &FieldPath) -> Result<ParsedCheck, Problem> {
+    let mut node = Text::default();
+    let mut check = Check::default();
+    let (mut id, mut instance, mut status) = (Text::default(), Text::default(), Text::default());
+    members(json, "structs.HealthCheck", true, &mut |key, value| {
+        match key {
+            "node" => path.text("Node", value, &mut node)?,
+            "checkid" => path.text("CheckID", value, &mut id)?,
+            "name" => path.text("Name", value, &mut check.name)?,
+            "status" => path.text("Status", value, &mut status)?,
+            "notes" => path.text("Notes", value, &mut check.notes)?,
+            "output" => path.text("Output", value, &mut check.output)?,
+            "serviceid" => path.text("ServiceID", value, &mut instance)?,
+            "type" => path.text("Type", value, &mut check.kind)?,
+            "interval" => path.text("Interval", value, &mut check.interval)?,
+            "timeout" => path.text("Timeout", value, &mut check.timeout)?,
+            "exposedport" => path.number("ExposedPort", value, &mut check.exposed_port)?,
+            "definition" => check.definition = definition(path, value)?,
+            // Derived from the service.
+            "servicename" | "servicetags" | "peername" | "createindex" => {}
+            "modifyindex" => path.unsigned("ModifyIndex", value, &mut 0)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    })?;
+    check.id = CheckId::new(if id.is_empty() { check.name.clone() } else { id });
+    check.instance = InstanceId::new(instance);
+    check.status = Status::parse(if status.is_empty() { "critical" } else { &status });
+    if let Some(run) = check.definition.as_deref().filter(|_| check.kind.is_empty()) {
+        check.kind = Text::new(kind(run));
+    }
+    Ok(ParsedCheck { node, check })
+}
+
+/// How a check in the catalog is run. Unknown members are ignored, as in Consul.
+fn definition(path: &FieldPath, json: &Json) -> Result<Option<Box<CheckDefinition>>, Problem> {
+    let Some(given) = path.object("Definition", json, "structs.HealthCheckDefinition")? else {
+        return Ok(None);
+    };
+    let inside = path.inside("Definition", "HealthCheckDefinition");
+    let mut run = CheckDefinition::default();
+    each_member(given, false, &mut |key, value| {
+        run_member(&mut run, key, value, DefinedIn::CheckRequest, &inside)
+    })?;
+    Ok((run != CheckDefinition::default()).then(|| Box::new(run)))
+}
+
+fn validate(given: &mut Registration) -> Result<(), Problem> {
+    if given.node.name.is_empty() {
+        return Err(Problem::invalid("Must provide node"));
+    }
+    if given.node.address.is_empty() && !given.skip_node {
+        return Err(Problem::invalid("Must provide address if SkipNodeUpdate is not set"));
+    }
+    if !given.id.is_empty() {
+        let id = node_id(&given.id);
+        given.node.id = Some(id.map_err(|why| Problem::Invalid(format!("Bad node ID: {why}")))?);
+    }
+    if let Some(validation_error) = given.service_error.take() {
+        return Err(validation_error);
+    }
+    let node = &given.node.name;
+    for ParsedCheck { node: named, check } in &mut given.checks {
+        if !named.is_empty() && NodeName::new(named.clone()).fold() != node.fold() {
+            return Err(Problem::Invalid(format!(
+                "Node '{named}' for check '{}' doesn't match register request node '{node}'",
+                check.id
+            )));
+        }
+        if check.id.is_empty() {
+            return Err(Problem::Invalid(format!(
+                "failed inserting check on node \"{node}\": failed health check lookup: index \
+                 error: object is missing a value for this index"
+            )));
+        }
+        check.node = node.clone();
+    }
+    if let Some(service) = &mut given.service {
+        service.node = node.clone();
+    }
+    Ok(())
+}
+
+fn check_names(given: &Registration) -> Result<(), Problem> {
+    check_node(&given.node.name)?;
+    given.service.iter().try_for_each(check_instance)?;
+    given.checks.iter().try_for_each(|given| check_check(&given.check))
+}
+
+/// Parses a node id.
+pub(super) fn node_id(text: &str) -> Result<NodeId, &'static str> {
+    if text.len() != 36 {
+        return Err("uuid string is wrong length");
+    }
+    text.parse().map_err(|_| "uuid is improperly formatted")
+}
+
+fn commands(given: Registration) -> Vec<Command> {
+    let node = match given.skip_node {
+        true => Command::EnsureNode(given.node.name),
+        false => Command::PutNode(given.node),
+    };
+    let service = given.service.map(|service| Command::PutInstance(Box::new(service)));
+    let checks = given.checks.into_iter().map(|given| Command::PutCheck(Box::new(given.check)));
+    std::iter::once(node).chain(service).chain(checks).collect()
+}
+
+const DEREGISTER: &str = "struct { Address string; *structs.Alias }";
+
+/// `PUT deregister`: a service, otherwise a check, otherwise the whole node. Returns true also if it does not
+/// exist.
+pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
+    let json = call.json().await?;
+    let path = FieldPath::root("").inside("Alias", "");
+    let (mut datacenter, mut node) = (Text::default(), Text::default());
+    let (mut service, mut check) = (Text::default(), Text::default());
+    members(&json, DEREGISTER, true, &mut |key, value| {
+        match key {
+            "datacenter" => path.text("Datacenter", value, &mut datacenter)?,
+            "node" => path.text("Node", value, &mut node)?,
+            "serviceid" => path.text("ServiceID", value, &mut service)?,
+            "checkid" => path.text("CheckID", value, &mut check)?,
+            "address" | "token" | "peername" => {}
+            _ => return Ok(false),
+        }
+        Ok(true)
+    })?;
+    call.move_to(&datacenter).await?;
+    let access = call.access()?;
+    if node.is_empty() {
+        return Err(Problem::invalid("Must provide node"));
+    }
+    let node = NodeName::new(node);
+    let command = if !service.is_empty() {
+        Command::RemoveInstance(node, InstanceId::new(service))
+    } else if !check.is_empty() {
+        Command::RemoveCheck(node, CheckId::new(check))
+    } else {
+        Command::RemoveNode(node)
+    };
+    let authorizer = access.reader.view().authorizer(&call.token);
+    // First, because it checks the token.
+    call.write(&access, &authorizer, vec![command.clone()], "").await?;
+    remove_from_agent(&call, &command).await?;
+    Ok(Answer::json(&true))
+}
+
+/// Also removes an instance or check from this agent if its id is too long for a path. The agent would
+/// register it again, and its own endpoints accept ids only in paths.
+async fn remove_from_agent(call: &Call, command: &Command) -> Result<(), Problem> {
+    let (own, registrar) = (&call.context.identity.node_name, &call.context.registrar);
+    let is_too_long =
+        |id: &str| matches!(check_in_path(id.as_bytes()), Err(PathError::TooLong { .. }));
+    let removed = match command {
+        Command::RemoveInstance(node, id)
+            if node.fold() == own.fold() && is_too_long(id.as_str()) =>
+        {
+            registrar.deregister(id.clone(), call.author()).await
+        }
+        Command::RemoveCheck(node, id) if node.fold() == own.fold() && is_too_long(id.as_str()) => {
+            registrar.deregister_check(id.clone(), call.author()).await
+        }
+        _ => Ok(()),
+    };
+    match removed {
+        Err(RegisterError::UnknownInstance(_) | RegisterError::UnknownCheck(_)) => Ok(()),
+        removed => Ok(removed?),
+    }
+}

@@ -1,0 +1,114 @@
+//! `/v1/snapshot`: saves and restores the whole catalog. Both stream the archive, so no limit for bodies applies.
+//!
+//! Source: Consul, "Snapshot HTTP API".
+
+mod exposure;
+
+use super::blocking::with_meta;
+use super::params;
+use bytes::Bytes;
+use exposure::Exposure;
+use http::StatusCode;
+use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use httpapi::answer::{Answer, Content, Stream};
+use httpapi::call::Call;
+use httpapi::problem::Problem;
+use net::http::{NextPiece, PieceSource};
+use seams::{Backup, BackupError, Backups, Consistency, RestoreRequest};
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+use tracing::warn;
+
+/// The most bytes of an archive that are read. Its state is compressed again and has a limit of its own.
+const LARGEST_ARCHIVE: usize =
+    catalog::LARGEST_RESTORE_BYTES + (catalog::LARGEST_RESTORE_BYTES >> 1);
+
+/// `GET snapshot`.
+pub async fn save(call: Call) -> Result<Answer, Problem> {
+    let options = params::read_options(&call)?;
+    let is_stale = options.consistency.is_none();
+    let mut backup = backups(&call)?.save(call.credential(), is_stale).await?;
+    // Until the first piece, an error can still be the response.
+    let first = backup.pieces.recv().await.transpose()?;
+    let (index, contact) = (backup.index, options.contact(&*call.here().reader));
+    let stream = Stream::new(Sending { backup, first, has_failed: false });
+    let answer = Answer::new(StatusCode::OK, Content::Stream(stream));
+    let answer = answer.with(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
+    Ok(with_meta(answer, index, contact, false))
+}
+
+/// `PUT snapshot`.
+pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
+    let backups = backups(&call)?;
+    let force = match call.query.first("force") {
+        None => false,
+        Some("") => true,
+        Some(text) => lang::number::parse_bool(text)
+            .map_err(|_| Problem::Bad(format!("Invalid force value {}", lang::quote(text))))?,
+    };
+    let present =
+        call.here().reader.current(Consistency::Default).await.map(|view| view.protection());
+    let bootstraps_itself = call.site.is_none() && call.context.settings.has_initial_management;
+    let (report, exposure) = oneshot::channel();
+    let check = Box::new(move |saved: catalog::Protection| {
+        let present = present?;
+        let keeps_settings = present.settings.is_some() && present.settings != saved.settings;
+        let Some(exposure) = Exposure::of(saved, present, bootstraps_itself) else {
+            return Ok(keeps_settings);
+        };
+        // Nobody receives it if the client has gone.
+        let _ = report.send(exposure);
+        if force { Ok(keeps_settings) } else { Err(BackupError::Refused(exposure.refusal())) }
+    });
+    let (sender, pieces) = mpsc::channel(2);
+    let restoring = backups.restore(RestoreRequest {
+        pieces,
+        author: call.author(),
+        credential: call.credential(),
+        force,
+        check,
+    });
+    let (received, restored) =
+        tokio::join!(call.request.stream(LARGEST_ARCHIVE, sender), restoring);
+    // If the body broke off, that is why the archive is incomplete.
+    restored.map_err(|error| received.err().map_or(error.into(), Problem::from))?;
+    let Ok(Exposure { effect, .. }) = exposure.await else { return Ok(Answer::empty()) };
+    warn!(effect, "snapshot restored with less protection");
+    Ok(Answer::empty()
+        .with(HeaderName::from_static("x-rutter-warning"), HeaderValue::from_static(effect)))
+}
+
+/// An archive has all secrets, and a restore replaces them.
+fn backups(call: &Call) -> Result<Arc<dyn Backups>, Problem> {
+    call.requested_datacenter()?;
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    let theirs = call.site.as_ref().map(|site| &site.backups);
+    theirs.or(call.context.backups.as_ref()).cloned().ok_or(Problem::Disabled("Snapshot"))
+}
+
+/// An archive on its way to the client.
+struct Sending {
+    backup: Backup,
+    first: Option<Bytes>,
+    has_failed: bool,
+}
+
+impl PieceSource for Sending {
+    fn next(mut self: Box<Self>) -> NextPiece {
+        Box::pin(async move {
+            let piece = match self.first.take() {
+                Some(first) => first,
+                None => self.backup.pieces.recv().await?.unwrap_or_else(|error| {
+                    warn!(%error, "snapshot not sent completely");
+                    self.has_failed = true;
+                    Bytes::new()
+                }),
+            };
+            Some((piece, self as Box<dyn PieceSource>))
+        })
+    }
+
+    fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+}

@@ -1,0 +1,18 @@
+//! Sends requests to a server with a catalog and an agent in memory.
+
+mod agent;
+mod blocking;
+mod cached;
+mod endpoints;
+mod filters;
+mod long;
+mod mesh;
+mod missing_data;
+mod names;
+mod others;
+mod permits;
+mod ports;
+mod response_cache;
+mod round_trip;
+mod support;
+mod txn;

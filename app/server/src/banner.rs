@@ -3,8 +3,9 @@
 //! Scripts search for `agent running!`, for a row by its name, and rutter's own tests for `ports:`.
 
 use crate::config::Config;
-use crate::config::tls::Dialect;
+use crate::extensions::BoundPort;
 use crate::secure::Step;
+use crate::sockets::reachable;
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
 
@@ -16,10 +17,8 @@ pub struct Bound {
     pub https: Vec<SocketAddr>,
     /// The addresses for DNS over TLS.
     pub dns_tls: Vec<SocketAddr>,
-    /// The addresses of Mesos-DNS's HTTP API.
-    pub mesos_dns: Vec<SocketAddr>,
-    /// The addresses of the port for Cloud Map and Route 53.
-    pub cloud_map: Vec<SocketAddr>,
+    /// The ports of the integrations.
+    pub added: Vec<BoundPort>,
     /// The DNS addresses, one for each client address.
     pub dns: Vec<SocketAddr>,
     /// The address for other servers; `None` on a client agent.
@@ -55,34 +54,26 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
     if as_consul {
         text += "\n==> Log data will now stream in as it occurs:\n\n";
     }
-    if let Some(address) = crate::wiring::reachable(&bound.cloud_map) {
-        let url = match config.tls.dialects.contains(&Dialect::CloudMap) {
+    for BoundPort { port, has_tls, .. } in &bound.added {
+        let Some((banner, address)) = port.banner.zip(reachable(&port.addresses)) else { continue };
+        let url = match has_tls {
             // The certificates of `rutter tls` and of the cluster's authority have this name, and not that address.
             true => format!("https://{address}").replace("[::1]", "localhost"),
             false => format!("http://{address}"),
         };
-        text += &format!("\nFor the AWS CLI and SDKs:\n\n{}\n", aws_variables(&url));
+        text += &banner(&url);
     }
     let (http, dns) = (first(&bound.http), first(&bound.dns));
     text += &format!("ports: http={http} dns={dns} server={}", first(bound.server.as_slice()));
     text += &format!(" gossip={}", SocketAddr::new(config.members.gossip_bind, bound.gossip_port));
-    text += &optional("mesos_dns", &bound.mesos_dns);
-    text += &optional("cloud_map", &bound.cloud_map);
+    for BoundPort { of, port, .. } in &bound.added {
+        text.extend(of.block.as_ref().map(|block| optional(block.name, &port.addresses)));
+    }
     if config.server && bound.wan_port != 0 {
         let bind = config.wan.bind.unwrap_or(config.bind);
         text += &format!(" wan={}", SocketAddr::new(bind, bound.wan_port));
     }
     text + &optional("https", &bound.https) + &optional("dns_tls", &bound.dns_tls) + "\n"
-}
-
-/// The commands that direct the clients of AWS to this URL. Without the last, they put `data-` before the host to
-/// discover instances.
-fn aws_variables(url: &str) -> String {
-    format!(
-        "  export AWS_ENDPOINT_URL_SERVICEDISCOVERY={url}\n  \
-           export AWS_ENDPOINT_URL_ROUTE_53={url}\n  \
-           export AWS_DISABLE_HOST_PREFIX_INJECTION=true\n"
-    )
 }
 
 fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, String)> {

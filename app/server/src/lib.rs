@@ -5,7 +5,7 @@
 //! | commands and flags | `cli` |
 //! | configuration: as typed, and resolved | `config` |
 //! | the order in which parts start and end | `wiring` |
-//! | the list of integrations | `integrations` |
+//! | what the integrations serve | `extensions` |
 //! | which ports are bound | `sockets` |
 //! | leave, reload, SIGHUP | `process` |
 //! | the watches of the configuration | `watches` |
@@ -17,8 +17,8 @@ mod banner;
 mod cli;
 mod config;
 mod data_directory;
+mod extensions;
 mod identity;
-mod integrations;
 mod keyring;
 mod logs;
 mod metrics;

@@ -4,9 +4,8 @@
 //! that need a restart are logged at each reload until the process is restarted.
 
 use crate::access::Tokens;
-use crate::config::cloud_map::{self, CloudMap};
-use crate::config::mesos_dns::{self, MesosDns};
 use crate::config::{Fingerprint, Inputs, Loaded, Own, changed};
+use crate::extensions::Extensions;
 use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::watches;
@@ -43,6 +42,8 @@ pub struct Process {
     leaving: CancellationToken,
     /// The service manager, which is notified of the process's state.
     pub manager: Manager,
+    /// What the integrations serve.
+    pub extensions: Extensions,
     /// The parts that accept new settings; empty until they run.
     parts: OnceLock<Parts>,
     /// Empty until the HTTP API runs.
@@ -73,25 +74,17 @@ pub struct Parts {
     pub sources: Arc<sources::Running>,
     /// The sinks that update other programs from the catalog.
     pub sinks: Arc<sinks::Running>,
-    /// The block `mesos_dns` at the start, and its HTTP API.
-    pub mesos_dns: Option<(MesosDns, Arc<mesos::dns_api::MesosDns>)>,
-    /// The settings of the APIs of AWS, if they are served.
-    pub aws: Option<aws::SharedSettings>,
-    /// The settings with which Cloud Map's names are served now, if they are.
-    pub cloud_map_dns: std::sync::Mutex<Option<aws::CloudMapDns>>,
     /// The TLS of all ports.
     pub protection: Arc<crate::tls::Protection>,
     /// Takes the steps of `operator secure`; `None` without gossip.
     pub securing: Option<Arc<dyn seams::Securing>>,
     /// The DNS server.
     pub dns: dns::Live,
-    /// The DNS settings at the start, whose zones cannot be changed.
-    pub dns_started_with: dns::Config,
 }
 
 impl Process {
     /// A process with this configuration.
-    pub fn new(inputs: Inputs, started_with: Value, level: LogLevel) -> Process {
+    pub fn new(inputs: Inputs, loaded: &Loaded, level: LogLevel) -> Process {
         let leaving = CancellationToken::new();
         let (parts, reloading) = (OnceLock::new(), Mutex::new(()));
         let adapters = std::sync::Mutex::default();
@@ -99,7 +92,8 @@ impl Process {
         let watches = OnceLock::new();
         Process {
             inputs,
-            started_with,
+            started_with: loaded.typed.clone(),
+            extensions: Extensions::new(loaded.own.setup(&loaded.config)),
             level,
             leaving,
             manager,
@@ -194,20 +188,13 @@ impl Process {
         self.watches.get().map(|running| running.check(&loaded.own.watches)).transpose()?;
         if let Some(parts) = self.parts.get() {
             let mut config = loaded.config.clone();
-            let started = &parts.dns_started_with;
+            let started = &self.extensions.setup.dns;
             config.dns.domain.clone_from(&started.domain);
             config.dns.alt_domain.clone_from(&started.alt_domain);
             config.dns.datacenter.clone_from(&started.datacenter);
             config.dns.availability_zone.clone_from(&started.availability_zone);
-            let new = loaded.own.mesos_dns.as_ref();
-            let mesos_dns = parts.mesos_dns.as_ref().map(|(block, api)| (block.reloaded(new), api));
-            if let Some((block, _)) = &mesos_dns {
-                block.add_to(&mut config)?;
-            }
-            let served = || parts.cloud_map_dns.lock().unwrap_or_else(PoisonError::into_inner);
-            let names = cloud_map::dns::wanted(&config, &loaded.own, served().clone());
-            cloud_map::dns::add_to(names.clone(), &mut config)?;
-            loaded.own.add_vip_names(&mut config)?;
+            let setup = loaded.own.setup(&config);
+            self.extensions.add_names(&setup, &mut config.dns)?;
             block_in_place(|| parts.protection.check(&config.tls)).map_err(anyhow::Error::msg)?;
             let registered = parts.registrar.instances();
             let definitions = loaded.definitions(registered.clone())?;
@@ -222,18 +209,9 @@ impl Process {
             seams::introduce(reader, &self.tokens().get(TokenUse::Dns)).await;
             config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
-            *served() = names;
             parts.role.reconfigure(&loaded.own);
             self.follow(&loaded.own);
-            // Without the block the old settings stay, so that its removal opens no API.
-            let block =
-                CloudMap::of(&config, &loaded.own).filter(|_| loaded.own.cloud_map.is_some());
-            if let (Some(settings), Some(block)) = (&parts.aws, block) {
-                settings.store(Arc::new(block.api));
-            }
-            if let Some((block, api)) = mesos_dns {
-                api.reconfigure(&block.report(&config, &loaded.own.sources));
-            }
+            self.extensions.reconfigure(&setup);
         }
         if let Some(running) = self.watches.get() {
             running.follow(&loaded.own.watches);
@@ -246,9 +224,7 @@ impl Process {
             let is_in = |name: &&str| {
                 key.strip_prefix(*name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
             };
-            APPLIED.iter().any(is_in)
-                || mesos_dns::is_reloadable(key)
-                || cloud_map::is_reloadable(key)
+            APPLIED.iter().any(is_in) || integration::blocks().any(|it| it.is_reloadable(key))
         };
         let changed = changed(&self.started_with, &loaded.typed);
         for key in changed.iter().filter(|key| !applied(key)) {

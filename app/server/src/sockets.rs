@@ -1,7 +1,8 @@
 //! The sockets of an agent. They are bound first, so that a second process with the same ports fails before it changes
 //! anything.
 
-use crate::config::{Config, Own};
+use crate::config::Config;
+use crate::tls::Ports;
 use anyhow::Context;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
@@ -15,12 +16,6 @@ pub struct Sockets {
     pub https: Vec<TcpListener>,
     /// For DNS over TLS.
     pub dns_tls: Vec<TcpListener>,
-    /// For the HTTP API of Mesos-DNS.
-    pub mesos_dns: Vec<TcpListener>,
-    /// For the APIs of AWS.
-    pub cloud_map: Vec<TcpListener>,
-    /// For the APIs of nixy and bamboo.
-    pub templates: Vec<(template::Api, TcpListener)>,
     /// For DNS.
     pub dns: dns::Sockets,
     /// For other servers and for agents; `None` on a client agent.
@@ -36,7 +31,7 @@ const TRIES: usize = 32;
 
 impl Sockets {
     /// Binds all addresses of the configuration.
-    pub fn bind(config: &Config, own: &Own) -> anyhow::Result<Sockets> {
+    pub fn bind(config: &Config) -> anyhow::Result<Sockets> {
         let http = listen(&config.http, config.ports.http).context("HTTP (-http-port, -client)")?;
         let https = config
             .ports
@@ -48,18 +43,6 @@ impl Sockets {
             .context("HTTPS (-https-port, -client)")?;
         let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls)
             .context("DNS over TLS (ports.dns_tls)")?;
-        let mesos_dns = own.mesos_dns.as_ref().map_or(Vec::new(), |block| block.http(config));
-        let mesos_dns: Result<Vec<_>, _> = mesos_dns.into_iter().map(net::listen).collect();
-        let mesos_dns = mesos_dns.context("HTTP of mesos_dns (http_port, http_listener)")?;
-        let cloud_map = own.cloud_map.as_ref().map_or(Vec::new(), |block| block.http(config));
-        let cloud_map: Result<Vec<_>, _> = cloud_map.into_iter().map(net::listen).collect();
-        let cloud_map = cloud_map.context("HTTP of cloud_map (port, listener)")?;
-        let templates = template::apis(&own.sinks).map(|api| {
-            let socket = net::listen(api.address);
-            let socket = socket.with_context(|| format!("HTTP of sink {:?} (listen)", api.sink))?;
-            Ok((api, socket))
-        });
-        let templates = templates.collect::<anyhow::Result<_>>()?;
         let dns = dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns)
             .context("DNS (-dns-port, -client)")?;
         let server =
@@ -67,18 +50,7 @@ impl Sockets {
         let server = server.transpose().context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
         let wan = if gossip.is_some() { for_wan(config)? } else { None };
-        Ok(Sockets {
-            http,
-            https,
-            dns_tls,
-            mesos_dns,
-            cloud_map,
-            templates,
-            dns,
-            server,
-            gossip,
-            wan,
-        })
+        Ok(Sockets { http, https, dns_tls, dns, server, gossip, wan })
     }
 
     /// The port for gossip between datacenters; 0 on a server without one.
@@ -176,6 +148,31 @@ fn bind_both(address: SocketAddr) -> io::Result<gossip::Sockets> {
         }
     }
     bound
+}
+
+/// The address at which this machine reaches a server that listens on all of these; loopback if possible.
+pub fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
+    let of_machine = |address: &SocketAddr| {
+        let ip = match address.ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+            ip => ip,
+        };
+        SocketAddr::new(ip, address.port())
+    };
+    let all = listening.iter().map(of_machine);
+    all.clone().find(|address| address.ip().is_loopback()).or_else(|| all.clone().next())
+}
+
+/// Adds the sockets for DNS over TLS to the others, and returns their addresses.
+pub fn add_dns_tls(
+    dns: &mut dns::Sockets,
+    sockets: Vec<TcpListener>,
+    tls: &Ports,
+) -> io::Result<Vec<SocketAddr>> {
+    let addresses = local_addresses(&sockets)?;
+    sockets.into_iter().for_each(|socket| dns.add_tls(socket, tls.dns.clone()));
+    Ok(addresses)
 }
 
 #[cfg(test)]

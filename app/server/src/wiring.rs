@@ -7,23 +7,22 @@
 
 mod config_entries;
 mod datacenters;
-mod faces;
 mod protection;
 mod role;
 mod settings;
 
 use crate::access;
 use crate::banner::{self, Bound};
-use crate::config::cloud_map::{self, CloudMap};
-use crate::config::{Config, Inputs, Loaded, Own};
+use crate::config::{Config, Inputs, Loaded};
+use crate::extensions::BoundPort;
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
-use crate::sockets::{Sockets, local_addresses};
+use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
 use crate::{identity, logs, nofile, pages, pid, sample};
 use anyhow::{Context, anyhow};
 use client::signals;
 use cluster::Client;
-use faces::HttpSockets;
+use httpapi::Listener;
 use httpapi::{Identity, Settings};
 use net::connections::Connections;
 use protection::Secrets;
@@ -31,7 +30,7 @@ use role::Ports;
 pub use role::Role;
 use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
 use settings::{dns_settings, http_limits, http_settings, identity_of};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
@@ -67,7 +66,7 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
     for warning in &loaded.warnings {
         warn!(warning, "configuration");
     }
-    let process = Arc::new(Process::new(inputs, loaded.typed.clone(), level));
+    let process = Arc::new(Process::new(inputs, &loaded, level));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads())
         .thread_keep_alive(THREAD_KEEP_ALIVE)
@@ -105,17 +104,14 @@ async fn run_until_stopped(
     let mut signals = signals::Stop::listen()?;
     let mut hangups = signals::Reload::listen()?;
     let mut config = loaded.config.clone();
-    let sockets = Sockets::bind(&config, &loaded.own)?;
+    let sockets = Sockets::bind(&config)?;
+    let added = process.extensions.bind(&config.tls.dialects)?;
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
-    if let Some(block) = &loaded.own.mesos_dns {
-        block.add_to(&mut config)?;
-    }
-    cloud_map::dns::add_to(cloud_map::dns::wanted(&config, &loaded.own, None), &mut config)?;
-    loaded.own.add_vip_names(&mut config)?;
+    process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.load_tokens(&mut config)?;
     let running = tokio::select! {
-        running = start(&config, &loaded, sockets, &process) => running?,
+        running = start(&config, &loaded, (sockets, added), &process) => running?,
         signal = signals.next() => {
             info!(signal, "stopped before it was ready");
             process.manager.stopping();
@@ -185,14 +181,14 @@ struct Running {
     joining: Option<AbortOnDropHandle<()>>,
     /// Saves the scheduled backups.
     snapshots: Option<AbortOnDropHandle<()>>,
-    /// Probes the instances of Cloud Map.
-    cloud_map_health: Option<AbortOnDropHandle<()>>,
+    /// The tasks of the integrations.
+    tasks: tokio::task::JoinSet<()>,
 }
 
 async fn start(
     config: &Config,
     loaded: &Loaded,
-    mut sockets: Sockets,
+    (mut sockets, added): (Sockets, Vec<BoundPort>),
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
     // Checks get the limit that this process was started with.
@@ -203,10 +199,9 @@ async fn start(
     let bound = Bound {
         http: local_addresses(&sockets.http)?,
         https: local_addresses(&sockets.https)?,
-        mesos_dns: local_addresses(&sockets.mesos_dns)?,
-        cloud_map: local_addresses(&sockets.cloud_map)?,
+        added,
         dns: Vec::new(),
-        dns_tls: faces::add_dns_tls(&mut sockets.dns, sockets.dns_tls, &secrets.tls.ports)?,
+        dns_tls: add_dns_tls(&mut sockets.dns, sockets.dns_tls, &secrets.tls.ports)?,
         server: sockets.server.as_ref().map(TcpListener::local_addr).transpose()?,
         gossip_port: identity.serf_lan_port,
         wan_port: identity.serf_wan_port,
@@ -228,9 +223,9 @@ async fn start(
     let access = cluster.access().clone();
     let surroundings = cluster.client().map(Client::surroundings);
     let settings = agent_settings(config, shares.probes, open_files);
-    let sources = start_sources(config, &loaded.own, &settings, access.clone())?;
-    let cloud_map_health =
-        config.server.then(|| start_cloud_map_health(&loaded.own, &settings, access.clone()));
+    let sources =
+        start_sources(config, process.extensions.setup.blocks.clone(), &settings, access.clone())?;
+    let checks = settings.clone();
     let settings = agent::Config { surroundings, tokens: process.tokens(), ..settings };
     let agent = agent::start(settings, access).await;
     let agent = agent.context("the agent's own registrations")?;
@@ -240,11 +235,8 @@ async fn start(
     let definitions = loaded.definitions(registered.clone())?;
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
-    let core =
-        Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits, secrets };
-    let Sockets { http, https, mesos_dns, cloud_map, templates, dns, .. } = sockets;
-    let faces =
-        Faces { http: HttpSockets { http, https, mesos_dns, cloud_map, templates }, dns, bound };
+    let core = Core { cluster, agent, sources, checks, table, shares, http_limits, secrets };
+    let faces = Faces { http: sockets.http, https: sockets.https, dns: sockets.dns, bound };
     let mut running = serve(config, loaded, identity, core, faces, process)?;
     process.follow(&loaded.own);
     running.cluster.serve_api(&running.http);
@@ -262,7 +254,7 @@ struct Core {
     cluster: Role,
     agent: agent::Agent,
     sources: Arc<sources::Running>,
-    cloud_map_health: Option<AbortOnDropHandle<()>>,
+    checks: agent::Config,
     table: Arc<dns::Table>,
     shares: nofile::Shares,
     http_limits: net::http::Limits,
@@ -271,7 +263,8 @@ struct Core {
 
 /// The sockets for clients, and the addresses of all ports.
 struct Faces {
-    http: HttpSockets,
+    http: Vec<TcpListener>,
+    https: Vec<TcpListener>,
     dns: dns::Sockets,
     bound: Bound,
 }
@@ -285,29 +278,22 @@ fn serve(
     faces: Faces,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
-    let Core { cluster, agent, sources, cloud_map_health, table, shares, http_limits, secrets } =
-        core;
+    let Core { cluster, agent, sources, checks, table, shares, http_limits, secrets } = core;
     let access = cluster.access().clone();
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
-    let ports = (&faces.bound.http[..], &faces.http.templates[..]);
+    let (tasks, shared) =
+        process.extensions.start(&faces.bound.added, &access, sources.clone(), &checks);
+    let ports = (&faces.bound.http[..], shared);
     let outside = (&datacenters, cluster.certificates());
-    let sinks = start_sinks(config, ports, outside, (&sources, process.tokens()))?;
+    let sinks = start_sinks(config, ports, outside, (&sources, process.tokens()));
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
     let settings = dns_settings(config, &shares);
     let dns = dns::start(faces.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
     tokio::spawn(datacenters::follow(cluster.wan(), dns.live()));
-    let mesos_dns = loaded.own.mesos_dns.clone().map(|block| {
-        let settings = block.report(config, &loaded.own.sources);
-        (block, Arc::new(mesos::dns_api::MesosDns::new(settings)))
-    });
-    let aws = CloudMap::of(config, &loaded.own).map(|block| block.api.shared());
     process.runs(Parts {
         role: cluster.clone(),
-        aws: aws.clone(),
-        cloud_map_dns: cloud_map::dns::wanted(config, &loaded.own, None).into(),
-        mesos_dns: mesos_dns.clone(),
         files: agent.files(),
         registrar: agent.registrar(),
         sources: Arc::clone(&sources),
@@ -315,9 +301,8 @@ fn serve(
         protection: Arc::clone(&secrets.tls),
         securing: secrets.maintain(config, &cluster),
         dns: dns.live(),
-        dns_started_with: config.dns.clone(),
     });
-    let bound = Bound { dns: dns.addresses().to_vec(), ..faces.bound };
+    let mut bound = Bound { dns: dns.addresses().to_vec(), ..faces.bound };
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
     let context = httpapi::Context {
         identity,
@@ -340,11 +325,25 @@ fn serve(
         meters: numbers.http,
         metrics: httpapi::Metrics::new(numbers.registry),
     };
-    let tls = (&secrets.tls.ports, &config.tls.dialects[..]);
-    let listeners = faces.http.listeners(mesos_dns.map(|(_, api)| api), aws, tls);
-    let http = httpapi::serve(listeners, consul_api::Consul::with(bundle::ALL), context)
-        .context("cannot serve HTTP")?;
-    Ok(Running { cluster, agent, dns, http, bound, joining: None, cloud_map_health, snapshots })
+    let http = serve_http([faces.http, faces.https], &mut bound, &secrets, process, context)?;
+    Ok(Running { cluster, agent, dns, http, bound, joining: None, tasks, snapshots })
+}
+
+/// Serves the agent's own ports without and with TLS, and those of the integrations.
+fn serve_http(
+    own: [Vec<TcpListener>; 2],
+    bound: &mut Bound,
+    secrets: &Secrets,
+    process: &Process,
+    context: httpapi::Context,
+) -> anyhow::Result<httpapi::Server> {
+    let (consul, tls) = (consul_api::Consul::with(integration::all()), &secrets.tls.ports);
+    let dialects = &Vec::from_iter(process.extensions.dialects().chain([Arc::clone(&consul)]));
+    let own = own.into_iter().zip([&tls.http, &tls.https]).flat_map(|(sockets, tls)| {
+        sockets.into_iter().map(|it| Listener::new(it, dialects.clone()).secured(Some(tls)))
+    });
+    let added = bound.added.iter_mut().flat_map(|port| port.take_listeners(&tls.https));
+    httpapi::serve(own.chain(added).collect(), consul, context).context("cannot serve HTTP")
 }
 
 /// Starts what needs the whole catalog: now, or when this node has joined its cluster.
@@ -386,7 +385,7 @@ impl Running {
     async fn stop(self) {
         // The end of the cluster must not count as joining it.
         drop(self.joining);
-        drop(self.cloud_map_health);
+        drop(self.tasks);
         drop(self.snapshots);
         self.http.shutdown().await;
         self.dns.shutdown();
@@ -412,7 +411,7 @@ fn agent_settings(config: &Config, most_probes: usize, open_files: Option<u64>) 
 /// The sources of this process, not started yet.
 fn start_sources(
     config: &Config,
-    own: &Own,
+    blocks: http::Extensions,
     settings: &agent::Config,
     access: CatalogAccess,
 ) -> anyhow::Result<Arc<sources::Running>> {
@@ -420,47 +419,21 @@ fn start_sources(
     addresses.push(config.advertise);
     let this = sources::ThisNode { name: config.node.name.clone(), addresses };
     let catalog = Arc::clone(&access.reader);
-    let consul_name = own.cloud_map.clone().unwrap_or_default().api.consul_name.into();
     let (definitions, node) = (crate::config::read_definitions, this.name.clone());
-    let tools =
-        sources::Tools { definitions, catalog, consul_name, node, address: config.advertise };
+    let tools = sources::Tools { definitions, catalog, blocks, node, address: config.advertise };
     let prober = Arc::new(agent::start_prober(settings));
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
-}
-
-/// Any server may become the leader, so each is ready to probe the instances of Cloud Map, also without the block.
-fn start_cloud_map_health(
-    own: &Own,
-    settings: &agent::Config,
-    access: CatalogAccess,
-) -> AbortOnDropHandle<()> {
-    let prober = agent::start_prober(&agent::Config { passes_redirects: true, ..settings.clone() });
-    let interval = own.cloud_map.clone().unwrap_or_default().probe_interval;
-    let health = aws::probes::CloudMapHealth { access, prober: Arc::new(prober), interval };
-    AbortOnDropHandle::new(tokio::spawn(health.run()))
 }
 
 /// The sinks of this process, not started yet. Their programs reach the HTTP API at one of these addresses.
 fn start_sinks(
     config: &Config,
-    (http, apis): (&[SocketAddr], &[(template::Api, TcpListener)]),
+    (http, shared): (&[SocketAddr], http::Extensions),
     (datacenters, certificates): (&Datacenters, Arc<dyn seams::Certificates>),
     (sources, tokens): (&Arc<sources::Running>, seams::AgentTokens),
-) -> std::io::Result<Arc<sinks::Running>> {
+) -> Arc<sinks::Running> {
     let sources: Arc<dyn seams::Sources> = Arc::<sources::Running>::clone(sources);
     let access = datacenters.here();
-    let apis = apis.iter().map(|(api, socket)| Ok((api.clone(), socket.local_addr()?)));
-    let mut shared = http::Extensions::new();
-    let templates = template::Shared::new(template::Agent {
-        identity: template::Identity {
-            node: config.node.name.to_string(),
-            datacenter: config.datacenter.to_string(),
-        },
-        reader: Some(Arc::clone(&access.reader)),
-        sources: Some(Arc::clone(&sources)),
-        apis: apis.collect::<std::io::Result<_>>()?,
-    });
-    shared.insert(templates);
     let tools = sinks::Tools {
         http: reachable(http),
         shared,
@@ -472,21 +445,7 @@ fn start_sinks(
         certificates: (!config.connect.guards.lacks_authority).then_some(certificates),
         ..sinks::Tools::default()
     };
-    Ok(Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools)))
-}
-
-/// The address at which this machine reaches a server that listens on all of these; loopback if possible.
-pub fn reachable(listening: &[SocketAddr]) -> Option<SocketAddr> {
-    let of_machine = |address: &SocketAddr| {
-        let ip = match address.ip() {
-            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
-            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
-            ip => ip,
-        };
-        SocketAddr::new(ip, address.port())
-    };
-    let all = listening.iter().map(of_machine);
-    all.clone().find(|address| address.ip().is_loopback()).or_else(|| all.clone().next())
+    Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools))
 }
 
 async fn show_sample(config: &Config, running: &Running) -> anyhow::Result<()> {

@@ -75,9 +75,9 @@ pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
-    CloudMapInstance, CloudMapSet, Complaint, Ends, EventError, Inbox, Item, Listed, NamedService,
-    Part, PartReport, Published, Publisher, ServiceInstances, ServiceRef, Set, Source,
-    SourceReport, Sources, Unread, publishing,
+    CloudMapInstance, CloudMapSet, Complaint, ConsulName, Ends, EventError, Inbox, Item, Listed,
+    NamedService, Part, PartReport, Published, Publisher, ServiceInstances, ServiceRef, Set,
+    Source, SourceReport, Sources, Unread, publishing,
 };
 pub use tokens::{AgentTokens, TokenUse};
 pub use vips::{LocalEndpoint, LocalFront, LocalVips};

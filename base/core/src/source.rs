@@ -12,7 +12,9 @@ use model::{Registration, Text};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use cloud_map::{CloudMapInstance, CloudMapSet, NamedService, ServiceInstances, ServiceRef};
+pub use cloud_map::{
+    CloudMapInstance, CloudMapSet, ConsulName, NamedService, ServiceInstances, ServiceRef,
+};
 pub use publisher::{Published, Publisher, publishing};
 pub use set::{Ends, Item, Part, Set, Unread};
 

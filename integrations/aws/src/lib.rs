@@ -47,11 +47,3 @@ pub(crate) fn id_of(outcome: Outcome) -> Result<Result<Text, Rejection>, Problem
         Outcome::Refused(refusal) => Err(Problem::Refused { prefix: "", refusal: refusal.into() }),
     }
 }
-
-/// The dialects of AWS, for their own port and for the HTTP port. Without settings they only report that they are not
-/// enabled.
-pub fn dialects(settings: Option<SharedSettings>) -> Vec<Arc<dyn Dialect>> {
-    // Cloud Map's come last, because the last dialect of a port gets all other requests.
-    let route53: Arc<dyn Dialect> = Arc::new(Route53::new(settings.clone()));
-    [vec![route53], CloudMap::dialects(settings)].concat()
-}

@@ -73,6 +73,7 @@ const PLUG: Plug = Plug {
     kind: "docker",
     about: "the containers of a Docker daemon",
     scope: Scope::Node,
+    holds: &[],
     keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT, TOKEN],
     check: |settings| daemon(settings).err().into_iter().collect(),
     open,

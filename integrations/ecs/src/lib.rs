@@ -58,6 +58,7 @@ const PLUG: Plug = Plug {
     kind: "ecs",
     about: "the tasks of Amazon ECS",
     scope: Scope::Cluster,
+    holds: &[catalog::Interest::CloudMap(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
     check,
     open,
@@ -78,7 +79,8 @@ fn check(settings: &Settings) -> Vec<String> {
 fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
     // `check` has reported what is wrong.
     let (mut config, _) = Config::read(settings);
-    config.rules.consul_name = tools.consul_name;
+    config.rules.consul_name =
+        tools.blocks.get().map_or("{service}".into(), |it: &seams::ConsulName| it.0.clone());
     Box::new(follow::Ecs { config, catalog: tools.catalog })
 }
 

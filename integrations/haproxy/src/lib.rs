@@ -49,6 +49,7 @@ pub const INTEGRATION: Integration = Integration {
 const PLUG: Plug = Plug {
     kind: "haproxy",
     about: "routes to the instances whose labels select it, by a HAProxy that is changed without reloads",
+    holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
     exclusive: settings::exclusive,
     compares_paths: false,

@@ -41,6 +41,7 @@ pub const PLUG: Plug = Plug {
     kind: "marathon",
     about: "the apps and pods of Marathon",
     scope: Scope::Cluster,
+    holds: &[],
     keys: &[URLS, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5], TOKEN],
     check,
     open,

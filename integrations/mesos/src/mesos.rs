@@ -55,6 +55,7 @@ pub const PLUG: Plug = Plug {
     kind: "mesos",
     about: "the tasks of all frameworks of a Mesos cluster, its agents and masters",
     scope: Scope::Cluster,
+    holds: &[],
     keys: &{
         let [a, b, c, d, e, f] = KEYS;
         [MASTERS, ZK, a, b, c, d, e, f, TOKEN]

@@ -12,7 +12,7 @@
 //!
 //! Decision 0025.
 
-pub mod api;
+mod api;
 mod certificates;
 mod cli;
 mod command;
@@ -28,9 +28,12 @@ mod shared;
 mod sink;
 mod source;
 
-pub use once::Once;
-pub use settings::{Api, apis};
-pub use shared::{Agent, Identity, Shared};
+use api::ForTemplate;
+use integration::{Extension, Parts, Port, Setup};
+use once::Once;
+use settings::Api;
+use shared::{Agent, Identity, Shared};
+use std::sync::Arc;
 
 use integration::{Command, Integration};
 use sinks::Plug;
@@ -42,6 +45,8 @@ pub const INTEGRATION: Integration = Integration {
         "template",
         "Render a template once, into its file or to the standard output",
     )],
+    tls_name: Some("templates"),
+    extension: |_| Some(Box::new(Templates)),
     ..Integration::new("template")
 };
 
@@ -49,6 +54,7 @@ pub const INTEGRATION: Integration = Integration {
 pub const PLUG: Plug = Plug {
     kind: "template",
     about: "renders a file from the catalog, and runs a command when it changes",
+    holds: &[],
     keys: settings::KEYS,
     exclusive: |_| vec![settings::DESTINATION],
     compares_paths: true,
@@ -56,3 +62,33 @@ pub const PLUG: Plug = Plug {
     check: |settings| settings::Options::read(settings).err().into_iter().collect(),
     open: sink::open,
 };
+
+/// Serves the APIs of nixy and bamboo, and gives the sinks what they share.
+struct Templates;
+
+impl Extension for Templates {
+    fn ports(&self, setup: &Setup) -> Vec<Port> {
+        let port = |Api { sink, dialect, address }| Port {
+            addresses: vec![address],
+            block: format!("sink {sink:?}"),
+            keys: &["listen"],
+            dialects: vec![Arc::new(match dialect {
+                lang::template::Dialect::Bamboo => ForTemplate::bamboo(sink),
+                _ => ForTemplate::nixy(sink),
+            })],
+            banner: None,
+        };
+        settings::apis(&setup.sinks).map(port).collect()
+    }
+
+    fn start(&self, setup: &Setup, parts: Parts) -> Option<seams::BoxFuture<'static, ()>> {
+        let (node, datacenter) = (parts.agent.node.to_string(), setup.datacenter.clone());
+        parts.for_sinks.insert(Shared::new(Agent {
+            identity: Identity { node, datacenter },
+            reader: Some(Arc::clone(&parts.access.reader)),
+            sources: Some(Arc::clone(parts.sources)),
+            apis: settings::apis(&setup.sinks).zip(parts.addresses).collect(),
+        }));
+        None
+    }
+}

@@ -16,7 +16,7 @@ mod api;
 mod cli;
 mod datapaths;
 mod kernel;
-pub mod naming;
+mod naming;
 mod plan;
 mod planner;
 mod routes;
@@ -24,15 +24,16 @@ mod settings;
 mod sink;
 mod user;
 
-use catalog::vip::Range;
 use integration::{Command, Integration};
-use sinks::{Configured, Plug};
+use integration::{Extension, Setup};
+use sinks::Plug;
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {
     sinks: &[PLUG],
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
     routes: api::ROUTES,
+    extension: |_| Some(Box::new(Names)),
     ..Integration::new("vip")
 };
 
@@ -40,6 +41,7 @@ pub const INTEGRATION: Integration = Integration {
 const PLUG: Plug = Plug {
     kind: "vip",
     about: "balances connections to virtual IPs and service ports on this node, and serves their names",
+    holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
     exclusive: |_| Vec::new(),
     compares_paths: false,
@@ -48,9 +50,17 @@ const PLUG: Plug = Plug {
     open: sink::open,
 };
 
-/// The ranges of addresses and the id of the cluster that DNS needs, if one of these sinks is for virtual IPs.
-pub fn vip_names(sinks: &[Configured]) -> Option<(Vec<Range>, String)> {
-    let settings = &sinks.iter().find(|sink| sink.plug.kind == PLUG.kind)?.settings;
-    let cluster_id = settings.text(&settings::CLUSTER_ID).to_owned();
-    Some((settings::Options::of(settings).0.ranges, cluster_id))
+/// Serves the directory zones while the sink is configured.
+struct Names;
+
+impl Extension for Names {
+    fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
+        for sink in setup.sinks.iter().filter(|sink| sink.plug.kind == PLUG.kind) {
+            let cluster_id = sink.settings.text(&settings::CLUSTER_ID).to_owned();
+            let ranges = settings::Options::of(&sink.settings).0.ranges;
+            let directory = naming::Directory { ranges, cluster_id, address: setup.advertise };
+            dns.schemes.extend(directory.schemes()?);
+        }
+        Ok(())
+    }
 }

@@ -1,10 +1,42 @@
 //! What an integration adds to the program. Each crate in `integrations` has one [`Integration`].
 
+mod extension;
+
 use client::failure::Outcome;
 use httpapi::dialect::{Route, WebPage};
+use lang::settings::{Complaint, Key};
+use lang::tree::Tree;
 use std::ffi::OsString;
+use std::sync::OnceLock;
+
+pub use extension::{Extension, Parts, Port, Setup};
+
+static INSTALLED: OnceLock<&[Integration]> = OnceLock::new();
+
+/// Names the integrations of this program. Only the first call has an effect.
+pub fn install(all: &'static [Integration]) {
+    INSTALLED.get_or_init(|| all);
+}
+
+/// The integrations of this program.
+pub fn all() -> &'static [Integration] {
+    INSTALLED.get().copied().unwrap_or_default()
+}
+
+/// The parts of one kind that they have.
+pub fn each<T>(
+    of: fn(&'static Integration) -> &'static [T],
+) -> impl Iterator<Item = &'static T> + Clone {
+    all().iter().flat_map(of)
+}
+
+/// Their blocks.
+pub fn blocks() -> impl Iterator<Item = &'static Block> + Clone {
+    each(|it| it.block.as_slice())
+}
 
 /// The parts of an integration.
+#[derive(Clone)]
 pub struct Integration {
     /// The name of its crate.
     pub name: &'static str,
@@ -20,6 +52,14 @@ pub struct Integration {
     pub routes: &'static [Route],
     /// Its web page on that port.
     pub web_page: Option<WebPage>,
+    /// Its subcommands of `rutter import`.
+    pub importers: &'static [Command],
+    /// Its block in the configuration.
+    pub block: Option<Block>,
+    /// The name of its ports in `tls.dialects`.
+    pub tls_name: Option<&'static str>,
+    /// Makes what it serves, with the settings at the start.
+    pub extension: fn(&Setup) -> Option<Box<dyn Extension>>,
 }
 
 impl Integration {
@@ -33,7 +73,34 @@ impl Integration {
             programs: &[],
             routes: &[],
             web_page: None,
+            importers: &[],
+            block: None,
+            tls_name: None,
+            extension: |_| None,
         }
+    }
+}
+
+/// A block of the configuration without labels. A reload cannot add or remove it.
+#[derive(Clone)]
+pub struct Block {
+    /// Its name.
+    pub name: &'static str,
+    /// Reads it into [`Setup::blocks`]. The error is everything that is wrong with it.
+    pub read: fn(Tree, &mut http::Extensions) -> Result<(), Vec<Complaint>>,
+    /// The domain that it reserves.
+    pub domain: fn(&http::Extensions) -> Option<String>,
+    /// The keys that need a restart.
+    pub fixed: &'static [Key],
+    /// The rows that a client agent with this block always holds.
+    pub holds: &'static [catalog::Interest],
+}
+
+impl Block {
+    /// Whether a reload applies a key, given as `BLOCK.KEY`.
+    pub fn is_reloadable(&self, path: &str) -> bool {
+        let key = path.strip_prefix(self.name).and_then(|rest| rest.strip_prefix('.'));
+        key.is_some_and(|key| !self.fixed.iter().any(|fixed| fixed.name.eq_ignore_ascii_case(key)))
     }
 }
 

@@ -16,6 +16,8 @@ pub struct Plug {
     pub about: &'static str,
     /// The keys of its block.
     pub keys: &'static [Key],
+    /// The rows that a client agent with such a block always holds.
+    pub holds: &'static [catalog::Interest],
     /// Those whose values two sinks of this kind cannot share, such as the file that is written.
     pub exclusive: fn(&Settings) -> Vec<Key>,
     /// Whether those values are also compared as paths, and with those of other kinds.

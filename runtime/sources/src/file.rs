@@ -39,6 +39,7 @@ pub const PLUG: Plug = Plug {
     kind: "file",
     about: "a directory of service definitions and plain lists",
     scope: Scope::Node,
+    holds: &[],
     keys: &[PATH, INTERVAL, TOKEN],
     check: |_| Vec::new(),
     open,

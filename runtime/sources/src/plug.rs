@@ -1,7 +1,7 @@
 //! The description of a kind of source, and a configured source.
 
 use lang::settings::{Adapter, Key, Settings};
-use model::{NodeName, Registration, Text};
+use model::{NodeName, Registration};
 use seams::{Reader, Source};
 use std::net::IpAddr;
 use std::path::Path;
@@ -18,6 +18,8 @@ pub struct Plug {
     pub scope: Scope,
     /// The keys of its block.
     pub keys: &'static [Key],
+    /// The rows that a client agent with such a block always holds.
+    pub holds: &'static [catalog::Interest],
     /// Validates the values beyond the limits of the keys. Returns the errors.
     pub check: fn(&Settings) -> Vec<String>,
     /// Makes the source; it does nothing until it runs.
@@ -40,8 +42,8 @@ pub struct Tools {
     pub definitions: Definitions,
     /// The catalog, for a source whose instances depend on what exists there.
     pub catalog: Arc<dyn Reader>,
-    /// The setting `cloud_map.consul_name`, for the services of Cloud Map that a source creates.
-    pub consul_name: Text,
+    /// The blocks of the integrations at the start, by their types.
+    pub blocks: http::Extensions,
     /// The name of this node.
     pub node: NodeName,
     /// The address that this node advertises.

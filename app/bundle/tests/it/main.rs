@@ -4,6 +4,7 @@ mod allocations;
 mod dialects;
 mod hostile;
 mod hosts;
+mod manual;
 mod names;
 mod requests;
 mod rights;

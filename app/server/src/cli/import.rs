@@ -1,7 +1,7 @@
 //! `rutter import`: takes over the data or the configuration of other programs.
 
 mod consul;
-mod mesos_dns;
+pub mod mesos_dns;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -17,8 +17,6 @@ pub struct Import {
 enum Command {
     /// Copy a running Consul, follow it, compare, switch, and go back
     Consul(Box<consul::Consul>),
-    /// Convert the configuration file of Mesos-DNS
-    MesosDnsConfig(mesos_dns::MesosDnsConfig),
 }
 
 impl Import {
@@ -26,7 +24,6 @@ impl Import {
     pub async fn run(self) -> Outcome {
         match self.command {
             Command::Consul(command) => command.run().await,
-            Command::MesosDnsConfig(command) => command.run(),
         }
     }
 }

@@ -27,7 +27,7 @@ fn write(command: &clap::Command, directory: &Path) -> std::io::Result<()> {
     let mut text = Vec::new();
     page.render(&mut text)?;
     let text = String::from_utf8_lossy(&text).into_owned();
-    let text = if crate::integrations::programs().any(|it| it.command == command.get_name()) {
+    let text = if integration::each(|it| it.programs).any(|it| it.command == command.get_name()) {
         text
     } else {
         one_dash(&text)

@@ -48,7 +48,6 @@ mod version;
 pub mod watch;
 mod why;
 
-use crate::integrations;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use client::{failure, flags, output, status};
@@ -215,6 +214,18 @@ impl Command {
 
 /// Parses the command line and runs the command.
 pub fn run(arguments: Vec<OsString>) -> ExitCode {
+    use crate::config::{cloud_map, mesos_dns::extension};
+    const IMPORTERS: &[integration::Command] = &[import::mesos_dns::COMMAND];
+    let mesos_dns = integration::Integration {
+        block: Some(extension::BLOCK),
+        tls_name: Some(extension::BLOCK.name),
+        extension: extension::new,
+        importers: IMPORTERS,
+        ..integration::Integration::new("mesos_dns")
+    };
+    integration::install(
+        [&[mesos_dns, cloud_map::extension::INTEGRATION], bundle::ALL].concat().leak(),
+    );
     let invoked_as = invoked_as(&arguments);
     // Two internal subcommands, hidden from help: the guards of check scripts and of `rutter lock`.
     if arguments.get(1).is_some_and(|argument| argument == net::child::WORD) {
@@ -236,10 +247,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     let first = arguments.get(1).and_then(|argument| argument.to_str());
     let is_known_command = first.is_some_and(|name| tree.find_subcommand(name).is_some());
     let matches = tree.try_get_matches_from(arguments);
-    if let Ok(Some((name, given))) = matches.as_ref().map(clap::ArgMatches::subcommand)
-        && let Some(command) = integrations::commands().find(|it| it.name == name)
-    {
-        return end((command.run)(given));
+    if let Some(outcome) = matches.as_ref().ok().and_then(run_added) {
+        return end(outcome);
     }
     let parsed = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     match parsed {
@@ -256,22 +265,34 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
 /// All commands with their flags, under the name by which the program was invoked.
 fn tree(invoked_as: &str) -> clap::Command {
     let name = if invoked_as == "consul" { "consul" } else { "rutter" };
-    let added = integrations::commands()
-        .map(|it| (it.define)(clap::Command::new(it.name)).about(it.about).long_about(None));
+    let define =
+        |it: &integration::Command| (it.define)(clap::Command::new(it.name)).about(it.about);
+    let added = integration::each(|it| it.commands).map(|it| define(it).long_about(None));
+    let importers = integration::each(|it| it.importers).map(define);
     // With one order for all, the help lists them by name.
     let all = Arguments::command().subcommands(added).mut_subcommands(|it| it.display_order(0));
+    let all = all.mut_subcommand("import", |it| it.subcommands(importers));
     let tree = go_flags::with_go_rules(all, name).name(name).bin_name(name);
     tree.subcommands(
-        integrations::programs()
+        integration::each(|it| it.programs)
             .filter(|_| name == "rutter")
             .map(|it| (it.definition)().name(it.command)),
     )
 }
 
+/// Runs the command if it is that of an integration.
+fn run_added(matches: &clap::ArgMatches) -> Option<Outcome> {
+    let (mut commands, (name, given)) = match matches.subcommand()? {
+        ("import", below) => (integration::each(|it| it.importers), below.subcommand()?),
+        command => (integration::each(|it| it.commands), command),
+    };
+    commands.find(|it| it.name == name).map(|it| (it.run)(given))
+}
+
 /// Runs the replacement of a program that its name or the first argument selects; `None` if there is none.
 fn run_program(invoked_as: &str, arguments: &[OsString]) -> Option<Outcome> {
     if let Some(program) =
-        integrations::programs().find(|it| [it.file, it.command].contains(&invoked_as))
+        integration::each(|it| it.programs).find(|it| [it.file, it.command].contains(&invoked_as))
     {
         return Some((program.run)(invoked_as.to_owned(), arguments[1..].to_vec()));
     }
@@ -280,7 +301,7 @@ fn run_program(invoked_as: &str, arguments: &[OsString]) -> Option<Outcome> {
         [command, arguments @ ..] => (command, arguments.to_vec()),
         [] => return None,
     };
-    let program = integrations::programs().find(|it| command == it.command)?;
+    let program = integration::each(|it| it.programs).find(|it| command == it.command)?;
     Some((program.run)(format!("rutter {}", program.command), arguments))
 }
 

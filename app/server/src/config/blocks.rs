@@ -3,15 +3,14 @@
 //! If several files have a key, the last value is used; if two blocks have the same labels, the later one replaces the
 //! earlier.
 
-use super::cloud_map::{self, CloudMap};
-use super::mesos_dns::{self, MesosDns};
 use super::own::{self, DISK_RESERVE_BYTES};
+use super::ports::check_free;
 use super::recursors;
 use super::watches::{self, Watches};
 use catalog::{Interest, Interests};
+use integration::Setup;
 use lang::settings::{Adapter, Complaint, Configured, Settings, members};
 use lang::tree::{Member, Tree, Value};
-use model::Tenant;
 use std::time::Duration;
 
 /// The settings that Consul does not have.
@@ -29,10 +28,10 @@ pub struct Own {
     pub sinks: Vec<sinks::Configured>,
     /// Resolvers for single zones.
     pub zone_recursors: recursors::Zones,
-    /// The block `mesos_dns`, if there is one.
-    pub mesos_dns: Option<MesosDns>,
-    /// The block `cloud_map`, if there is one.
-    pub cloud_map: Option<CloudMap>,
+    /// The blocks of the integrations, by their types.
+    blocks: http::Extensions,
+    /// The rows that these blocks need.
+    holds: Vec<Interest>,
     /// The block `snapshot`, if there is one.
     pub snapshot: Option<crate::snapshots::Schedule>,
     /// The block `flap_damping`, or the settings without one.
@@ -44,32 +43,45 @@ pub struct Own {
 }
 
 impl Own {
-    /// Adds the directory zones to the settings of DNS, if a sink serves virtual IPs.
-    pub fn add_vip_names(&self, config: &mut super::Config) -> Result<(), dns::BadDomain> {
-        if let Some((ranges, cluster_id)) = vip::vip_names(&self.sinks) {
-            let directory =
-                vip::naming::Directory { ranges, cluster_id, address: config.advertise };
-            config.dns.schemes.extend(directory.schemes()?);
+    /// The settings that integrations see.
+    pub fn setup(&self, config: &super::Config) -> Setup {
+        let own = [Some(config.dns.domain.clone()), config.dns.alt_domain.clone()];
+        let added = integration::blocks().map(|block| (block.domain)(&self.blocks));
+        Setup {
+            dev: config.dev,
+            server: config.server,
+            datacenter: config.datacenter.clone(),
+            advertise: config.advertise,
+            http: config.http.clone(),
+            dns_addresses: config.dns_addresses.clone(),
+            dns_port: config.ports.dns,
+            dns: config.dns.clone(),
+            domains: own.into_iter().chain(added).flatten().collect(),
+            sources: self.sources.clone(),
+            sinks: self.sinks.clone(),
+            blocks: self.blocks.clone(),
         }
-        Ok(())
+    }
+
+    /// Why blocks cannot be served beside the agent's own settings.
+    pub(super) fn conflicts(&self, config: &super::Config, typed: &[Typed]) -> Vec<String> {
+        let setup = self.setup(config);
+        let is_free = |port: &integration::Port| check_free(config, port.keys[0], &port.addresses);
+        let conflicts = integration::all().iter().filter_map(|it| {
+            let (block, served) = (it.block.as_ref()?.name, (it.extension)(&setup)?);
+            let checked =
+                served.check(&setup).and(served.ports(&setup).iter().try_for_each(is_free));
+            checked.err().map(|why| format!("{}: {block}: {why}", place(typed, block)))
+        });
+        conflicts.collect()
     }
 
     /// The rows that a client agent holds although nobody has requested them, because these settings need them.
     pub fn pinned(&self) -> Interests {
-        let has_ecs = self.sources.iter().any(|source| source.plug.kind == "ecs");
-        let wanted = [
-            (self.is_full_replica, Interest::Everything),
-            (self.cloud_map.is_some() || has_ecs, Interest::CloudMap(Tenant::DEFAULT)),
-            (
-                self.mesos_dns.is_some()
-                    || self.sinks.iter().any(|sink| sink.plug.kind != template::PLUG.kind),
-                Interest::Registry(Tenant::DEFAULT),
-            ),
-        ];
-        wanted
-            .into_iter()
-            .filter_map(|(is_wanted, interest)| is_wanted.then_some(interest))
-            .collect()
+        let sources = self.sources.iter().flat_map(|it| it.plug.holds);
+        let sinks = self.sinks.iter().flat_map(|it| it.plug.holds);
+        let all = self.is_full_replica.then_some(Interest::Everything);
+        sources.chain(sinks).chain(&self.holds).cloned().chain(all).collect()
     }
 }
 
@@ -86,13 +98,10 @@ pub struct Typed {
 pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     let mut complaints = Vec::new();
     let mut settings = Settings::defaults(own::KEYS);
-    let (mut sources, mut sinks) = (Vec::new(), Vec::new());
-    let mut zone_recursors = recursors::Zones::new();
-    let (mut mesos_dns, mut cloud_map, mut snapshot, mut damping) = (None, None, None, None);
-    let mut watches = Watches::default();
+    let (mut own, mut damping) = (Own::default(), None);
     for one @ Typed { file, member } in typed {
         if member.key == watches::KEY {
-            watches.read(one);
+            own.watches.read(one);
             continue;
         }
         let Member { key, place, tree } = member;
@@ -110,36 +119,28 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
         }
         complain(match &**key {
             own::ZONE_RECURSORS => {
-                let read = recursors::read_zones(key, tree.clone(), &mut zone_recursors);
+                let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
                 read.err().unwrap_or_default()
             }
-            mesos_dns::BLOCK => keep(MesosDns::read(tree.clone()), &mut mesos_dns),
-            cloud_map::BLOCK => keep(CloudMap::read(tree.clone()), &mut cloud_map),
-            own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut snapshot),
+            own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut own.snapshot),
             own::FLAP_DAMPING => keep(super::flap_damping::read(tree.clone()), &mut damping),
-            own::SINK => read_adapters(&crate::integrations::SINKS, member, &mut sinks),
-            _ => read_adapters(&crate::integrations::SOURCES, member, &mut sources),
+            own::SINK => read_adapters(|it| it.sinks, member, &mut own.sinks),
+            own::SOURCE => read_adapters(|it| it.sources, member, &mut own.sources),
+            name => {
+                let block =
+                    integration::blocks().find(|it| it.name == name).expect("it was sorted");
+                own.holds.extend_from_slice(block.holds);
+                (block.read)(tree.clone(), &mut own.blocks).err().unwrap_or_default()
+            }
         });
     }
-    let conflicts = sinks::conflicts(&sinks).into_iter();
+    let conflicts = sinks::conflicts(&own.sinks).into_iter();
     complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
-    let disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    let is_full_replica = is_full_replica(&settings, typed, &mut complaints);
-    let replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
-    let own = Own {
-        disk_reserve_bytes,
-        is_full_replica,
-        replica_idle_time,
-        sources,
-        sinks,
-        zone_recursors,
-        mesos_dns,
-        cloud_map,
-        snapshot,
-        flap_damping: damping.unwrap_or_default(),
-        format: format(&settings, typed, &mut complaints),
-        watches,
-    };
+    own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
+    own.is_full_replica = is_full_replica(&settings, typed, &mut complaints);
+    own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
+    own.flap_damping = damping.unwrap_or_default();
+    own.format = format(&settings, typed, &mut complaints);
     (own, complaints)
 }
 
@@ -173,14 +174,16 @@ fn is_full_replica(settings: &Settings, typed: &[Typed], complaints: &mut Vec<St
 /// Reads the blocks of sources or sinks under a key, and returns what is wrong with them. A block replaces an earlier one
 /// with the same labels.
 fn read_adapters<A: Adapter>(
-    plugs: &'static [A],
+    of: fn(&'static integration::Integration) -> &'static [A],
     member: &Member,
     adapters: &mut Vec<Configured<A>>,
 ) -> Vec<Complaint> {
     let mut complaints = Vec::new();
-    for labelled in labelled(member, plugs.first().map_or("KIND", Adapter::kind)) {
+    let mut plugs: Vec<_> = integration::each(of).collect();
+    plugs.sort_by_key(|it| it.kind());
+    for labelled in labelled(member, plugs.first().copied().map_or("KIND", Adapter::kind)) {
         let read = labelled.and_then(|Labelled { kind, name, member }| {
-            Configured::read(plugs, kind, name, member.place, member.tree.clone())
+            Configured::read(&plugs, kind, name, member.place, member.tree.clone())
         });
         match read {
             Ok(adapter) => {
@@ -257,6 +260,7 @@ mod tests {
     use super::*;
 
     fn read(files: &[&str]) -> Result<Vec<String>, String> {
+        integration::install(bundle::ALL);
         let typed = files.iter().enumerate().flat_map(|(n, text)| {
             let tree = lang::hcl::parse(text).expect(text);
             let members = members(tree).expect("a file is an object").into_iter();

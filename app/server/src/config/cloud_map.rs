@@ -1,21 +1,21 @@
 //! The block `cloud_map`: the APIs of AWS Cloud Map and Route 53.
 
 pub mod dns;
-mod keys;
+pub mod extension;
+pub mod keys;
 
 use super::block::{self, Errors};
-use super::{Config, Own, own};
 use aws::{AccessKey, Signatures};
 use catalog::cloud_map::Quotas;
 use keys::KEYS;
 use lang::settings::{Complaint, Key, Settings, members};
 use lang::tree::{Member, Tree, Value};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 /// The name of the block.
-pub const BLOCK: &str = own::CLOUD_MAP;
+pub const BLOCK: &str = "cloud_map";
 
 /// The settings of the block.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,37 +54,7 @@ impl CloudMap {
         given.extend(of_aws);
         block::read(BLOCK, (place, given), KEYS, resolve).map(|(_, resolved)| resolved)
     }
-
-    /// The settings with which an agent serves the APIs; `None` if it does not. A development agent serves them on its
-    /// HTTP port also without the block.
-    pub fn of(config: &Config, own: &Own) -> Option<CloudMap> {
-        let for_development = || config.dev.then(|| CloudMap { port: None, ..CloudMap::default() });
-        let mut block = own.cloud_map.clone().or_else(for_development)?;
-        let mesos = own.mesos_dns.as_ref().map(|block| &block.zone.domain);
-        let domains = [Some(&config.dns.domain), config.dns.alt_domain.as_ref(), mesos];
-        let folded = |domain: &String| domain.trim_end_matches('.').to_ascii_lowercase();
-        block.api.reserved_domains = domains.into_iter().flatten().map(folded).collect();
-        Some(block)
-    }
-
-    /// Whether it can be served beside the agent's own settings.
-    pub fn check(&self, config: &Config) -> Result<(), String> {
-        block::check_free(config, &format!("{BLOCK}: port"), &self.http(config))
-    }
-
-    /// The addresses of the APIs' own port.
-    pub fn http(&self, config: &Config) -> Vec<SocketAddr> {
-        block::listeners(config, self.addresses.as_ref(), self.port)
-    }
 }
-
-/// Whether a reload applies a key, such as `cloud_map.access_keys`.
-pub fn is_reloadable(path: &str) -> bool {
-    block::is_reloadable(BLOCK, &FIXED, path)
-}
-
-/// The keys that need a restart.
-const FIXED: [Key; 3] = [keys::PORT, keys::LISTENER, keys::HEALTH_CHECK_INTERVAL];
 
 /// In a block of lists, `name = "one"` is short for a list.
 fn with_lists(member: Member) -> Member {

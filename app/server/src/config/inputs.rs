@@ -9,7 +9,6 @@ use super::raw::Merge;
 use super::recursors;
 use super::resolve::{Use, resolve, scripts};
 use super::{Raw, Read, parse, read_file, sort};
-use super::{cloud_map, mesos_dns};
 use anyhow::{Context, bail};
 use lang::tree::{SyntaxError, Tree};
 use std::collections::BTreeSet;
@@ -152,17 +151,7 @@ impl Inputs {
             let found: Vec<String> = found.collect();
             all.complaints.extend(found);
         }
-        if let (Ok(config), Some(block)) = (&resolved, &own.mesos_dns)
-            && let Err(why) = block.check(config)
-        {
-            let place = blocks::place(&all.own, mesos_dns::BLOCK);
-            all.complaints.push(format!("{place}: {why}"));
-        }
-        if let (Ok(config), Some(block)) = (&resolved, &own.cloud_map)
-            && let Err(why) = block.check(config)
-        {
-            all.complaints.push(format!("{}: {why}", blocks::place(&all.own, cloud_map::BLOCK)));
-        }
+        all.complaints.extend(resolved.iter().flat_map(|config| own.conflicts(config, &all.own)));
         let scripts = scripts(&all.raw);
         for (file, definition) in &all.definitions {
             let complaints = complaints(definition, scripts)
@@ -175,9 +164,8 @@ impl Inputs {
         let mut config = super::Config { access, tls, ..resolved? };
         let fixed = self.protect(&mut config, &mut all.warnings)?;
         config.connect.read(&all.guards, &mut all.warnings);
-        let mesos = own.mesos_dns.as_ref().map(|block| &block.zone.domain);
-        let domains = [Some(&config.dns.domain), config.dns.alt_domain.as_ref(), mesos];
-        let domains: Vec<&str> = domains.into_iter().flatten().map(String::as_str).collect();
+        let domains = own.setup(&config).domains;
+        let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
         all.warnings.extend(recursors::unused(&own.zone_recursors, &domains));
         config.dns.recursors.zones = own.zone_recursors.clone();
         if config.checks.scripts == agent::Scripts::On {

@@ -3,14 +3,13 @@
 //! Its keys are those of Mesos-DNS's configuration file in snake case. For keys of features that are configured
 //! elsewhere, an error says where.
 
+pub mod extension;
 pub mod keys;
 mod report;
 
 pub use keys::KEYS;
 
-use super::Config;
 use super::block::{self, Errors};
-use super::own;
 use super::recursors;
 use lang::settings::{Complaint, Key, Settings};
 use lang::tree::{Member, Tree, Value};
@@ -19,7 +18,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 /// The name of the block.
-pub const BLOCK: &str = own::MESOS_DNS;
+pub const BLOCK: &str = "mesos_dns";
 
 /// The settings of the block.
 #[derive(Debug, Clone, PartialEq)]
@@ -42,41 +41,6 @@ impl MesosDns {
         read(block).map(|(_, resolved)| resolved)
     }
 
-    /// Adds the zone, and the resolvers of other zones unless `zone_recursors` has them, to the settings of DNS.
-    pub fn add_to(&self, config: &mut Config) -> Result<(), dns::BadDomain> {
-        let is_known = |ip: &&IpAddr| !ip.is_unspecified();
-        let mut listeners: Vec<IpAddr> =
-            config.dns_addresses.iter().filter(is_known).copied().collect();
-        if listeners.is_empty() {
-            listeners.push(config.advertise);
-        }
-        let zone = mesos::MesosDns { listeners, ..self.zone.clone() };
-        config.dns.schemes.push(zone.scheme()?);
-        for (zone, resolvers) in &self.zone_resolvers {
-            let zones = &mut config.dns.recursors.zones;
-            zones.entry(zone.clone()).or_insert_with(|| resolvers.clone());
-        }
-        Ok(())
-    }
-
-    /// Whether it can be served beside the agent's own settings.
-    pub fn check(&self, config: &Config) -> Result<(), String> {
-        self.add_to(&mut config.clone()).map_err(|why| format!("{BLOCK}: {why}"))?;
-        let domain = &self.zone.domain;
-        let is_same = |other: &String| other.trim_end_matches('.').eq_ignore_ascii_case(domain);
-        if is_same(&config.dns.domain) || config.dns.alt_domain.as_ref().is_some_and(is_same) {
-            return Err(format!(
-                "{BLOCK}: domain {domain:?} is the domain of the agent's own names"
-            ));
-        }
-        block::check_free(config, &format!("{BLOCK}: http_port"), &self.http(config))
-    }
-
-    /// The addresses of the HTTP API; none if it is disabled.
-    pub fn http(&self, config: &Config) -> Vec<SocketAddr> {
-        block::listeners(config, self.http_addresses.as_ref(), self.http_port)
-    }
-
     /// The settings of a running agent after a reload with a new block: its domain, and the port and addresses of the
     /// HTTP API, stay.
     pub fn reloaded(&self, new: Option<&MesosDns>) -> MesosDns {
@@ -86,14 +50,6 @@ impl MesosDns {
         MesosDns { http_port, http_addresses, zone, ..new }
     }
 }
-
-/// Whether a reload applies a key, such as `mesos_dns.ttl`.
-pub fn is_reloadable(path: &str) -> bool {
-    block::is_reloadable(BLOCK, &FIXED, path)
-}
-
-/// The keys that need a restart.
-const FIXED: [Key; 3] = [keys::DOMAIN, keys::HTTP_PORT, keys::HTTP_LISTENER];
 
 /// The lines of a block for all keys that differ from their defaults. The error is as for [`MesosDns::read`].
 pub fn changed(block: Tree) -> Result<Vec<String>, Vec<Complaint>> {

@@ -54,12 +54,6 @@ pub const SINK: &str = "sink";
 /// The block with resolvers for single zones: `zone_recursors { "ZONE" = ["ADDRESS"] }`.
 pub const ZONE_RECURSORS: &str = "zone_recursors";
 
-/// The block with the names and the HTTP API of Mesos-DNS: `mesos_dns { … }`.
-pub const MESOS_DNS: &str = "mesos_dns";
-
-/// The block with the APIs of AWS: `cloud_map { … }`.
-pub const CLOUD_MAP: &str = "cloud_map";
-
 /// The block with scheduled backups: `snapshot { … }`.
 pub const SNAPSHOT: &str = "snapshot";
 
@@ -69,9 +63,8 @@ pub const FLAP_DAMPING: &str = "flap_damping";
 /// Consul's list of watches, which is read as our blocks are.
 pub const WATCHES: &str = "watches";
 
-/// All blocks. Their adapters interpret them.
-pub const BLOCKS: &[&str] =
-    &[SOURCE, SINK, ZONE_RECURSORS, MESOS_DNS, CLOUD_MAP, SNAPSHOT, FLAP_DAMPING, WATCHES];
+/// The blocks besides those of integrations.
+pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, SNAPSHOT, FLAP_DAMPING, WATCHES];
 
 #[cfg(test)]
 mod tests {

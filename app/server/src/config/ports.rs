@@ -96,7 +96,7 @@ pub(super) fn check_ports(raw: &Raw) -> anyhow::Result<()> {
 }
 
 /// The addresses of the agent's own protocols, by the key of their port.
-pub(super) fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 3] {
+fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 3] {
     let at = |ips: &[IpAddr], port: Option<u16>| {
         ips.iter().filter_map(|ip| Some(SocketAddr::new(*ip, port?))).collect()
     };
@@ -108,7 +108,7 @@ pub(super) fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 3] 
 }
 
 /// Whether two lists have an address in common. Port 0 is any free one.
-pub(super) fn meet(some: &[SocketAddr], others: &[SocketAddr]) -> bool {
+fn meet(some: &[SocketAddr], others: &[SocketAddr]) -> bool {
     let same = |a: &SocketAddr, b: &SocketAddr| {
         a.port() == b.port() && a.port() != 0 && overlap(a.ip(), b.ip())
     };
@@ -117,4 +117,15 @@ pub(super) fn meet(some: &[SocketAddr], others: &[SocketAddr]) -> bool {
 
 fn overlap(a: IpAddr, b: IpAddr) -> bool {
     a == b || (a.is_ipv4() == b.is_ipv4() && (a.is_unspecified() || b.is_unspecified()))
+}
+
+/// Rejects addresses that another port of the agent has. `key` is the key of the port.
+pub fn check_free(config: &Config, key: &str, wanted: &[SocketAddr]) -> Result<(), String> {
+    match (ports_of(config).into_iter().find(|(_, taken)| meet(wanted, taken)), wanted.first()) {
+        (Some((other, _)), Some(first)) => Err(format!(
+            "{key}={}: the address and port are already configured for {other}",
+            first.port()
+        )),
+        _ => Ok(()),
+    }
 }

@@ -101,7 +101,8 @@ impl Sorted {
     fn take(&mut self, member: Member) {
         let Member { key, place, tree } = member;
         let blocks = || BLOCKS.iter().map(|(name, ..)| name);
-        let own = || own::KEYS.iter().map(|key| &key.name).chain(own::BLOCKS);
+        let added = || integration::blocks().map(|block| &block.name);
+        let own = || own::KEYS.iter().map(|key| &key.name).chain(own::BLOCKS).chain(added());
         let all = APPLIED
             .iter()
             .chain(LATER)

@@ -22,13 +22,6 @@ const OLDER: [(&str, &str); 11] = [
     ("verify_server_hostname", "tls.defaults.verify_server_hostname"),
 ];
 
-/// The names in `tls.dialects`.
-const DIALECTS: [(&str, Dialect); 3] = [
-    ("cloud_map", Dialect::CloudMap),
-    ("mesos_dns", Dialect::MesosDns),
-    ("templates", Dialect::Templates),
-];
-
 /// TLS, as configured.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsConfig {
@@ -43,7 +36,7 @@ pub struct TlsConfig {
     /// Whether a server must have the name of the servers in its certificate.
     pub verifies_server_name: bool,
     /// The dialects whose own ports have TLS.
-    pub dialects: Vec<Dialect>,
+    pub dialects: Vec<String>,
     /// Certificates from the cluster's authority.
     pub auto: AutoEncrypt,
 }
@@ -63,17 +56,6 @@ pub struct Port {
     pub requires_1_3: bool,
     /// The suites for TLS 1.2; all if empty.
     pub suites: Vec<String>,
-}
-
-/// An HTTP API with a port of its own.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dialect {
-    /// Cloud Map and Route 53.
-    CloudMap,
-    /// Mesos-DNS.
-    MesosDns,
-    /// nixy and bamboo.
-    Templates,
 }
 
 /// The block `auto_encrypt`.
@@ -110,15 +92,12 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig,
         ..AutoEncrypt::default()
     };
     let auto = if auto.requests { with_names(auto, &mut reader) } else { auto };
-    let mut dialects = Vec::new();
-    for name in reader.texts("tls.dialects") {
-        match DIALECTS.iter().find(|(known, _)| *known == name) {
-            Some((_, dialect)) => dialects.push(*dialect),
-            None => reader.complain(
-                "tls.dialects",
-                &format!("has {name:?}, which is none of cloud_map, mesos_dns, templates"),
-            ),
-        }
+    let dialects = reader.texts("tls.dialects");
+    let mut known: Vec<_> = integration::all().iter().filter_map(|it| it.tls_name).collect();
+    known.sort_unstable();
+    for name in dialects.iter().filter(|name| !known.contains(&name.as_str())) {
+        let why = format!("has {name:?}, which is none of {}", known.join(", "));
+        reader.complain("tls.dialects", &why);
     }
     for unused in
         keys.iter().filter(|it| it.key.starts_with("tls.grpc.") && !is_off_or_empty(&it.tree))
@@ -284,6 +263,7 @@ mod tests {
     const OWN: &str = "cert_file = \"c\"\nkey_file = \"k\"\n";
 
     fn load(text: &str) -> Result<(TlsConfig, Vec<String>), String> {
+        integration::install(bundle::ALL);
         let loaded =
             Inputs { fragments: vec![text.to_owned()], dev: true, ..Inputs::default() }.load();
         loaded.map(|it| (it.config.tls, it.warnings)).map_err(|error| error.to_string())

@@ -96,11 +96,17 @@ impl Visit for Fields {
 }
 
 impl<'l> Line<'l> {
-    /// A line with the present time. Its module is the crate that logs it.
+    /// A line with the present time. Operators filter by its module, which so does not follow the names of crates.
     pub fn now(level: Level, target: &'l str, mut fields: Fields) -> Line<'l> {
         let module = match target.split("::").next().unwrap_or_default() {
             env!("CARGO_CRATE_NAME") => "process",
-            krate => crate::integrations::module(krate).unwrap_or(krate),
+            "consul_api" => "httpapi",
+            krate => match integration::all().iter().find(|it| it.name == krate) {
+                Some(it) if !it.sinks.is_empty() => "sinks",
+                Some(it) if !it.sources.is_empty() => "sources",
+                Some(_) => "httpapi",
+                None => krate,
+            },
         };
         let message = Cow::Owned(std::mem::take(&mut fields.message));
         Line { time: Timestamp::now(), level, module, message, fields }

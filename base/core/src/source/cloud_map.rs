@@ -85,3 +85,7 @@ impl CloudMapInstance {
         !matches!(self.phase, Phase::Staging | Phase::Killing)
     }
 }
+
+/// The pattern for [`CloudMapSet::consul_name`], if the configuration has one.
+#[derive(Clone)]
+pub struct ConsulName(pub Text);

@@ -52,7 +52,7 @@ impl<A: Adapter> Configured<A> {
 
     /// Parses the block with these labels. The error lists everything that is wrong.
     pub fn read(
-        plugs: &'static [A],
+        plugs: &[&'static A],
         kind: &str,
         name: &str,
         place: Place,
@@ -60,12 +60,13 @@ impl<A: Adapter> Configured<A> {
     ) -> Result<Configured<A>, Vec<Complaint>> {
         let word = A::BLOCK;
         let refuse = |what| Err(vec![Complaint { place, what }]);
-        let Some(plug) = plugs.iter().find(|plug| plug.kind().eq_ignore_ascii_case(kind)) else {
-            let nearest = spelling::nearest(kind, plugs.iter().map(Adapter::kind));
+        let Some(plug) = plugs.iter().copied().find(|plug| plug.kind().eq_ignore_ascii_case(kind))
+        else {
+            let nearest = spelling::nearest(kind, plugs.iter().copied().map(Adapter::kind));
             let all = || {
                 format!(
                     "; there are {}",
-                    Vec::from_iter(plugs.iter().map(Adapter::kind)).join(", ")
+                    Vec::from_iter(plugs.iter().copied().map(Adapter::kind)).join(", ")
                 )
             };
             let hint = nearest.map_or_else(all, |kind| format!("; did you mean {kind:?}?"));

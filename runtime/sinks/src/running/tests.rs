@@ -15,6 +15,7 @@ const SIZE: Key = Key::whole("size", "a number", 1, 0, 9);
 static PLUG: Plug = Plug {
     kind: "fake",
     about: "a test",
+    holds: &[],
     keys: &[SIZE, crate::rights::TOKEN],
     exclusive: |_| Vec::new(),
     compares_paths: false,

@@ -10,6 +10,7 @@ use super::super::output;
 use crate::config::mesos_dns;
 use anyhow::Context;
 use clap::Args;
+use integration::{Command, Run};
 use lang::hcl::quote;
 use lang::settings::Complaint;
 use lang::tree::{Member, Place, Tree, Value};
@@ -30,9 +31,14 @@ pub struct MesosDnsConfig {
     file: PathBuf,
 }
 
-impl MesosDnsConfig {
+pub const COMMAND: Command = Command::of::<MesosDnsConfig>(
+    "mesos-dns-config",
+    "Convert the configuration file of Mesos-DNS",
+);
+
+impl Run for MesosDnsConfig {
     /// Prints the converted file, or all its errors.
-    pub fn run(self) -> Outcome {
+    fn execute(self) -> Outcome {
         let shown = self.file.display().to_string();
         let bytes = std::fs::read(&self.file).with_context(|| format!("cannot read {shown}"))?;
         output::print(&convert(bytes, &shown)?);
@@ -140,7 +146,7 @@ fn source_lines(typed: &Typed) -> Result<Vec<String>, Vec<Complaint>> {
         _ => {}
     }
     let read = Configured::read(
-        mesos::INTEGRATION.sources,
+        &Vec::from_iter(mesos::INTEGRATION.sources),
         "mesos",
         "main",
         Place::default(),

@@ -1,8 +1,8 @@
 //! The keys of the block `cloud_map` for its DNS names.
 
 use crate::config::block::Errors;
-use crate::config::{Config, Own};
 use aws::CloudMapDns;
+use integration::Setup;
 use lang::settings::{Key, Settings};
 use net::Network;
 use seams::NameServers;
@@ -70,15 +70,16 @@ pub fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMapDns {
 /// The settings with which an agent serves Cloud Map's names; `None` if it does not.
 ///
 /// `before` are those until a reload. They stay if the block was removed, so that no private zone is opened.
-pub fn wanted(config: &Config, own: &Own, before: Option<CloudMapDns>) -> Option<CloudMapDns> {
-    let block = own.cloud_map.as_ref();
+pub fn wanted(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDns> {
+    let block = config.blocks.get::<super::CloudMap>();
     if block.is_none() && before.is_some() {
         return before;
     }
-    let has_ecs = own.sources.iter().any(|source| source.plug.kind == "ecs");
+    let rows = catalog::Interest::CloudMap(model::Tenant::DEFAULT);
+    let has_source = config.sources.iter().any(|source| source.plug.holds.contains(&rows));
     let mut names = match block {
         Some(block) => block.dns.clone(),
-        None if has_ecs || config.dev => CloudMapDns::default(),
+        None if has_source || config.dev => CloudMapDns::default(),
         None => return None,
     };
     let reachable = |listeners: &[IpAddr]| {
@@ -92,12 +93,6 @@ pub fn wanted(config: &Config, own: &Own, before: Option<CloudMapDns>) -> Option
         .api_hosts
         .extend(["localhost", "127.0.0.1"].map(str::to_owned).into_iter().chain(literals));
     Some(names)
-}
-
-/// Adds the names to the settings of DNS.
-pub fn add_to(names: Option<CloudMapDns>, config: &mut Config) -> Result<(), dns::BadDomain> {
-    config.dns.schemes.extend(names.map(CloudMapDns::schemes).transpose()?.into_iter().flatten());
-    Ok(())
 }
 
 fn name_servers(texts: &[String]) -> Result<Vec<String>, String> {
@@ -184,20 +179,22 @@ mod tests {
 
     #[test]
     fn names_are_served_for_development_with_the_block_and_with_a_source_of_ecs() {
-        let loaded = crate::config::Inputs { dev: true, ..Default::default() }.load();
-        let crate::config::Loaded { mut config, mut own, .. } = loaded.expect("it is valid");
-        assert!(wanted(&config, &own, None).is_some());
+        integration::install(bundle::ALL);
+        let loaded =
+            crate::config::Inputs { dev: true, ..Default::default() }.load().expect("it is valid");
+        let mut config = loaded.own.setup(&loaded.config);
+        assert!(wanted(&config, None).is_some());
         config.dev = false;
-        for plug in &*crate::integrations::SOURCES {
+        for plug in integration::each(|it| it.sources) {
             let (name, settings) = ("main".to_owned(), Settings::default());
-            own.sources = vec![sources::Configured { plug, name, settings }];
-            assert_eq!(wanted(&config, &own, None).is_some(), plug.kind == "ecs", "{}", plug.kind);
+            config.sources = vec![sources::Configured { plug, name, settings }];
+            assert_eq!(wanted(&config, None).is_some(), plug.kind == "ecs", "{}", plug.kind);
         }
-        own.sources.clear();
-        own.cloud_map = Some(Default::default());
+        config.sources.clear();
+        config.blocks.insert(super::super::CloudMap::default());
         config.http = vec![IpAddr::from([0, 0, 0, 0])];
         config.advertise = IpAddr::from([10, 0, 0, 9]);
-        let names = wanted(&config, &own, None).expect("there is a block");
+        let names = wanted(&config, None).expect("there is a block");
         assert_eq!(names.api_hosts, ["localhost", "127.0.0.1", "10.0.0.9"]);
     }
 }

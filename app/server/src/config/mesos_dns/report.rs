@@ -1,7 +1,7 @@
 //! The settings of an agent as Mesos-DNS's HTTP API reports them.
 
 use super::MesosDns;
-use crate::config::Config;
+use integration::Setup;
 use lang::settings::Key;
 use mesos::dns_api::{self as api, Credentials, MASKED_SECRET};
 use sources::Configured;
@@ -9,12 +9,12 @@ use std::net::{IpAddr, SocketAddr};
 
 impl MesosDns {
     /// The settings under Mesos-DNS's names. What an agent does not have is reported with its default there.
-    pub fn report(&self, config: &Config, sources: &[Configured]) -> api::Config {
+    pub fn report(&self, config: &Setup) -> api::Config {
         let (zone, recursors) = (&self.zone, &config.dns.recursors);
         let absolute = |name: &str| format!("{}.", name.replace('@', ".").trim_end_matches('.'));
         let zone_resolvers = self.zone_resolvers.iter();
         api::Config {
-            port: config.ports.dns.unwrap_or_default().into(),
+            port: config.dns_port.unwrap_or_default().into(),
             timeout: i64::try_from(recursors.timeout.as_secs()).unwrap_or(i64::MAX),
             http_port: self.http_port.unwrap_or_default().into(),
             ttl: zone.ttl.into(),
@@ -32,12 +32,12 @@ impl MesosDns {
             listener: first(&config.dns_addresses),
             http_listener: first(self.http_addresses.as_ref().unwrap_or(&config.http)),
             recurse_on: zone.recurse_on,
-            dns_on: config.ports.dns.is_some(),
+            dns_on: config.dns_port.is_some(),
             external_on: !recursors.servers.is_empty(),
             enforce_rfc952: zone.enforce_rfc952,
             set_truncate_bit: zone.set_truncate_bit,
             enumeration_on: self.enumeration_on,
-            ..master(sources)
+            ..master(&config.sources)
         }
     }
 }

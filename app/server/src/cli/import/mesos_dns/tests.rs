@@ -102,7 +102,7 @@ fn files_as_people_have_them_are_converted() {
     }
     let (converted, loaded) = loaded("{\"masters\": [\"m:5050\"], \"externalOn\": false}");
     assert!(!converted.contains("recursor"), "{converted}");
-    assert!(loaded.own.mesos_dns.is_some());
+    assert!(loaded.own.setup(&loaded.config).blocks.get::<mesos_dns::MesosDns>().is_some());
 }
 
 #[test]

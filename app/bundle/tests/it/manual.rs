@@ -1,0 +1,12 @@
+//! The manual describes the sources.
+
+#[test]
+fn the_manual_has_each_key_with_its_default() {
+    for plug in bundle::ALL.iter().flat_map(|it| it.sources) {
+        let page = format!("../../docs/manual/source-{}.md", plug.kind);
+        let page = std::fs::read_to_string(&page).expect(&page);
+        for row in plug.keys.iter().map(|key| key.row()) {
+            assert!(page.contains(&row), "source-{}.md lacks {row}", plug.kind);
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! What the integrations serve in this agent, with their ports.
+
+use anyhow::Context;
+use httpapi::Listener;
+use httpapi::dialect::Dialect;
+use integration::{Extension, Integration, Parts, Port, Setup};
+use std::net::TcpListener;
+use std::sync::Arc;
+use tokio::task::JoinSet;
+
+/// The extensions of all integrations.
+pub struct Extensions {
+    all: Vec<(&'static Integration, Box<dyn Extension>)>,
+    /// The settings at the start.
+    pub setup: Setup,
+}
+
+/// A port with the addresses that were bound.
+pub struct BoundPort {
+    pub of: &'static Integration,
+    pub port: Port,
+    pub has_tls: bool,
+    sockets: Vec<TcpListener>,
+}
+
+impl Extensions {
+    pub fn new(setup: Setup) -> Extensions {
+        let all = integration::all().iter().filter_map(|of| Some((of, (of.extension)(&setup)?)));
+        Extensions { all: all.collect(), setup }
+    }
+
+    /// Binds their ports; `with_tls` is `tls.dialects`.
+    pub fn bind(&self, with_tls: &[String]) -> anyhow::Result<Vec<BoundPort>> {
+        let mut bound = Vec::new();
+        for (of, extension) in &self.all {
+            let has_tls = with_tls.iter().any(|name| of.tls_name == Some(name));
+            for mut port in extension.ports(&self.setup) {
+                let sockets = Result::from_iter(port.addresses.iter().copied().map(net::listen));
+                let what = || format!("HTTP of {} ({})", port.block, port.keys.join(", "));
+                let sockets: Vec<_> = sockets.with_context(what)?;
+                port.addresses = crate::sockets::local_addresses(&sockets)?;
+                bound.push(BoundPort { of, port, has_tls, sockets });
+            }
+        }
+        Ok(bound)
+    }
+
+    pub fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
+        self.all.iter().try_for_each(|(_, it)| it.add_names(setup, dns))
+    }
+
+    pub fn reconfigure(&self, setup: &Setup) {
+        self.all.iter().for_each(|(_, it)| it.reconfigure(setup));
+    }
+
+    /// Their APIs for the agent's own ports.
+    pub fn dialects(&self) -> impl Iterator<Item = Arc<dyn Dialect>> {
+        self.all.iter().flat_map(|(_, it)| it.dialects())
+    }
+
+    /// Starts their tasks. Also returns what the sinks share.
+    pub fn start(
+        &self,
+        ports: &[BoundPort],
+        access: &seams::CatalogAccess,
+        sources: Arc<dyn seams::Sources>,
+        agent: &agent::Config,
+    ) -> (JoinSet<()>, http::Extensions) {
+        let (mut shared, sources) = (http::Extensions::new(), &sources);
+        let tasks = self.all.iter().filter_map(|(of, extension)| {
+            let own = ports.iter().filter(|it| it.of.name == of.name);
+            let addresses = own.flat_map(|it| it.port.addresses.clone()).collect();
+            let parts = Parts { access, sources, agent, addresses, for_sinks: &mut shared };
+            extension.start(&self.setup, parts)
+        });
+        (tasks.collect(), shared)
+    }
+}
+
+impl BoundPort {
+    /// Gives its sockets to the HTTP server.
+    pub fn take_listeners(&mut self, tls: &net::tls::Tls) -> impl Iterator<Item = Listener> {
+        let (dialects, tls) = (&self.port.dialects, self.has_tls.then_some(tls));
+        self.sockets.drain(..).map(move |it| Listener::new(it, dialects.clone()).secured(tls))
+    }
+}

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 #[global_allocator]
-static ALLOCATOR: net::Allocator = net::Allocator;
+static ALLOCATOR: os::Allocator = os::Allocator;
 
 fn main() -> ExitCode {
-    cmd::run(std::env::args_os().collect())
+    cli::run(bundle::ALL, std::env::args_os().collect())
 }

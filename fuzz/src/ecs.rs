@@ -1,12 +1,6 @@
-//! The events of ECS. Their parser is private to `ecs`, so its files are included here.
+//! The events of ECS.
 
-#[allow(dead_code, reason = "most documents come from the SDK")]
-#[path = "../../integrations/ecs/src/documents.rs"]
-mod documents;
-#[path = "../../integrations/ecs/src/events.rs"]
-mod events;
-
-use events::Event;
+use bundle::ecs::events::{self, Event};
 
 /// A task has an id that is one label of a DNS name, and is the same in a notification of SNS.
 pub fn event(bytes: &[u8]) {

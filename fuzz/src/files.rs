@@ -1,6 +1,5 @@
 //! Configuration files in HCL and JSON, up to the validation of their keys.
 
-use crate::config;
 use lang::tree::{Place, SyntaxError, Tree, Value};
 use lang::{hcl, json as requests};
 
@@ -38,7 +37,7 @@ fn file(text: &str, read: Result<Tree, SyntaxError>) {
             if text.len() <= WRITTEN {
                 survives(&tree);
             }
-            for complaint in config::sort(tree) {
+            for complaint in config::complaints_about(tree) {
                 assert!(!complaint.is_empty());
             }
         }

@@ -28,13 +28,9 @@
 //!
 //! Decision 0009.
 
-mod config;
 mod ecs;
 mod files;
 mod filters;
-#[allow(dead_code, reason = "names are looked up in `mesos`")]
-#[path = "../../integrations/mesos/src/hosts.rs"]
-mod hosts;
 mod lists;
 mod log;
 mod marathon;
@@ -43,8 +39,6 @@ mod memory;
 mod packets;
 mod peers;
 mod registrations;
-#[path = "../../integrations/mesos/src/task.rs"]
-mod task;
 mod templates;
 mod world;
 
@@ -66,8 +60,8 @@ pub const TARGETS: &[Target] = &[
     ("filter", filters::filter),
     ("template", templates::template),
     ("registration", registrations::registration),
-    ("cloud_map", aws::cloud_map::fuzz),
-    ("route53", aws::route53::parse_all),
+    ("cloud_map", bundle::aws::cloud_map::fuzz),
+    ("route53", bundle::aws::route53::parse_all),
     ("jwt", consul_api::parse_jwt),
     ("peers", peers::received),
     ("gossip", gossip::fuzzing::received),

@@ -1,10 +1,7 @@
-//! Plain lists of instances, with the sources of crate `sources`, whose other dependencies are not compiled for the
-//! fuzzer.
-
-#[path = "../../runtime/sources/src/file/list.rs"]
-mod list;
+//! Plain lists of instances.
 
 use seams::Listed;
+use sources::file::list;
 
 /// A list as it is in a file.
 pub fn list(bytes: &[u8]) {

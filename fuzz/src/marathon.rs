@@ -1,23 +1,7 @@
-//! What Marathon sends, read by the sources of `mesos`.
+//! What Marathon sends.
 
-#[allow(dead_code, reason = "actions are carried out in `mesos`")]
-#[path = "../../integrations/mesos/src/marathon/events.rs"]
-mod actions;
-#[allow(dead_code, reason = "what is read is published in `mesos`")]
-#[path = "../../integrations/mesos/src/marathon/app.rs"]
-mod app;
-#[path = "../../integrations/mesos/src/marathon/definition.rs"]
-mod definition;
-#[path = "../../integrations/mesos/src/marathon/pods.rs"]
-mod pods;
-#[path = "../../integrations/mesos/src/marathon/ports.rs"]
-mod ports;
-#[path = "../../integrations/mesos/src/marathon/shapes.rs"]
-mod shapes;
-#[path = "../../integrations/mesos/src/marathon/sse.rs"]
-mod sse;
-
-use sse::{Event, Parser};
+use mesos::marathon::sse::{Event, Parser};
+use mesos::marathon::{app, events as actions, pods, ports};
 
 /// A stream of events, which may be cut anywhere.
 pub fn events(bytes: &[u8]) {

@@ -1,40 +1,15 @@
-//! What a Mesos master sends, by the sources of `mesos`: what it links besides is not built for the fuzzer.
-#![allow(dead_code, reason = "what the source does between reads is not called here")]
+//! What a Mesos master sends.
 
-#[path = "../../integrations/mesos/src/mesos/cluster.rs"]
-mod cluster;
-#[path = "../../integrations/mesos/src/mesos/ids.rs"]
-mod ids;
-#[path = "../../integrations/mesos/src/mesos/listing.rs"]
-mod listing;
-#[path = "../../integrations/mesos/src/mesos/loose.rs"]
-mod loose;
-#[path = "../../integrations/mesos/src/mesos/masters.rs"]
-#[allow(clippy::module_inception, reason = "it has this name in `mesos`")]
-mod masters;
-#[path = "../../integrations/mesos/src/mesos/members.rs"]
-mod members;
-#[path = "../../integrations/mesos/src/mesos/objects.rs"]
-mod objects;
-#[path = "../../integrations/mesos/src/mesos/records.rs"]
-mod records;
-#[path = "../../integrations/mesos/src/mesos/split.rs"]
-mod split;
-#[path = "../../integrations/mesos/src/mesos/state.rs"]
-mod state;
-#[path = "../../integrations/mesos/src/mesos/task.rs"]
-mod task;
-#[path = "../../integrations/mesos/src/mesos/tasks.rs"]
-mod tasks;
 pub mod zookeeper;
 
-use crate::hosts::Hosts;
-use cluster::Cluster;
-use listing::Listing;
-use masters::Masters;
-use records::{Received, Records};
+use mesos::hosts::Hosts;
+use mesos::mesos::cluster::Cluster;
+use mesos::mesos::listing::Listing;
+use mesos::mesos::loose;
+use mesos::mesos::masters::Masters;
+use mesos::mesos::records::{Received, Records};
+use mesos::mesos::state::{Reader, STATE, Snapshot};
 use seams::Set;
-use state::{Reader, STATE, Snapshot};
 use std::sync::Arc;
 use std::time::Duration;
 

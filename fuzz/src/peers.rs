@@ -1,12 +1,8 @@
 //! Frames that servers send each other, read by `net`.
 
-#[allow(dead_code, reason = "connections cancel messages in `net`")]
-#[path = "../../base/net/src/peers/frames.rs"]
-mod frames;
-
 use std::collections::BTreeSet;
 
-use frames::{Frame, Incoming, LARGEST_MESSAGE_BYTES, Outgoing, Violation};
+use net::peers::frames::{Frame, Incoming, LARGEST_MESSAGE_BYTES, Outgoing, Violation};
 
 /// Received bytes, which may be cut anywhere.
 pub fn received(bytes: &[u8]) {

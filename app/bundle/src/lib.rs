@@ -20,6 +20,7 @@ integrations! {
     ecs
     haproxy
     mesos
+    aws
     template
     vip
 }

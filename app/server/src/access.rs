@@ -1,10 +1,10 @@
 //! The agent's own tokens from the configuration, the API and the data directory; the audit files; and what is open.
 
-use crate::config::{AccessControl, Config};
 use crate::logs::RotatingFile;
 use anyhow::Context;
 use catalog::{Acl, Token};
 use cluster::Client;
+use config::{AccessControl, Config};
 use httpapi::{AccessSettings, AuditLog};
 use model::acl::Secret;
 use seams::{AgentTokens, TokenUse};
@@ -79,7 +79,7 @@ impl Tokens {
             let mut kept = self.kept.clone();
             kept.retain(|name, _| !of.names().contains(&name.as_str()));
             kept.insert(of.names()[0].to_owned(), secret.0.to_string());
-            net::files::replace(file, serde_json::json!(kept).to_string())
+            os::files::replace(file, serde_json::json!(kept).to_string())
                 .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
             self.kept = kept;
         }

@@ -2,10 +2,10 @@
 //!
 //! Scripts search for `agent running!`, for a row by its name, and rutter's own tests for `ports:`.
 
-use crate::config::Config;
 use crate::extensions::BoundPort;
-use crate::secure::Step;
 use crate::sockets::reachable;
+use config::Config;
+use config::steps::Step;
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
 
@@ -78,7 +78,7 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
 
 fn rows(config: &Config, bound: &Bound, as_consul: bool) -> Vec<(&'static str, String)> {
     let version = match as_consul {
-        true => crate::cli::CONSUL_VERSION,
+        true => config::CONSUL_VERSION,
         false => env!("CARGO_PKG_VERSION"),
     };
     let clients: Vec<String> = config.http.iter().map(IpAddr::to_string).collect();

@@ -3,7 +3,7 @@
 //! `data_dir` may be `/tmp`, or contain a socket or a rendered file that other users need. So only rutter's own entries
 //! are changed, and the directory itself only if nothing else in it is open to others.
 
-use net::files::{self, OF_OTHERS};
+use os::files::{self, OF_OTHERS};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::{fs, io};

@@ -1,8 +1,8 @@
 //! This node's id: configured, or random and kept in the data directory.
 
-use crate::config::Config;
 use anyhow::Context;
-use net::files::{self, Draft};
+use config::Config;
+use os::files::{self, Draft};
 use std::path::Path;
 use std::{fs, io};
 use uuid::Uuid;
@@ -64,7 +64,7 @@ fn create(file: &Path, line: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Raw, Use, resolve};
+    use config::{Raw, Use, resolve};
 
     #[test]
     fn an_id_is_kept_unless_it_is_configured() {

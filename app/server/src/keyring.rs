@@ -8,18 +8,16 @@
 //!
 //! Source: Consul, `agent/keyring.go`.
 
-use crate::config::{Config, decode_key};
 use anyhow::{Context, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use config::KEYRING_FILE;
+use config::{Config, decode_key};
 use gossip::{Key, Keyring, Keys};
-use net::files::replace;
+use os::files::replace;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tracing::warn;
-
-/// The file in the data directory, as Consul names it.
-pub const FILE: &str = "serf/local.keyring";
 
 /// The keys to use; none if messages are not encrypted.
 pub fn load(config: &Config) -> anyhow::Result<Keys> {
@@ -27,12 +25,12 @@ pub fn load(config: &Config) -> anyhow::Result<Keys> {
     let Some(data) = config.data.as_deref().filter(|_| config.members.keyring_file) else {
         return Ok(Vec::from_iter(configured).into());
     };
-    let file = data.join(FILE);
+    let file = data.join(KEYRING_FILE);
     let keyring = if file.exists() {
         read(&file).with_context(|| format!("cannot use {}", file.display()))?
     } else {
         let keyring = Keyring { keys: Vec::from_iter(configured.clone()), version: 0 };
-        let needs_key = config.secured.has(crate::secure::Step::UseKey);
+        let needs_key = config.secured.has(config::steps::Step::UseKey);
         ensure!(
             configured.is_some() || !needs_key,
             "{} is missing; copy it from another node",
@@ -91,7 +89,7 @@ fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Raw, Use, resolve};
+    use config::{Raw, Use, resolve};
     use std::os::unix::fs::PermissionsExt;
 
     fn config(data: &Path, key: Option<&str>, keyring_file: bool) -> Config {
@@ -117,7 +115,7 @@ mod tests {
         let key = |text| decode_key(text).expect("a key");
         assert_eq!(load(None, true), []);
         assert_eq!(load(Some(one), false), [key(one)]);
-        let file = directory.path().join(FILE);
+        let file = directory.path().join(KEYRING_FILE);
         assert!(!file.exists());
         assert_eq!(load(Some(one), true), [key(one)]);
         assert_eq!(fs::read_to_string(&file).expect("written"), format!("[\"{one}\"]"));

@@ -1,9 +1,7 @@
-//! The command line and the configuration of `rutter`, and the start of all its parts.
+//! Starts, reloads and ends the parts of an agent.
 //!
 //! | to find | look in |
 //! |---|---|
-//! | commands and flags | `cli` |
-//! | configuration: as typed, and resolved | `config` |
 //! | the order in which parts start and end | `wiring` |
 //! | what the integrations serve | `extensions` |
 //! | which ports are bound | `sockets` |
@@ -13,9 +11,7 @@
 //! | the sample service of `rutter dev` | `sample` |
 
 mod access;
-mod banner;
-mod cli;
-mod config;
+pub mod banner;
 mod data_directory;
 mod extensions;
 mod identity;
@@ -27,12 +23,10 @@ mod notify;
 mod pages;
 mod pid;
 mod process;
-mod sample;
+pub mod sample;
 mod secure;
-mod snapshots;
+pub mod snapshots;
 mod sockets;
 mod tls;
 mod watches;
-mod wiring;
-
-pub use cli::run;
+pub mod wiring;

@@ -9,10 +9,10 @@ mod line;
 mod monitors;
 mod words;
 
-pub use file::{RotatingFile, Rotation};
+pub use file::RotatingFile;
 
-use crate::config::{Config, LogTo};
 use anyhow::Context as _;
+use config::{Config, LogTo};
 use line::{Fields, Format, Line};
 use monitors::{MONITORS_MAX, Monitor, Monitors};
 use seams::{BoxFuture, LogLines, LogMonitor, TooManyMonitors};

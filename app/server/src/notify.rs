@@ -29,7 +29,7 @@ pub struct Manager {
 impl Manager {
     /// The service manager that the environment names.
     pub fn from_environment() -> Manager {
-        Manager::at(std::env::var_os(net::child::NOTIFY_SOCKET).as_deref())
+        Manager::at(std::env::var_os(os::child::NOTIFY_SOCKET).as_deref())
     }
 
     fn at(name: Option<&OsStr>) -> Manager {

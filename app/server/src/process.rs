@@ -4,11 +4,11 @@
 //! that need a restart are logged at each reload until the process is restarted.
 
 use crate::access::Tokens;
-use crate::config::{Fingerprint, Inputs, Loaded, Own, changed};
 use crate::extensions::Extensions;
 use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::watches;
+use config::{Fingerprint, Inputs, Loaded, Own, changed};
 use seams::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
@@ -241,7 +241,7 @@ fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 impl Process {
     /// Loads the agent's tokens at the start, and gives DNS its own.
-    pub fn load_tokens(&self, config: &mut crate::config::Config) -> anyhow::Result<()> {
+    pub fn load_tokens(&self, config: &mut config::Config) -> anyhow::Result<()> {
         *lock(&self.tokens) = Tokens::load(&config.access, config.data.as_deref())?;
         config.dns.token = self.tokens().get(TokenUse::Dns);
         Ok(())

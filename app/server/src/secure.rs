@@ -6,19 +6,18 @@
 
 mod member;
 mod plan;
-mod steps;
 
 use crate::keyring;
 use crate::tls::issued::{self, Own};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use config::steps::{self, Step};
 use gossip::{Gossip, Status};
 use member::Request;
 pub use member::{Member, Switches};
 use plan::Report;
 use seams::{AuthorityChange, BoxFuture, Credential, Progress, Securing};
 use std::sync::Arc;
-pub use steps::{Step, Steps};
 
 /// The most members that an error names; the others are counted.
 const NAMED_MAX: usize = 5;
@@ -133,7 +132,7 @@ impl Coordinator {
             return Err("only a server has the files for a server; use its address as -http-addr"
                 .to_owned());
         }
-        let mut files = vec![(keyring::FILE.to_owned(), keyring::text(&own.keys.keyring()))];
+        let mut files = vec![(config::KEYRING_FILE.to_owned(), keyring::text(&own.keys.keyring()))];
         if steps.has(Step::Certificates) {
             let new = own
                 .renewal

@@ -3,12 +3,12 @@
 mod schedule;
 
 use cluster::{Archive, ArchiveError};
-use net::files::Draft;
+use os::files::Draft;
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::Path;
 
-pub use schedule::{Schedule, Scheduled};
+pub use schedule::Scheduled;
 
 /// Verifies a whole archive.
 pub fn inspect(file: File) -> Result<Archive, ArchiveError> {

@@ -1,9 +1,9 @@
 //! The sockets of an agent. They are bound first, so that a second process with the same ports fails before it changes
 //! anything.
 
-use crate::config::Config;
 use crate::tls::Ports;
 use anyhow::Context;
+use config::Config;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use tracing::warn;

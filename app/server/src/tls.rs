@@ -18,10 +18,10 @@ mod renewal;
 #[cfg(test)]
 mod tests;
 
-use crate::config::Config;
-use crate::config::tls::TlsConfig;
-use crate::secure::Steps;
 use compose::Inputs;
+use config::Config;
+use config::steps::Steps;
+use config::tls::TlsConfig;
 use issued::Own;
 use net::tls::{Prepared, Settings, Tls};
 use prometheus_client::registry::Registry;

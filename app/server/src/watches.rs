@@ -6,9 +6,9 @@
 mod http;
 mod script;
 
-use crate::cli::watch::Follower;
-use crate::config::watches::{Handler, Watch, Watches};
 use client::Response;
+use client::watch::Follower;
+use config::watches::{Handler, Watch, Watches};
 use net::http::Local;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -13,7 +13,6 @@ mod settings;
 
 use crate::access;
 use crate::banner::{self, Bound};
-use crate::config::{Config, Inputs, Loaded};
 use crate::extensions::BoundPort;
 use crate::metrics::Numbers;
 use crate::process::{Parts, Process};
@@ -22,6 +21,7 @@ use crate::{identity, logs, nofile, pages, pid, sample};
 use anyhow::{Context, anyhow};
 use client::signals;
 use cluster::Client;
+use config::{Config, Inputs, Loaded};
 use httpapi::Listener;
 use httpapi::{Identity, Settings};
 use net::connections::Connections;
@@ -359,7 +359,7 @@ fn complete(is_complete: bool, cluster: &Role, process: &Arc<Process>) -> AbortO
             process.catalog_is_complete();
         }
         tokio::time::sleep(SETTLED).await;
-        net::release_program_pages();
+        os::release_program_pages();
     }))
 }
 
@@ -419,7 +419,7 @@ fn start_sources(
     addresses.push(config.advertise);
     let this = sources::ThisNode { name: config.node.name.clone(), addresses };
     let catalog = Arc::clone(&access.reader);
-    let (definitions, node) = (crate::config::read_definitions, this.name.clone());
+    let (definitions, node) = (config::read_definitions, this.name.clone());
     let tools = sources::Tools { definitions, catalog, blocks, node, address: config.advertise };
     let prober = Arc::new(agent::start_prober(settings));
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))

@@ -10,7 +10,8 @@
 
 mod client;
 mod dial;
-mod frames;
+#[doc(hidden)] // For the fuzzer.
+pub mod frames;
 mod greeting;
 mod identity;
 mod link;

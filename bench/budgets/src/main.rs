@@ -16,7 +16,7 @@ use anyhow::{Context, Result};
 
 /// The program's own allocator.
 #[global_allocator]
-static ALLOCATOR: net::Allocator = net::Allocator;
+static ALLOCATOR: os::Allocator = os::Allocator;
 
 /// A task: it prepares its data, calls [`measured`] once, and returns the number of rounds.
 type Task = (&'static str, fn() -> Result<usize>);

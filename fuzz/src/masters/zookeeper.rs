@@ -1,9 +1,6 @@
 //! What a server of ZooKeeper sends.
 
-#[path = "../../../integrations/mesos/src/mesos/zookeeper/contenders.rs"]
-mod contenders;
-#[path = "../../../integrations/mesos/src/mesos/zookeeper/protocol.rs"]
-mod protocol;
+use mesos::mesos::zookeeper::{contenders, protocol};
 
 /// A message without its length, as the response to each request.
 pub fn message(bytes: &[u8]) {

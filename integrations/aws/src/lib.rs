@@ -1,27 +1,31 @@
-//! What the dialects of AWS share: their settings, the verification of signatures, names, and the outcome of a change.
+//! AWS Cloud Map and Route 53.
+//!
+//! `cloud_map` and `route53` are the APIs, which share `settings`, `signature` and `names`. `naming` has the names in DNS,
+//! and `probes` the health checks. `block` reads the configuration, and `extension` applies it. The rows are in the catalog.
+//!
+//! Decision 0020.
 
+mod block;
 pub mod cloud_map;
+mod extension;
 pub(crate) mod names;
 mod naming;
-pub mod probes;
+mod probes;
 pub mod route53;
 mod settings;
 mod signature;
 
+pub use extension::INTEGRATION;
 pub use naming::CloudMapDns;
 pub use settings::{AccessKey, Settings, SharedSettings, Signatures};
 pub use signature::{SignatureError, token_of, verify};
 
 use catalog::cloud_map::Rejection;
 use catalog::{Outcome, Refusal, Reply};
-use cloud_map::CloudMap;
 use http::HeaderValue;
 use http::header::HeaderName;
-use httpapi::dialect::Dialect;
 use httpapi::problem::Problem;
 use model::Text;
-use route53::Route53;
-use std::sync::Arc;
 
 /// The header in which SDKs expect the id of the request.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");

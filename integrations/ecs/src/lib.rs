@@ -18,7 +18,8 @@ mod api;
 mod aws;
 mod cluster;
 mod documents;
-mod events;
+#[doc(hidden)] // For the fuzzer.
+pub mod events;
 #[cfg(feature = "ecs")]
 mod follow;
 #[cfg(feature = "ecs")]

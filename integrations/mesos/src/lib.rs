@@ -1,13 +1,18 @@
-//! The sources for Mesos and Marathon.
+//! The sources for Mesos and Marathon, and the names (`naming`) and the API (`dns_api`) of Mesos-DNS.
 //!
 //! `task` converts a task of either to an instance, and `hosts` and `lookups` find the addresses of their hosts. Other
-//! integrations may read Marathon with [`MarathonClient`].
+//! integrations may read Marathon with [`MarathonClient`], and copy the zone with [`MesosDns`].
 
 pub mod dns_api;
-mod hosts;
+mod dns_block;
+mod dns_import;
+#[doc(hidden)] // For the fuzzer.
+pub mod hosts;
 mod lookups;
-mod marathon;
-mod mesos;
+#[doc(hidden)] // For the fuzzer.
+pub mod marathon;
+#[doc(hidden)] // For the fuzzer.
+pub mod mesos;
 mod naming;
 mod task;
 
@@ -17,5 +22,11 @@ pub use naming::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 use integration::Integration;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration =
-    Integration { sources: &[marathon::PLUG, mesos::PLUG], ..Integration::new("mesos") };
+pub const INTEGRATION: Integration = Integration {
+    sources: &[marathon::PLUG, mesos::PLUG],
+    block: Some(dns_block::extension::BLOCK),
+    tls_name: Some(dns_block::BLOCK),
+    extension: dns_block::extension::new,
+    importers: &[dns_import::COMMAND],
+    ..Integration::new("mesos")
+};

@@ -8,19 +8,19 @@
 //!
 //! `client` and `balanced` read the same JSON for the commands that replace Marathon-LB, which have no catalog.
 
-mod app;
+pub mod app;
 mod balanced;
 mod client;
 mod definition;
-mod events;
+pub mod events;
 mod follow;
 mod known;
 mod plan;
-mod pods;
-mod ports;
+pub mod pods;
+pub mod ports;
 mod read;
 mod shapes;
-mod sse;
+pub mod sse;
 mod stream;
 
 pub use balanced::Configured as AppsConfigured;

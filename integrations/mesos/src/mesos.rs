@@ -11,22 +11,22 @@
 //!
 //! All but the last two lines is pure.
 
-mod cluster;
+pub mod cluster;
 mod ids;
 mod leader;
-mod listing;
-mod loose;
-mod masters;
+pub mod listing;
+pub mod loose;
+pub mod masters;
 mod members;
 mod objects;
-mod records;
+pub mod records;
 mod session;
 mod split;
-mod state;
+pub mod state;
 mod task;
 mod tasks;
 mod tracker;
-mod zookeeper;
+pub mod zookeeper;
 
 use lang::settings::{Key, Settings};
 use leader::Leaders;

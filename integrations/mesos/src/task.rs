@@ -234,5 +234,4 @@ fn checks(id: &InstanceId, phase: Phase, place: PortPlace, health: Vec<Health>) 
 }
 
 #[cfg(test)]
-#[path = "task/tests.rs"]
 mod tests;

@@ -65,7 +65,7 @@ fn start(
     })?;
     Command::new("/bin/sh")
         .args(["-c", command])
-        .env_remove(net::child::NOTIFY_SOCKET)
+        .env_remove(os::child::NOTIFY_SOCKET)
         .stdin(Stdio::null())
         .stdout(written.try_clone()?)
         .stderr(written)

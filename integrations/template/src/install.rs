@@ -11,8 +11,8 @@
 
 use super::command;
 use super::settings::Options;
-use net::files::Draft;
 use nix::unistd::{Group, User};
+use os::files::Draft;
 use seams::Complaint;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
@@ -228,6 +228,6 @@ fn move_over(from: &Path, file: &Path) -> io::Result<()> {
             let length = io::copy(&mut File::open(from)?, &mut out)?;
             out.set_len(length).and_then(|()| out.sync_all())
         }
-        renamed => renamed.and_then(|()| net::files::sync_name(file)),
+        renamed => renamed.and_then(|()| os::files::sync_name(file)),
     }
 }

@@ -5,9 +5,11 @@
 //! Scripts match on its error messages, so they are those of Go's HTTP client: `Get "URL": dial tcp
 //! 127.0.0.1:8500: connect: connection refused`, `Unexpected response code: 500 (BODY)`.
 
+pub mod child;
 mod connect;
 pub mod failure;
 pub mod flags;
+pub mod watch;
 
 mod idle;
 pub mod output;

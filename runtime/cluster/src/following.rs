@@ -109,7 +109,7 @@ pub(crate) async fn search(
         if matches!(timeout(pause, changed).await, Ok(Err(_))) {
             return;
         }
-        pause = configured.next_pause(pause);
+        pause = crate::joining::next_pause(&configured, pause);
     }
 }
 

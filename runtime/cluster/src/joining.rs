@@ -151,11 +151,9 @@ impl SearchState {
     }
 }
 
-impl Join {
-    /// The pause of a search after this one.
-    pub(crate) fn next_pause(&self, pause: Duration) -> Duration {
-        (pause * 2).min(self.interval).clamp(FIRST_PAUSE, MAX_PAUSE)
-    }
+/// The pause of a search after this one.
+pub(crate) fn next_pause(join: &Join, pause: Duration) -> Duration {
+    (pause * 2).min(join.interval).clamp(FIRST_PAUSE, MAX_PAUSE)
 }
 
 /// The most common of some clusters, and how often it occurs.

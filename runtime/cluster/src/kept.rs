@@ -222,7 +222,7 @@ impl Kept {
         if fs::read(data.join(name)).is_ok_and(|old| old == text) {
             return Ok(());
         }
-        net::files::replace(&data.join(name), text)
+        os::files::replace(&data.join(name), text)
     }
 }
 

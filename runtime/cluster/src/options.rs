@@ -6,6 +6,7 @@ use consensus::Limits;
 use model::Node;
 use net::connections::Connections;
 use seams::Projection;
+pub use seams::{Expect, Join};
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -107,38 +108,4 @@ pub struct Network {
     pub multiplier: Option<u32>,
     /// How this server manages the others as the leader, until an operator stores a configuration.
     pub autopilot: model::Autopilot,
-}
-
-/// What a server with an empty data directory does. Otherwise, this is ignored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Expect {
-    /// It creates a cluster of itself: `-bootstrap`, `-bootstrap-expect=1` or `-dev`.
-    #[default]
-    Alone,
-    /// It waits until it knows this many servers, at least 2, and then creates a cluster of them, unless another
-    /// server adds it to its own cluster before.
-    Servers(u32),
-    /// It waits until another server adds it: neither `-bootstrap` nor `-bootstrap-expect`.
-    Unknown,
-}
-
-/// The nodes that a server joins after its start.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Join {
-    /// Each as `host`, `host:port`, `[ipv6]` or `[ipv6]:port`; a host is an address or a DNS name, of which all
-    /// addresses are joined. The default port is [`Join::port`].
-    pub addresses: Vec<String>,
-    /// The port of addresses without one.
-    pub port: u16,
-    /// The time between two attempts, until one of the nodes was joined.
-    pub interval: Duration,
-    /// The number of attempts after which [`Cluster::fatal`](crate::Cluster::fatal) reports a failure; 0 for no limit.
-    pub max_attempts: u32,
-}
-
-impl Default for Join {
-    fn default() -> Join {
-        let interval = Duration::from_secs(30);
-        Join { addresses: Vec::new(), port: 8301, interval, max_attempts: 0 }
-    }
 }

@@ -88,7 +88,7 @@ fn is_first(text: &[u8], id: &str, address: &str) -> Result<bool, String> {
 /// Moves the log to a new directory, and returns that. After a crash, the next call completes it.
 fn set_aside(data: &Path) -> io::Result<PathBuf> {
     let partial = data.join(format!("{SET_ASIDE}.tmp"));
-    net::files::create_directory(&partial)?;
+    os::files::create_directory(&partial)?;
     for name in OF_THE_LOG.into_iter().filter(|name| data.join(name).exists()) {
         fs::rename(data.join(name), partial.join(name))?;
     }

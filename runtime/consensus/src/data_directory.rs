@@ -252,14 +252,13 @@ impl Drop for Lock {
 
 /// Creates the directory if it does not exist, and locks it.
 pub fn claim(directory: &Path) -> Result<Lock, StartError> {
-    net::files::create_directory(directory).map_err(|source| StartError::Io {
+    os::files::create_directory(directory).map_err(|source| StartError::Io {
         doing: "make the data directory",
         path: directory.to_owned(),
         source,
     })?;
     let path = directory.join("lock");
-    let open =
-        net::files::private().read(true).write(true).create(true).truncate(false).open(&path);
+    let open = os::files::private().read(true).write(true).create(true).truncate(false).open(&path);
     let fail = |source| StartError::Io { doing: "lock", path: path.clone(), source };
     let file = open.map_err(fail)?;
     match file.try_lock() {

@@ -37,7 +37,7 @@ pub(crate) trait DiskFile: Write + Send {
     fn sync(&mut self) -> io::Result<()>;
 }
 
-/// Replaces the file at `path` atomically and durably: `net::files::replace` for a disk that may be simulated.
+/// Replaces the file at `path` atomically and durably: `os::files::replace` for a disk that may be simulated.
 pub(crate) fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = format!("{path}.tmp");
     let mut file = disk.create(&temporary)?;
@@ -94,16 +94,13 @@ impl Disk for RealDisk {
     }
 
     fn create(&self, path: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = net::files::private()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(self.locate(path))?;
+        let file =
+            os::files::private().write(true).create(true).truncate(true).open(self.locate(path))?;
         Ok(Box::new(file))
     }
 
     fn append(&self, path: &str) -> io::Result<Box<dyn DiskFile>> {
-        let file = net::files::private().append(true).create(true).open(self.locate(path))?;
+        let file = os::files::private().append(true).create(true).open(self.locate(path))?;
         Ok(Box::new(file))
     }
 

@@ -92,7 +92,7 @@ fn open_files(
     let identity = identify(disk.clone(), fresh, format)?;
     let (log, snapshots) = (directory.join("log"), directory.join("snapshots"));
     for path in [&log, &snapshots] {
-        net::files::create_directory(path).map_err(|source| StartError::Io {
+        os::files::create_directory(path).map_err(|source| StartError::Io {
             doing: "make the directory",
             path: path.clone(),
             source,

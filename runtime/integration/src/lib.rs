@@ -1,6 +1,9 @@
 //! What an integration adds to the program. Each crate in `integrations` has one [`Integration`].
 
+pub mod addresses;
+pub mod block;
 mod extension;
+pub mod sockaddr;
 
 use client::failure::Outcome;
 use httpapi::dialect::{Route, WebPage};
@@ -36,7 +39,6 @@ pub fn blocks() -> impl Iterator<Item = &'static Block> + Clone {
 }
 
 /// The parts of an integration.
-#[derive(Clone)]
 pub struct Integration {
     /// The name of its crate.
     pub name: &'static str,
@@ -82,7 +84,6 @@ impl Integration {
 }
 
 /// A block of the configuration without labels. A reload cannot add or remove it.
-#[derive(Clone)]
 pub struct Block {
     /// Its name.
     pub name: &'static str,

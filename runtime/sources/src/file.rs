@@ -6,7 +6,7 @@
 
 mod changes;
 mod directory;
-mod list;
+pub mod list;
 
 use crate::plug::{Plug, Scope, Tools};
 use crate::tokens::TOKEN;

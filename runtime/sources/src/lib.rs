@@ -14,7 +14,8 @@ mod alias;
 mod cloud_map;
 mod counters;
 pub mod deadline;
-mod file;
+#[doc(hidden)] // For the fuzzer.
+pub mod file;
 mod first_reads;
 mod follow;
 mod place;

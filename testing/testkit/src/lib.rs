@@ -2,6 +2,7 @@
 //!
 //! A test may share its process with others (`cargo test`) or have its own (nextest), so nothing here relies on either.
 
+pub mod alloc;
 pub mod dns;
 pub mod stand_in;
 

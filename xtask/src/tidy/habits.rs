@@ -9,8 +9,13 @@ use super::checkout::Checkout;
 use super::lengths::has_cfg_test;
 
 /// Where `unsafe` is allowed: for system calls that no library provides as we need them.
-const UNSAFE_PLACES: &[&str] =
-    &["base/net/src/", "bench/src/load.rs", "bench/src/packets.rs", "fuzz/src/memory.rs"];
+const UNSAFE_PLACES: &[&str] = &[
+    "base/net/src/",
+    "base/os/src/",
+    "bench/src/load.rs",
+    "bench/src/packets.rs",
+    "fuzz/src/memory.rs",
+];
 
 /// No `unwrap` in shipped code.
 pub(super) fn no_unwrap_outside_tests(checkout: &Checkout) -> Vec<Complaint> {

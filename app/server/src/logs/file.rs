@@ -5,22 +5,12 @@
 //! Source: Consul, "Agents command-line reference", `-log-file`, `-log-rotate-bytes`,
 //! `-log-rotate-duration`, `-log-rotate-max-files`.
 
+use config::Rotation;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-/// When the file is rotated, and how many old files are kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rotation {
-    /// The maximal size in bytes; `None` for no limit.
-    pub bytes: Option<u64>,
-    /// The maximal age.
-    pub after: Duration,
-    /// The number of old files to keep; `None` for all.
-    pub keep: Option<usize>,
-}
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// The present log file.
 #[derive(Debug)]
@@ -49,7 +39,7 @@ impl RotatingFile {
         let opened = RotatingFile::with_mode(path, name, rotation, 0o600)?;
         for (_, earlier) in opened.files() {
             // It may belong to another user.
-            let _ = net::files::restrict(&earlier);
+            let _ = os::files::restrict(&earlier);
         }
         Ok(opened)
     }
@@ -152,6 +142,7 @@ fn begin(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     const DAY: Duration = Duration::from_secs(86_400);
 

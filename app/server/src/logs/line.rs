@@ -99,7 +99,8 @@ impl<'l> Line<'l> {
     /// A line with the present time. Operators filter by its module, which so does not follow the names of crates.
     pub fn now(level: Level, target: &'l str, mut fields: Fields) -> Line<'l> {
         let module = match target.split("::").next().unwrap_or_default() {
-            env!("CARGO_CRATE_NAME") => "process",
+            "server" | "config" | "cli" => "process",
+            "os" => "net",
             "consul_api" => "httpapi",
             krate => match integration::all().iter().find(|it| it.name == krate) {
                 Some(it) if !it.sinks.is_empty() => "sinks",

@@ -1,10 +1,10 @@
 //! Takes a step on this node. Repeating one changes nothing.
 
 use super::plan::Report;
-use super::steps::{Step, Steps};
-use crate::config::{Config, decode_key};
 use crate::tls::{Protection, Renewal};
 use catalog::Acl;
+use config::steps::{Step, Steps};
+use config::{Config, decode_key};
 use gossip::{Keys, Plain};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

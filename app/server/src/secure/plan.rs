@@ -1,6 +1,6 @@
 //! Which step is next, from what each member reports. Pure.
 
-use super::steps::{Step, Steps};
+use config::steps::{Step, Steps};
 use serde::{Deserialize, Serialize};
 
 /// What a member reports.

@@ -6,6 +6,7 @@
 
 use super::Unverified;
 use anyhow::Context;
+use config::Schedule;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use prometheus_client::metrics::counter::Counter;
@@ -29,19 +30,6 @@ const TIME: &str = "%Y%m%dT%H%M%SZ";
 
 /// The number of digits of the cluster's ID in the name of a file.
 const CLUSTER_DIGITS: usize = 8;
-
-/// The settings of the block `snapshot`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Schedule {
-    /// The time between two backups.
-    pub interval: Duration,
-    /// How many files are kept.
-    pub keep: usize,
-    /// Their directory.
-    pub path: PathBuf,
-    /// With which a client agent requests them.
-    pub token: catalog::Token,
-}
 
 /// The backups of this node. Cloning shares the metrics.
 #[derive(Clone)]
@@ -113,7 +101,7 @@ impl Scheduled {
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.
     fn write(&self, mut backup: Backup) -> anyhow::Result<()> {
         let (directory, now) = (&self.schedule.path, Timestamp::now());
-        net::files::create_directory(directory)?;
+        os::files::create_directory(directory)?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
         while let Some(piece) = backup.pieces.blocking_recv() {
             file.write_all(&piece?)?;

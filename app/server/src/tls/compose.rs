@@ -3,8 +3,8 @@
 
 use super::files::Files;
 use super::issued::Own;
-use crate::config::tls::{Port, TlsConfig};
-use crate::secure::{Step, Steps};
+use config::steps::{Step, Steps};
+use config::tls::{Port, TlsConfig};
 use net::tls::{BetweenNodes, Settings};
 
 /// Everything that the settings depend on.

@@ -1,6 +1,6 @@
 //! Reads the configured files of certificates and keys.
 
-use crate::config::tls::Port;
+use config::tls::Port;
 use net::tls::{Certificates, Identity};
 use std::fs::{self, File};
 use std::io::Read;

@@ -59,7 +59,7 @@ impl Own {
 
     pub(super) fn store(&self, data: &Path) -> Result<(), String> {
         let file = data.join(FILE);
-        net::files::replace(&file, self.text())
+        os::files::replace(&file, self.text())
             .map_err(|error| format!("cannot write {}: {error}", file.display()))
     }
 

@@ -1,8 +1,8 @@
 //! Gets this node's certificate from the cluster's authority, and the next one when that is due or the roots change.
 
 use super::{Own, Protection};
-use crate::config::Config;
-use crate::secure::Step;
+use config::Config;
+use config::steps::Step;
 use seams::{Certificates, NodeCertificate};
 use std::net::IpAddr;
 use std::sync::Arc;

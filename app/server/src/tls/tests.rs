@@ -2,7 +2,7 @@
 
 use super::compose::{Inputs, settings};
 use super::{Own, ends, now};
-use crate::secure::{Step, Steps};
+use config::steps::{Step, Steps};
 use net::tls::{Role, Tls};
 use pki::{Algorithm, Issuer, Key, Purpose, Terms};
 use tokio::io::AsyncWriteExt;

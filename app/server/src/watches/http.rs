@@ -1,7 +1,7 @@
 //! Sends the result of a watch to an HTTP server.
 
 use super::Output;
-use crate::config::watches::HttpHandler;
+use config::watches::HttpHandler;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use net::client::{Client, Limits, Request};
 use net::tls::{Trust, system_authorities};

@@ -1,10 +1,10 @@
 //! Runs a program with the result of a watch.
 //!
-//! Unlike the program of a check, it has no guard (`net::child`): handlers often start or restart a daemon, which must
+//! Unlike the program of a check, it has no guard (`os::child`): handlers often start or restart a daemon, which must
 //! outlive them. Only a handler that has to be ended is killed with its process group.
 
 use super::Output;
-use crate::cli::child;
+use client::child;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::convert::Infallible;
@@ -81,7 +81,7 @@ impl Program<'_> {
         let (pipe, written) = io::pipe()?;
         let pipe = Receiver::from_owned_fd(pipe.into())?;
         let mut command = child::command(self.words, self.shell).map_err(io::Error::other)?;
-        command.env("CONSUL_INDEX", index).env_remove(net::child::NOTIFY_SOCKET);
+        command.env("CONSUL_INDEX", index).env_remove(os::child::NOTIFY_SOCKET);
         command.stdin(Stdio::piped()).stdout(written.try_clone()?).stderr(written);
         Ok((command.process_group(0).spawn()?, pipe))
     }

@@ -1,8 +1,8 @@
 //! Creates the entries of `config_entries.bootstrap` that do not exist: when this server becomes the leader, as in Consul,
 //! and after a restore.
 
-use crate::config::Config;
 use catalog::{Command, Outcome};
+use config::Config;
 use model::{Author, ConfigEntry, Index, Origin, Owner};
 use seams::{CatalogAccess, Proposal};
 use std::time::Duration;

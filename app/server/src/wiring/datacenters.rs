@@ -1,7 +1,7 @@
 //! Connects the other datacenters to DNS, which gets a table for each, and to the metrics.
 
-use crate::config::{Config, Own};
 use cluster::SiteOptions;
+use config::{Config, Own};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;

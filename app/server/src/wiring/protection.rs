@@ -2,10 +2,11 @@
 //! secure`.
 
 use super::role::Role;
-use crate::config::Config;
 use crate::keyring;
-use crate::secure::{Coordinator, Member, Step, Switches};
+use crate::secure::{Coordinator, Member, Switches};
 use crate::tls::{Protection, Renewal};
+use config::Config;
+use config::steps::Step;
 use seams::Securing;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -1,11 +1,11 @@
 //! Starts the part that differs between a server and a client agent. All others get the same interfaces from both.
 
 use super::protection::Secrets;
-use crate::cli::CONSUL_VERSION;
-use crate::config::{Config, Own};
 use crate::snapshots::Scheduled;
 use anyhow::{Context, anyhow};
 use cluster::{Client, ClientOptions, Cluster, Network, ServerRow};
+use config::CONSUL_VERSION;
+use config::{Config, Own};
 use httpapi::Identity;
 use net::connections::Connections;
 use prometheus_client::registry::Registry;

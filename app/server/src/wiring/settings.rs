@@ -1,11 +1,11 @@
 //! The settings of HTTP and DNS, from the configuration and the ports that were bound.
 
 use super::role::largest_entry;
-use crate::cli::{BUILD_DATE, CONSUL_VERSION};
-use crate::config::Config;
 use crate::nofile;
 use crate::sockets::{Sockets, local_addresses};
 use cluster::Expect;
+use config::Config;
+use config::{BUILD_DATE, CONSUL_VERSION};
 use httpapi::{Identity, Settings};
 use std::net::{SocketAddr, TcpListener};
 

@@ -1,10 +1,10 @@
 //! Tests the cost of finding the causes for which instances are withheld.
 
-use crate::alloc::peak_of;
 use crate::registrations::explicit;
 use catalog::why::{Judge, MOST_CAUSES, Terms};
 use catalog::{Command, NodeKey, View, apply};
 use model::{Check, Index, Instance, Node, Status, Tenant};
+use testkit::alloc::peak_of;
 
 /// A view of one node with this many instances, and this many failing checks of the node itself.
 fn failing(instances: usize, checks: usize) -> View {

@@ -2,7 +2,6 @@
 //! random logs with fixed seeds.
 
 mod acl;
-mod alloc;
 mod answers;
 mod authority;
 mod autopilot;
@@ -26,3 +25,6 @@ mod sources;
 mod time;
 mod vips;
 mod visibility;
+
+#[global_allocator]
+static ALLOCATOR: testkit::alloc::Counting = testkit::alloc::Counting;

@@ -1,6 +1,5 @@
 //! Tests the memory that a state takes, and that reading and writing a snapshot takes in addition.
 
-use crate::alloc::{live, peak_of};
 use crate::bytes::load;
 use catalog::format::write_snapshot;
 use catalog::{Claim, Command, Entry, View, apply};
@@ -8,6 +7,7 @@ use model::{
     Check, CheckDetails, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner, ServiceName,
     Status, Text, Timestamp,
 };
+use testkit::alloc::{live, peak_of};
 
 const NODES: usize = 10_000;
 const INSTANCES: usize = 10;

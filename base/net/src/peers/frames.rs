@@ -29,7 +29,7 @@ const PONG: u8 = 5;
 
 /// A request or response, or a signal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Frame {
+pub enum Frame {
     /// A whole message. A response has the number of its request, and kind 0.
     Message {
         request: u64,
@@ -47,7 +47,7 @@ pub(super) enum Frame {
 
 /// The bytes do not follow the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Violation {
+pub enum Violation {
     #[error("a frame of the unknown type {0}")]
     Type(u8),
     #[error("a message of {0} bytes")]
@@ -60,7 +60,7 @@ pub(super) enum Violation {
 
 /// Messages that wait to be sent.
 #[derive(Debug, Default)]
-pub(super) struct Outgoing {
+pub struct Outgoing {
     short: VecDeque<Frame>,
     /// Each sends a piece in turn.
     long: VecDeque<Unsent>,
@@ -77,7 +77,7 @@ struct Unsent {
 }
 
 impl Outgoing {
-    pub(super) fn push(&mut self, frame: Frame) {
+    pub fn push(&mut self, frame: Frame) {
         match frame {
             Frame::Message { request, kind, body } if body.len() > PIECE_BYTES => {
                 self.waiting_bytes += body.len();
@@ -124,7 +124,7 @@ impl Outgoing {
     }
 
     /// The next bytes for the socket, from which the caller removes what it has written; empty if there are none.
-    pub(super) fn next_bytes(&mut self) -> &mut BytesMut {
+    pub fn next_bytes(&mut self) -> &mut BytesMut {
         if self.bytes.is_empty() {
             self.encode_short();
             self.encode_piece();
@@ -186,9 +186,9 @@ fn put_frame(
 
 /// Received bytes, and messages of which pieces are missing.
 #[derive(Debug, Default)]
-pub(super) struct Incoming {
+pub struct Incoming {
     /// The caller appends what it reads.
-    pub(super) bytes: BytesMut,
+    pub bytes: BytesMut,
     incomplete: HashMap<u64, Incomplete>,
     /// The bytes of all incomplete messages when they are complete.
     announced: usize,
@@ -203,7 +203,7 @@ struct Incomplete {
 
 impl Incoming {
     /// The next frame; `None` if more bytes are needed. `budget` is the most bytes of incomplete messages.
-    pub(super) fn next(&mut self, budget: usize) -> Result<Option<Frame>, Violation> {
+    pub fn next(&mut self, budget: usize) -> Result<Option<Frame>, Violation> {
         while let Some(mut header) = self.bytes.get(..HEADER_BYTES) {
             let (kind_of_frame, kind) = (header.get_u8(), header.get_u8());
             let (request, total) = (header.get_u64(), header.get_u32() as usize);

@@ -136,7 +136,7 @@ fn install(own: &OwnFlags, servers: &[String], with_haproxy: bool) -> Result<(),
     // A link is one to this program, which its package updates.
     let is_installed = own.path(PROGRAM).canonicalize().ok() == std::env::current_exe().ok();
     if !is_installed {
-        let ourselves = std::fs::read(net::child::OURSELVES);
+        let ourselves = std::fs::read(os::child::OURSELVES);
         let ourselves =
             ourselves.map_err(|error| format!("this program cannot be read: {error}"))?;
         if own.path(PROGRAM).is_symlink() {

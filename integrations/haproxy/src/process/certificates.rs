@@ -83,7 +83,7 @@ impl Copies {
         used: &BTreeSet<String>,
         bad: &BTreeMap<String, BadCertificate>,
     ) -> io::Result<()> {
-        net::files::create_directory(&self.directory)?;
+        os::files::create_directory(&self.directory)?;
         let places: BTreeSet<PathBuf> = used.iter().map(|path| self.place(path)).collect();
         for copy in fs::read_dir(&self.directory)?.flatten().map(|entry| entry.path()) {
             if !places.contains(&copy) {
@@ -101,7 +101,7 @@ impl Copies {
         used: &BTreeSet<String>,
         bad: &BTreeMap<String, BadCertificate>,
     ) -> io::Result<()> {
-        net::files::create_directory(&self.directory)?;
+        os::files::create_directory(&self.directory)?;
         let is_new = |path: &&String| !bad.contains_key(*path) && !self.place(path).exists();
         used.iter()
             .filter(is_new)
@@ -141,7 +141,7 @@ pub struct CertificateFile {
 impl CertificateFile {
     /// Copies it, as HAProxy has loaded it.
     pub fn keep(&self) -> io::Result<()> {
-        self.copy.parent().map_or(Ok(()), net::files::create_directory)?;
+        self.copy.parent().map_or(Ok(()), os::files::create_directory)?;
         copy_file(&self.path, &self.copy)
     }
 
@@ -160,7 +160,7 @@ fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     if fs::read(to).is_ok_and(|present| present == content) {
         return Ok(());
     }
-    net::files::replace(to, content)
+    os::files::replace(to, content)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 //! | the final text is renamed | new | `hosts.map`, new |
 
 use super::candidate::Files;
-use net::files::Draft;
+use os::files::Draft;
 use std::fs::{self, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
@@ -221,7 +221,7 @@ impl Target {
 
     /// Makes the names of files survive a power failure.
     fn sync(&self) -> Result<(), String> {
-        let synced = net::files::sync_name(&self.path);
+        let synced = os::files::sync_name(&self.path);
         synced.map_err(|error| format!("{}: {error}", self.directory.display()))
     }
 }

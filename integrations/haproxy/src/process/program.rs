@@ -45,7 +45,7 @@ pub fn run_until(
         .args(arguments)
         .current_dir(directory)
         // With it, HAProxy would report to the service manager that the agent is ready, or ends.
-        .env_remove(net::child::NOTIFY_SOCKET)
+        .env_remove(os::child::NOTIFY_SOCKET)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::piped())

@@ -10,7 +10,7 @@ use super::validate::{LIMIT, Rejection, read};
 use super::{master, ports, program};
 use crate::configuration::Configuration;
 use crate::templates::{lines, quote};
-use net::files::Draft;
+use os::files::Draft;
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::MetadataExt;

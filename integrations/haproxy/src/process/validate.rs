@@ -34,7 +34,7 @@ impl Rejection {
             "frontend alone\n  bind 127.0.0.1:1 ssl crt {}\n",
             crate::templates::quote::join([path])
         );
-        let file = net::files::Draft::at(scratch).and_then(|it| it.with(text));
+        let file = os::files::Draft::at(scratch).and_then(|it| it.with(text));
         let is_good =
             file.is_ok_and(|it| validate(program, Path::new("/"), it.path()) == Ok(Ok(())));
         (!is_good).then_some(message)

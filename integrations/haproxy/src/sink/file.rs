@@ -148,7 +148,7 @@ fn path(process: &Process) -> PathBuf {
 }
 
 fn save(path: &Path, memory: &Memory) -> io::Result<()> {
-    net::files::replace(path, serde_json::to_vec(memory)?)
+    os::files::replace(path, serde_json::to_vec(memory)?)
 }
 
 /// The memory of an earlier process; an empty one if there is none.

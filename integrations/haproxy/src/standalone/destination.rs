@@ -5,7 +5,7 @@ use super::reload::{Reload, find_program, processes};
 use crate::process::candidate::Files;
 use crate::process::trial::Trials;
 use crate::process::validate::{Rejection, validate};
-use net::files::Draft;
+use os::files::Draft;
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
@@ -124,7 +124,7 @@ impl Destination {
     /// Keeps a text that HAProxy has rejected, for the operator.
     pub(super) fn keep_rejected(&self, files: &Files) {
         if self.archived.is_some()
-            && let Err(error) = net::files::replace(Path::new(REJECTED), &files.text)
+            && let Err(error) = os::files::replace(Path::new(REJECTED), &files.text)
         {
             warn!(file = REJECTED, %error, "the rejected configuration is not kept");
         }
@@ -202,7 +202,7 @@ impl Destination {
             let present = (1..versions).take_while(|number| version(*number).exists()).count();
             let moved =
                 (1..=present).rev().try_for_each(|at| fs::rename(version(at), version(at + 1)));
-            let kept = moved.and_then(|()| net::files::replace(&version(1), text));
+            let kept = moved.and_then(|()| os::files::replace(&version(1), text));
             if let Err(error) = kept {
                 warn!(file = %version(1).display(), %error, "the configuration is not archived");
             }

@@ -256,5 +256,4 @@ fn add_missing<K: Ord + Clone, V>(to: &mut BTreeMap<K, Arc<V>>, from: &BTreeMap<
 }
 
 #[cfg(test)]
-#[path = "cluster/tests.rs"]
 mod tests;

@@ -258,5 +258,4 @@ fn member(id: InstanceId, service: &str, host: &Text, port: u16, facts: Mesos) -
 }
 
 #[cfg(test)]
-#[path = "listing/tests.rs"]
 mod tests;

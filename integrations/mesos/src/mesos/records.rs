@@ -96,5 +96,4 @@ impl Current {
 }
 
 #[cfg(test)]
-#[path = "records/tests.rs"]
 mod tests;

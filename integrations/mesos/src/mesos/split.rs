@@ -364,5 +364,4 @@ fn quote_or_backslash(part: &[u8]) -> Option<usize> {
 }
 
 #[cfg(test)]
-#[path = "split/tests.rs"]
 mod tests;

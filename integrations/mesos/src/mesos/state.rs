@@ -291,5 +291,4 @@ impl Kind {
 }
 
 #[cfg(test)]
-#[path = "state/tests.rs"]
 mod tests;

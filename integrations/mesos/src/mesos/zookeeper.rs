@@ -3,8 +3,8 @@
 //! A session is never resumed: whatever changed in between is read again. Decision 0018 has the reasons for a client of
 //! our own.
 
-mod contenders;
-mod protocol;
+pub mod contenders;
+pub mod protocol;
 
 use super::members::HostPort;
 use model::Text;

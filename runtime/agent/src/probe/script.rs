@@ -1,13 +1,13 @@
 //! Script checks: exit code 0 is passing, 1 is warning, everything else is critical.
 //!
-//! A script runs without a shell, under a guard process ([`net::child`]). The guard kills the
+//! A script runs without a shell, under a guard process ([`os::child`]). The guard kills the
 //! script and all its child processes on timeout, when the script itself has exited, and when this
 //! agent ends for any reason.
 
 use super::tail::Tail;
 use super::{Limits, Observation, Probe};
 use model::{CheckDefinition, Status};
-use net::child::{Guarded, Message, OURSELVES};
+use os::child::{Guarded, Message, OURSELVES};
 use seams::BoxFuture;
 use std::io;
 use std::sync::Arc;

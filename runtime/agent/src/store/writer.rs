@@ -7,7 +7,7 @@
 
 use super::frame;
 use super::{Done, GROWTH, Loss, SMALL};
-use net::files::Draft;
+use os::files::Draft;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -97,7 +97,7 @@ pub struct OpenedFile {
 impl StoreFile {
     /// Opens the file; creates it and its directory if they do not exist.
     pub fn open(&self) -> io::Result<OpenedFile> {
-        net::files::create_directory(&self.directory)?;
+        os::files::create_directory(&self.directory)?;
         let path = self.directory.join(self.file);
         if !path.exists() {
             self.replace(&[])?;

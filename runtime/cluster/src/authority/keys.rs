@@ -67,8 +67,8 @@ impl Keys {
             return Err(io::Error::other(format!("this server has {MOST_KEYS} keys already")));
         }
         if let Some(directory) = &self.directory {
-            net::files::create_directory(directory)?;
-            net::files::replace(&directory.join(format!("{name}.pem")), &pem)?;
+            os::files::create_directory(directory)?;
+            os::files::replace(&directory.join(format!("{name}.pem")), &pem)?;
         }
         self.known().insert(name, (pem, Instant::now()));
         Ok(())

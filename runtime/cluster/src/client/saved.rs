@@ -8,7 +8,7 @@ use super::holding::Holding;
 use crate::agents::wire::{decode_interests, encode_interests};
 use bytes::Bytes;
 use catalog::{Replica, format};
-use net::files::Draft;
+use os::files::Draft;
 use prost::Message;
 use std::fs::{self, File};
 use std::io;

@@ -57,7 +57,7 @@ impl ClientMembers {
                 warned_at = Instant::now();
                 warn!("the leader does not register this node; its log says why");
             }
-            pause = configured.next_pause(pause);
+            pause = crate::joining::next_pause(&configured, pause);
             tokio::select! {
                 () = sleep(jittered(pause)) => {}
                 // A server that responds again is joined soon, but not by all agents at once.

@@ -6,9 +6,6 @@
 //!
 //! `RUTTER_CHURN_HOURS=n` runs it at full size, and `RUTTER_CHURN_SEED=s` with another seed.
 
-#[allow(dead_code, reason = "peaks are sampled here")]
-#[path = "../../../../base/catalog/tests/it/alloc.rs"]
-mod alloc;
 mod load;
 
 use super::server::{Server, Setup, start};
@@ -17,6 +14,7 @@ use consensus::sim::{Fleet, Random, SERVERS, SimDisk, Violations, now, number, r
 use consensus::{Limits, Timing};
 use load::Load;
 use std::time::Duration;
+use testkit::alloc;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -154,3 +152,6 @@ fn memory_and_disk_stay_flat_under_churn() {
         assert!(late * 100 <= early * (100 + size.tolerance), "{what} grew from {early} to {late}");
     }
 }
+
+#[global_allocator]
+static ALLOCATOR: alloc::Counting = alloc::Counting;

@@ -50,7 +50,7 @@ pub(super) async fn run(
             changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
         };
         tokio::select! {
-            () = sleep(pause), if has_work => pause = configured.next_pause(pause),
+            () = sleep(pause), if has_work => pause = crate::joining::next_pause(&configured, pause),
             is_running = loses_more => if is_running { pause = FIRST_PAUSE } else { return },
         }
     }

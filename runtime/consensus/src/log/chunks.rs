@@ -191,7 +191,7 @@ impl Chunks {
         if self.end >= self.next_chunk {
             self.next_chunk = self.log()?.stat().open_chunk.global_start + self.chunk_bytes;
             // A file system without modes is reported once, at the start of the agent.
-            let _ = net::files::restrict_all(&self.directory);
+            let _ = os::files::restrict_all(&self.directory);
         }
         Ok(())
     }

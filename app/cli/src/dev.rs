@@ -1,0 +1,61 @@
+//! `rutter dev`: a server for trying things out, without configuration.
+
+mod servers;
+
+use clap::Args;
+use config::{Inputs, Raw, RawPorts};
+use server::wiring;
+
+/// Flags of `rutter dev`.
+#[derive(Args)]
+#[command(
+    after_help = "Examples:\n  $ rutter dev\n  $ rutter dev -servers=3\n  $ rutter dev -datacenters=2\n  $ rutter dev -no-sample -http-port=0 -dns-port=0"
+)]
+pub struct DevFlags {
+    /// Number of servers, each a process with its own loopback address: 127.0.0.1, 127.0.0.2 …
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=servers::MOST))]
+    servers: u8,
+    /// Number of datacenters, each with that many servers: dc1, dc2 …
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=servers::MOST))]
+    datacenters: u8,
+    /// Do not register the sample service
+    #[arg(long)]
+    no_sample: bool,
+    /// Name of this node; default: the host name
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    /// Port for HTTP; 0 for any free port
+    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    http_port: Option<i64>,
+    /// Port for DNS over UDP and TCP; 0 for any free port
+    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    dns_port: Option<i64>,
+    /// Log level: trace, debug, info, warn or err
+    #[arg(long, value_name = "LEVEL", default_value = "warn")]
+    log_level: String,
+}
+
+/// Runs an in-memory server with a sample service, or several servers, until it is stopped.
+pub fn run(flags: DevFlags) -> anyhow::Result<()> {
+    if flags.servers > 1 || flags.datacenters > 1 {
+        return servers::run(flags);
+    }
+    let raw = Raw {
+        node_name: flags.node,
+        log_level: Some(flags.log_level),
+        ports: RawPorts {
+            http: flags.http_port,
+            dns: flags.dns_port,
+            server: Some(0),
+            ..RawPorts::default()
+        },
+        ..Raw::default()
+    };
+    let inputs = Inputs { flags: raw, dev: true, ..Inputs::default() };
+    wiring::run(wiring::Plan {
+        loaded: inputs.load()?,
+        inputs,
+        sample: !flags.no_sample,
+        invoked_as: "rutter".to_owned(),
+    })
+}

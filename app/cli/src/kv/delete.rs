@@ -1,0 +1,71 @@
+//! `rutter kv delete`.
+
+use super::one_argument;
+use crate::failure::Outcome;
+use crate::flags::ConnectionFlags;
+use crate::output;
+use clap::Args;
+use client::path;
+use http::Method;
+
+/// Deletes a key, or all keys with a prefix.
+#[derive(Args)]
+#[command(
+    after_help = "Examples:\n  $ rutter kv delete redis/config/connections\n  $ rutter kv delete -recurse redis/\n  \
+                        $ rutter kv delete -cas -modify-index=844 redis/config/connections"
+)]
+pub struct Delete {
+    /// Delete only if the key's ModifyIndex still is -modify-index
+    #[arg(long)]
+    cas: bool,
+    /// Index to compare with; see -cas
+    #[arg(long, value_name = "INDEX", default_value_t = 0, hide_default_value = true)]
+    modify_index: u64,
+    /// Delete all keys with this prefix
+    #[arg(long)]
+    recurse: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+    /// The key, or with -recurse a prefix
+    #[arg(value_name = "KEY")]
+    arguments: Vec<String>,
+}
+
+impl Delete {
+    /// Deletes the key or keys and confirms it.
+    pub async fn run(self) -> Outcome {
+        let key = one_argument(&self.arguments)?;
+        self.check(&key)?;
+        let query = self.connection.write().with_flag("recurse", self.recurse);
+        let query = if self.cas { query.with("cas", self.modify_index) } else { query };
+        let client = self.connection.client()?;
+        let path = path("/v1/kv/", &key);
+        let done = client.request(Method::DELETE, &path, &query, "").await;
+        let response = done.map_err(|error| match (self.recurse, self.cas) {
+            (true, _) => format!("Error! Did not delete prefix {key}: {error}"),
+            (_, true) => format!("Error! Did not delete key {key}: {error}"),
+            _ => format!("Error deleting key {key}: {error}"),
+        })?;
+        if self.cas && !response.is_true() {
+            return Err(format!("Error! Did not delete key {key}: CAS failed").into());
+        }
+        let what = if self.recurse { "keys with prefix" } else { "key" };
+        output::print(&format!("Success! Deleted {what}: {key}"));
+        Ok(())
+    }
+
+    fn check(&self, key: &str) -> Result<(), String> {
+        let error = if key.is_empty() && !self.recurse {
+            "Error! Missing KEY argument"
+        } else if self.cas && self.modify_index == 0 {
+            "Cannot delete a key that does not exist. Provide a -modify-index greater than than 0."
+        } else if self.modify_index != 0 && !self.cas {
+            "Cannot specify -modify-index without -cas!"
+        } else if self.recurse && self.cas {
+            "Cannot specify both -cas and -recurse!"
+        } else {
+            return Ok(());
+        };
+        Err(error.to_owned())
+    }
+}

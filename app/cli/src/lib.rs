@@ -1,0 +1,411 @@
+//! The command line: one file a command, one line each in [`Command`].
+//!
+//! Commands that query an agent print the same output as Consul's, because scripts parse it: results
+//! on stdout, warnings and errors on stderr. [`go_flags`] rewrites the arguments first, because Go
+//! parses flags differently from clap.
+
+mod acl;
+mod agent;
+mod catalog;
+mod completion;
+mod config;
+mod connect;
+mod converge;
+mod dev;
+mod doctor;
+mod drain;
+mod entrypoint;
+mod event;
+mod flapping;
+mod force_leave;
+mod go_flags;
+mod history;
+mod import;
+mod info;
+mod join;
+mod key_flags;
+mod keygen;
+mod keyring;
+mod kv;
+mod leave;
+mod lock;
+mod login;
+mod maint;
+mod manual_pages;
+mod members;
+mod monitor;
+mod operator;
+mod reload;
+mod rtt;
+mod services;
+mod sinks;
+mod snapshot;
+mod sources;
+mod tls;
+mod validate;
+mod version;
+mod watch;
+mod why;
+
+use clap::error::ErrorKind;
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use client::{child, failure, flags, output, status};
+use failure::Outcome;
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use flags::go_bool;
+
+/// The exit code for an unknown command, as Consul's.
+const UNKNOWN_COMMAND: u8 = 127;
+
+#[derive(Parser)]
+#[command(
+    name = "rutter",
+    about = "Service discovery in one binary",
+    disable_version_flag = true,
+    after_help = "Long flags take one dash or two. `rutter COMMAND -h` shows examples of each command.\n\n\
+                  Examples:\n  $ rutter dev\n  $ rutter members"
+)]
+struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Manage access control: tokens, policies, roles and logins
+    Acl(Box<acl::Acl>),
+    /// Run an agent, which serves HTTP and DNS
+    Agent(Box<agent::AgentFlags>),
+    /// Show who gave each field of a service, node or key its value
+    Blame(history::Blame),
+    /// List the datacenters, nodes and services of the catalog
+    Catalog(catalog::Catalog),
+    /// Print a shell completion script
+    Completion(completion::Completion),
+    /// Store, read and delete config entries, which have no effect
+    Config(config::Config),
+    /// Inspect and change the certificate authority of the cluster
+    Connect(connect::Connect),
+    /// Wait until DNS and all sinks have applied the catalog
+    Converge(converge::Converge),
+    /// Run one or more servers with a sample service, without configuration
+    Dev(dev::DevFlags),
+    /// Show how the catalog differs from an earlier state
+    Diff(history::Diff),
+    /// Find registrations and clocks that are wrong
+    Doctor(doctor::Doctor),
+    /// Take the instances of a service on a node out of use in order
+    Drain(drain::Drain),
+    /// Fire an event
+    Event(event::Event),
+    /// List or release the instances that are withheld because they flap
+    Flapping(flapping::Flapping),
+    /// Mark a failed member as left
+    ForceLeave(force_leave::ForceLeave),
+    /// List what changed, when and by whom
+    History(history::History),
+    /// Take over the data or the configuration of another program
+    Import(import::Import),
+    /// Print statistics of the agent
+    Info(info::Info),
+    /// Make the agent join a cluster
+    Join(join::Join),
+    /// Generate a key for gossip encryption
+    Keygen(keygen::Keygen),
+    /// List and replace the keys for gossip encryption on all members
+    Keyring(keyring::Keyring),
+    /// Read and write the key-value store
+    Kv(kv::Kv),
+    /// Make the agent leave the cluster and exit
+    Leave(leave::Leave),
+    /// Run a program while holding a lock
+    Lock(lock::Lock),
+    /// Get a token from an auth method
+    Login(login::Login),
+    /// Delete the token of a login
+    Logout(login::Logout),
+    /// Enable or disable maintenance mode for a node or a service
+    Maint(maint::Maint),
+    /// Write a page for `man` about each command
+    #[command(hide = true)]
+    ManualPages(manual_pages::ManualPages),
+    /// List the members of the cluster
+    Members(members::Members),
+    /// Print the log of an agent as it is written
+    Monitor(monitor::Monitor),
+    /// Inspect and change the servers of the cluster
+    Operator(operator::Operator),
+    /// Make the agent reload its configuration
+    Reload(reload::Reload),
+    /// Estimate the round-trip time between two nodes
+    Rtt(rtt::Rtt),
+    /// Register or deregister services with the local agent
+    Services(services::Services),
+    /// List the sinks that update other programs from the catalog, with their errors
+    Sinks(sinks::Sinks),
+    /// Save, inspect and restore backups of the catalog
+    Snapshot(snapshot::Snapshot),
+    /// List the sources that import services into the catalog, with their errors
+    Sources(sources::Sources),
+    /// Create a certificate authority and certificates as files
+    Tls(tls::Tls),
+    /// Check configuration files without starting an agent
+    Validate(validate::ValidateFlags),
+    /// Print the version
+    Version(version::Version),
+    /// Watch for changes and run a program on each
+    Watch(watch::Watch),
+    /// Explain why the instances of a service are returned or withheld
+    Why(why::Why),
+}
+
+impl Command {
+    fn run(self, invoked_as: &str) -> Outcome {
+        match self {
+            Command::Agent(flags) => agent::run(*flags, invoked_as).map_err(Into::into),
+            Command::Dev(flags) => dev::run(flags).map_err(Into::into),
+            Command::Acl(command) => client::run(command.run()),
+            Command::Blame(command) => client::run(command.run()),
+            Command::Catalog(command) => client::run(command.run()),
+            Command::Completion(command) => command.run(tree(invoked_as), invoked_as),
+            Command::Config(command) => client::run(command.run()),
+            Command::Connect(command) => client::run(command.run()),
+            Command::Converge(command) => client::run(command.run()),
+            Command::Diff(command) => client::run(command.run()),
+            Command::Doctor(command) => client::run(command.run()),
+            Command::Drain(command) => client::run(command.run()),
+            Command::Event(command) => client::run(command.run()),
+            Command::Flapping(command) => client::run(command.run()),
+            Command::ForceLeave(command) => client::run(command.run()),
+            Command::History(command) => client::run(command.run()),
+            Command::Import(command) => client::run(command.run()),
+            Command::Info(command) => client::run(command.run()),
+            Command::Join(command) => client::run(command.run()),
+            Command::Keygen(command) => command.run(),
+            Command::Keyring(command) => client::run(command.run()),
+            Command::Kv(command) => client::run(command.run()),
+            Command::Leave(command) => client::run(command.run()),
+            Command::Lock(command) => client::run(command.run()),
+            Command::Login(command) => client::run(command.run()),
+            Command::Logout(command) => client::run(command.run()),
+            Command::Maint(command) => client::run(command.run()),
+            Command::ManualPages(command) => command.run(tree(invoked_as)),
+            Command::Members(command) => client::run(command.run()),
+            Command::Monitor(command) => client::run(command.run()),
+            Command::Operator(command) => client::run(command.run()),
+            Command::Reload(command) => client::run(command.run()),
+            Command::Rtt(command) => client::run(command.run()),
+            Command::Services(command) => client::run(command.run()),
+            Command::Sinks(command) => client::run(command.run()),
+            Command::Snapshot(command) => client::run(command.run()),
+            Command::Sources(command) => client::run(command.run()),
+            Command::Tls(command) => command.run(),
+            Command::Validate(flags) => flags.run(),
+            Command::Version(command) => command.run(invoked_as),
+            Command::Watch(command) => client::run(command.run()),
+            Command::Why(command) => client::run(command.run()),
+        }
+    }
+}
+
+/// Parses the command line and runs the command.
+pub fn run(
+    integrations: &'static [integration::Integration],
+    arguments: Vec<OsString>,
+) -> ExitCode {
+    integration::install(integrations);
+    let invoked_as = invoked_as(&arguments);
+    // Two internal subcommands, hidden from help: the guards of check scripts and of `rutter lock`.
+    if arguments.get(1).is_some_and(|argument| argument == os::child::WORD) {
+        return end_internal(os::child::run(&arguments[2..]));
+    }
+    if arguments.get(1).is_some_and(|argument| argument == lock::guard::SUBCOMMAND) {
+        return end_internal(lock::guard::run());
+    }
+    let is_in_image = arguments.get(1).is_some_and(|argument| argument == entrypoint::WORD);
+    let arguments = if is_in_image { entrypoint::command_line(arguments) } else { arguments };
+    if let Some(outcome) = run_program(&invoked_as, &arguments) {
+        return end(outcome);
+    }
+    if let Some(change) = completion::requested_change(&arguments) {
+        return end(completion::change_startup_files(change, &invoked_as));
+    }
+    let tree = tree(&invoked_as);
+    let arguments = go_flags::translate(&tree, arguments);
+    let first = arguments.get(1).and_then(|argument| argument.to_str());
+    let is_known_command = first.is_some_and(|name| tree.find_subcommand(name).is_some());
+    let matches = tree.try_get_matches_from(arguments);
+    if let Some(outcome) = matches.as_ref().ok().and_then(run_added) {
+        return end(outcome);
+    }
+    let parsed = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
+    match parsed {
+        Ok(Arguments { mut command }) => {
+            if let Command::Agent(flags) = &mut command {
+                flags.is_in_image = is_in_image;
+            }
+            end(command.run(&invoked_as))
+        }
+        Err(error) => end_unparsed(&error, is_known_command),
+    }
+}
+
+/// All commands with their flags, under the name by which the program was invoked.
+fn tree(invoked_as: &str) -> clap::Command {
+    let name = if invoked_as == "consul" { "consul" } else { "rutter" };
+    let define =
+        |it: &integration::Command| (it.define)(clap::Command::new(it.name)).about(it.about);
+    let added = integration::each(|it| it.commands).map(|it| define(it).long_about(None));
+    let importers = integration::each(|it| it.importers).map(define);
+    // With one order for all, the help lists them by name.
+    let all = Arguments::command().subcommands(added).mut_subcommands(|it| it.display_order(0));
+    let all = all.mut_subcommand("import", |it| it.subcommands(importers));
+    let tree = go_flags::with_go_rules(all, name).name(name).bin_name(name);
+    tree.subcommands(
+        integration::each(|it| it.programs)
+            .filter(|_| name == "rutter")
+            .map(|it| (it.definition)().name(it.command)),
+    )
+}
+
+/// Runs the command if it is that of an integration.
+fn run_added(matches: &clap::ArgMatches) -> Option<Outcome> {
+    let (mut commands, (name, given)) = match matches.subcommand()? {
+        ("import", below) => (integration::each(|it| it.importers), below.subcommand()?),
+        command => (integration::each(|it| it.commands), command),
+    };
+    commands.find(|it| it.name == name).map(|it| (it.run)(given))
+}
+
+/// Runs the replacement of a program that its name or the first argument selects; `None` if there is none.
+fn run_program(invoked_as: &str, arguments: &[OsString]) -> Option<Outcome> {
+    if let Some(program) =
+        integration::each(|it| it.programs).find(|it| [it.file, it.command].contains(&invoked_as))
+    {
+        return Some((program.run)(invoked_as.to_owned(), arguments[1..].to_vec()));
+    }
+    let (command, arguments) = match arguments.get(1..)? {
+        [help, command] if help == "help" => (command, vec!["--help".into()]),
+        [command, arguments @ ..] => (command, arguments.to_vec()),
+        [] => return None,
+    };
+    let program = integration::each(|it| it.programs).find(|it| command == it.command)?;
+    Some((program.run)(format!("rutter {}", program.command), arguments))
+}
+
+fn end(outcome: Outcome) -> ExitCode {
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            output::eprint(&failure.text);
+            ExitCode::from(failure.code)
+        }
+    }
+}
+
+fn end_internal(outcome: std::io::Result<()>) -> ExitCode {
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("==> {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn end_unparsed(error: &clap::Error, is_known_command: bool) -> ExitCode {
+    let text = go_flags::one_dash(&error.render().to_string());
+    match error.kind() {
+        ErrorKind::DisplayHelp => output::print(text.trim_end()),
+        _ => output::eprint(text.trim_end()),
+    }
+    match error.kind() {
+        ErrorKind::DisplayHelp => ExitCode::SUCCESS,
+        ErrorKind::InvalidSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+            if !is_known_command =>
+        {
+            ExitCode::from(UNKNOWN_COMMAND)
+        }
+        _ => ExitCode::FAILURE,
+    }
+}
+
+/// The name by which the program was invoked, without its directory.
+fn invoked_as(arguments: &[OsString]) -> String {
+    let path = arguments.first().map(std::path::Path::new);
+    let name = path.and_then(|path| path.file_name()).unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_of_a_repeated_flag_wins_and_booleans_parse_as_in_go() {
+        for (typed, dev) in [
+            ("rutter agent -dev=1", "true"),
+            ("rutter agent -dev -dev=F", "false"),
+            ("rutter agent -bind=127.0.0.1 -bind 127.0.0.2 -dev", "true"),
+        ] {
+            let Ok(Command::Agent(flags)) = parse(typed) else { panic!("{typed}") };
+            assert_eq!(flags.dev().to_string(), dev, "{typed}");
+        }
+        assert!(parse("rutter agent --dev=maybe").is_err());
+    }
+
+    fn parse(typed: &str) -> Result<Command, clap::Error> {
+        let tree = tree("rutter");
+        let arguments = typed.split(' ').map(OsString::from).collect();
+        let matches = tree.clone().try_get_matches_from(go_flags::translate(&tree, arguments))?;
+        Arguments::from_arg_matches(&matches).map(|arguments| arguments.command)
+    }
+
+    /// Every command without subcommands, with its full name.
+    fn leaves(command: &clap::Command, path: &str, found: &mut Vec<(String, clap::Command)>) {
+        let path = format!("{path} {}", command.get_name());
+        if command.has_subcommands() {
+            let below = command.get_subcommands().filter(|below| below.get_name() != "help");
+            below.for_each(|below| leaves(below, &path, found));
+        } else {
+            found.push((path.trim().to_owned(), command.clone()));
+        }
+    }
+
+    #[test]
+    fn the_help_of_each_command_has_an_example() {
+        let mut found = Vec::new();
+        leaves(&tree("rutter"), "", &mut found);
+        assert!(found.len() > 20, "{}", found.len());
+        for (path, command) in found {
+            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            assert!(help.contains(&format!("$ {path}")), "{path}: {help:?}");
+            assert!(command.get_about().is_some(), "{path}");
+        }
+    }
+
+    #[test]
+    fn examples_use_the_name_consul_when_invoked_so() {
+        let mut found = Vec::new();
+        leaves(&tree("consul"), "", &mut found);
+        for (path, command) in found {
+            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            assert!(help.contains("$ consul "), "{path}: {help:?}");
+            assert!(!help.contains("rutter"), "{path}: {help:?}");
+        }
+    }
+
+    #[test]
+    fn the_command_definitions_are_consistent() {
+        tree("rutter").debug_assert();
+    }
+
+    #[test]
+    fn the_version_can_be_requested_by_a_flag() {
+        for typed in ["rutter -v", "rutter -version", "rutter --version", "rutter version"] {
+            assert!(matches!(parse(typed), Ok(Command::Version(_))), "{typed}");
+        }
+    }
+}

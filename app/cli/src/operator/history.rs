@@ -1,0 +1,48 @@
+//! `rutter operator history`: shows or changes how much history the cluster keeps.
+
+use crate::failure::Outcome;
+use crate::flags::ClientFlags;
+use crate::{output, status};
+use clap::Args;
+use client::Query;
+use http::Method;
+
+/// Shows or changes how much history the cluster keeps.
+#[derive(Args)]
+#[command(
+    long_about = "Shows or changes how much history the cluster keeps for `history`, `diff`, `blame` and `?at=`. The oldest \
+                  entries are dropped as soon as one of the three limits is reached. The request must go to a server.",
+    after_help = "Examples:\n  $ rutter operator history\n  $ rutter operator history -entries=100000 -bytes=67108864 -age=168h"
+)]
+pub struct History {
+    /// Most entries of the log
+    #[arg(long, value_name = "N")]
+    entries: Option<String>,
+    /// Most memory, estimated
+    #[arg(long, value_name = "BYTES")]
+    bytes: Option<String>,
+    /// Longest time
+    #[arg(long, value_name = "DURATION")]
+    age: Option<String>,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl History {
+    /// Prints the limits, after changing those that are given.
+    pub async fn run(self) -> Outcome {
+        let client = self.client.client()?;
+        let given = [("entries", &self.entries), ("bytes", &self.bytes), ("age", &self.age)];
+        let method =
+            if given.iter().any(|(_, it)| it.is_some()) { Method::PUT } else { Method::GET };
+        let query = given
+            .iter()
+            .fold(Query::new(), |query, (name, it)| query.with_some(name, it.as_deref()));
+        let limits = client.request(method, "/v1/rutter/history-limits", &query, "").await;
+        let limits = limits.and_then(|response| response.json()).map_err(status::reason)?;
+        for name in ["Entries", "Bytes", "Age"] {
+            output::print(&format!("{name} = {}", output::cell(&limits[name])));
+        }
+        Ok(())
+    }
+}

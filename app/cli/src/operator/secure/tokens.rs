@@ -1,0 +1,162 @@
+//! The management token of `operator secure`, and the rules with which clients without a token go on working.
+
+use super::{cause, has_status, repeat};
+use crate::failure::Failure;
+use crate::flags::ClientFlags;
+use crate::output;
+use client::{Client, Query};
+use serde_json::json;
+use std::io;
+use std::path::Path;
+
+const POLICY: &str = "before-acls";
+const OWN_TOKEN: &str = "/v1/acl/token/self";
+
+/// All that programs did without a token, but nothing that changes the cluster or its protection.
+const RULES: &str = r#"agent_prefix "" { policy = "write" }
+event_prefix "" { policy = "write" }
+key_prefix "" { policy = "write" }
+node_prefix "" { policy = "write" }
+query_prefix "" { policy = "write" }
+service_prefix "" { policy = "write" intentions = "write" }
+session_prefix "" { policy = "write" }
+mesh = "read"
+operator = "read"
+"#;
+
+/// The connection of a run, which gets a token when ACLs begin.
+pub(super) struct Session<'s> {
+    pub client: Client,
+    flags: &'s ClientFlags,
+    file: &'s Path,
+    /// Whether `client` has the token of the file.
+    uses_file: bool,
+    advice: Vec<String>,
+}
+
+impl<'s> Session<'s> {
+    /// Uses the token in the file of an earlier run, if the cluster knows it.
+    pub async fn begin(flags: &'s ClientFlags, file: &'s Path) -> Result<Session<'s>, Failure> {
+        let mut session =
+            Session { client: flags.client()?, flags, file, uses_file: false, advice: Vec::new() };
+        if session.saved().is_some() && session.has_tokens().await {
+            session.resume().await;
+        }
+        Ok(session)
+    }
+
+    /// Whether ACLs are enabled and bootstrapped. If not, a saved secret is another cluster's, and is not even sent.
+    async fn has_tokens(&self) -> bool {
+        let unknown = self.flags.client_with_token(&uuid::Uuid::new_v4().to_string());
+        let Ok(unknown) = unknown else { return false };
+        let refusal = unknown.get(OWN_TOKEN, &Query::new()).await;
+        refusal.is_err_and(|it| {
+            has_status(&it, 403) && !it.to_string().contains("must be bootstrapped")
+        })
+    }
+
+    /// Continues with the token in the file; returns whether the cluster knows it.
+    async fn resume(&mut self) -> bool {
+        let client = self.saved().and_then(|secret| self.flags.client_with_token(&secret).ok());
+        let (Some(client), none) = (client, Query::new()) else { return false };
+        let is_known = repeat(|| client.get(OWN_TOKEN, &none)).await.is_ok();
+        if is_known {
+            (self.client, self.uses_file) = (client, true);
+        }
+        is_known
+    }
+
+    /// Writes a new secret into the file. An earlier one may be the only copy of another cluster's, so it is kept.
+    fn save(&self, secret: &str) -> io::Result<()> {
+        if self.file.is_file() {
+            let mut numbered = (1..u32::MAX).map(|n| self.file.with_added_extension(n.to_string()));
+            let free = numbered.find(|it| !it.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+            os::files::replace(&free, std::fs::read(self.file)?)?;
+            let (file, free) = (self.file.display(), free.display());
+            output::eprint(&format!(
+                "Warning: {file} had no token of this cluster; its content is now in {free}"
+            ));
+        }
+        os::files::replace(self.file, format!("{secret}\n"))
+    }
+
+    fn saved(&self) -> Option<String> {
+        std::fs::read_to_string(self.file)
+            .ok()
+            .map(|text| text.trim().to_owned())
+            .filter(|it| !it.is_empty())
+    }
+
+    /// Creates the first management token, unless this run has one. Its secret is saved first, so it is never lost.
+    pub async fn become_manager(&mut self) -> Result<(), String> {
+        let (none, shown) = (Query::new(), self.file.display());
+        match repeat(|| self.client.get("/v1/acl/policies", &none)).await {
+            Err(error) if has_status(&error, 403) => {}
+            result => return result.map(drop).map_err(cause),
+        }
+        if self.has_tokens().await {
+            let unknown = || {
+                format!(
+                    "ACLs are bootstrapped, and {shown} has no token of this cluster; give a management token as -token-file"
+                )
+            };
+            return self.resume().await.then_some(()).ok_or_else(unknown);
+        }
+        let secret = uuid::Uuid::new_v4().to_string();
+        self.save(&secret).map_err(|error| format!("cannot write {shown}: {error}"))?;
+        let unusable = |_| "the files for TLS cannot be read any more";
+        let anonymous = self.flags.client_without_token().map_err(unusable)?;
+        let manager = self.flags.client_with_token(&secret).map_err(unusable)?;
+        let body = json!({"BootstrapSecret": secret}).to_string();
+        if let Err(error) = repeat(|| anonymous.put("/v1/acl/bootstrap", &none, body.clone())).await
+            && manager.get(OWN_TOKEN, &none).await.is_err()
+        {
+            return Err(format!(
+                "{}; if there is a management token, give it as -token-file",
+                cause(error)
+            ));
+        }
+        (self.client, self.uses_file) = (manager, true);
+        self.advice.push(format!("The secret of the management token is in {shown}."));
+        Ok(())
+    }
+
+    /// Gives requests without a token the rights for data, and DNS its own, before all else is denied.
+    pub async fn keep_clients_working(&mut self) -> Result<(), String> {
+        self.become_manager().await?;
+        let (client, none, path) =
+            (&self.client, Query::new(), format!("/v1/acl/policy/name/{POLICY}"));
+        let policy =
+            json!({"Name": POLICY, "Description": "What programs did before ACLs", "Rules": RULES});
+        let create = || async {
+            match client.find(&path, &none).await? {
+                Some(existing) => Ok(existing),
+                None => client.put("/v1/acl/policy", &none, policy.to_string()).await,
+            }
+        };
+        repeat(create).await.map_err(cause)?;
+        let path = format!("/v1/acl/token/{}", model::acl::ANONYMOUS);
+        let mut token =
+            repeat(|| client.get(&path, &none)).await.and_then(|it| it.json()).map_err(cause)?;
+        for (list, field, name) in
+            [("Policies", "Name", POLICY), ("TemplatedPolicies", "TemplateName", "builtin/dns")]
+        {
+            let mut links = token[list].as_array().cloned().unwrap_or_default();
+            links.retain(|link| link[field] != name);
+            links.push(json!({field: name}));
+            token[list] = links.into();
+        }
+        repeat(|| client.put(&path, &none, token.to_string())).await.map_err(cause)?;
+        self.advice.push(format!(
+            "Requests without a token can still read and write services, nodes and keys.\nWhen all programs have \
+             tokens, end that with `rutter acl policy delete -name={POLICY}{}`.",
+self.flags.for_shell(self.uses_file.then_some(self.file))
+        ));
+        Ok(())
+    }
+
+    /// What the operator should know at the end.
+    pub fn advice(&self) -> String {
+        self.advice.join("\n")
+    }
+}

@@ -1,0 +1,135 @@
+//! `rutter services register`.
+
+use super::files;
+use crate::failure::Outcome;
+use crate::flags::ConnectionFlags;
+use crate::output;
+use clap::Args;
+use client::Query;
+use serde_json::{Map, Value, json};
+use std::path::PathBuf;
+
+/// Registers services with the local agent.
+#[derive(Args)]
+#[command(
+    after_help = "Examples:\n  $ rutter services register -name=web -port=8080 -tag=blue\n  $ rutter services register web.hcl"
+)]
+pub struct Register {
+    /// Id of the instance; default: the service's name
+    #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+    id: String,
+    /// Name of the service
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    name: String,
+    /// Address of the instance; default: the node's address
+    #[arg(long, value_name = "ADDRESS", default_value = "", hide_default_value = true)]
+    address: String,
+    /// Port of the instance
+    #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
+    port: i64,
+    /// Path of the instance's Unix socket
+    #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
+    socket: String,
+    /// Tag; may be repeated
+    #[arg(long, value_name = "TAG")]
+    tag: Vec<String>,
+    /// Metadata; may be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    meta: Vec<String>,
+    /// Additional address under a name such as lan; may be repeated
+    #[arg(long, value_name = "NAME=HOST:PORT")]
+    tagged_address: Vec<String>,
+    /// Kind of the service; default: an ordinary service
+    #[arg(long, value_name = "KIND", default_value = "", hide_default_value = true)]
+    kind: String,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+    /// Files of service definitions, in HCL or JSON
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+}
+
+impl Register {
+    /// Registers the services one by one and prints their names.
+    pub async fn run(self) -> Outcome {
+        let from_flags = self.definition()?;
+        let services = match (self.files.is_empty(), self.name.is_empty()) {
+            (true, true) => {
+                let error = "Service registration requires at least one argument or flags.";
+                return Err(error.into());
+            }
+            (false, false) => {
+                return Err("Service registration requires arguments or -id, not both.".into());
+            }
+            (true, false) => vec![from_flags],
+            (false, true) => {
+                let read = files::read(&self.files).map_err(|error| format!("Error: {error}"))?;
+                read.into_iter().map(|service| files::complete(service, &from_flags)).collect()
+            }
+        };
+        let client = self.connection.client()?;
+        for service in services {
+            let name = files::name(&service);
+            let body = Value::Object(service).to_string();
+            let done = client.put("/v1/agent/service/register", &Query::new(), body).await;
+            done.map_err(|error| {
+                format!("Error registering service {}: {error}", lang::quote(&name))
+            })?;
+            output::print(&format!("Registered service: {name}"));
+        }
+        Ok(())
+    }
+
+    /// The service definition that the flags describe.
+    fn definition(&self) -> Result<Map<String, Value>, String> {
+        let mut service = Map::new();
+        let texts = [
+            ("id", &self.id),
+            ("name", &self.name),
+            ("address", &self.address),
+            ("socketpath", &self.socket),
+            ("kind", &self.kind),
+        ];
+        for (key, value) in texts.into_iter().filter(|(_, value)| !value.is_empty()) {
+            service.insert(key.to_owned(), json!(value));
+        }
+        if self.port != 0 {
+            service.insert("port".to_owned(), json!(self.port));
+        }
+        if !self.tag.is_empty() {
+            service.insert("tags".to_owned(), json!(self.tag));
+        }
+        let mut meta = Map::new();
+        for pair in &self.meta {
+            let (key, value) = parse_pair(pair, "-meta")?;
+            meta.insert(key.to_owned(), json!(value));
+        }
+        if !meta.is_empty() {
+            service.insert("meta".to_owned(), Value::Object(meta));
+        }
+        let mut addresses = Map::new();
+        for pair in &self.tagged_address {
+            let (key, value) = parse_pair(pair, "-tagged-address")?;
+            addresses.insert(key.to_owned(), parse_tagged_address(value)?);
+        }
+        if !addresses.is_empty() {
+            service.insert("taggedaddresses".to_owned(), Value::Object(addresses));
+        }
+        Ok(service)
+    }
+}
+
+fn parse_pair<'p>(pair: &'p str, flag: &str) -> Result<(&'p str, &'p str), String> {
+    pair.split_once('=').ok_or_else(|| format!("Missing \"=\" value in argument of {flag}: {pair}"))
+}
+
+fn parse_tagged_address(address: &str) -> Result<Value, String> {
+    let invalid = || format!("Invalid Tagged Address: {address}: expected HOST:PORT");
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
+    let port: u16 = port.parse().map_err(|_| invalid())?;
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    if host.is_empty() {
+        return Err(invalid());
+    }
+    Ok(json!({ "address": host, "port": port }))
+}

@@ -1,0 +1,241 @@
+//! `rutter snapshot`: saves, inspects and restores backups of the catalog.
+
+use super::failure::{Failure, Outcome};
+use super::flags::ConnectionFlags;
+use super::output::{self, Format, items};
+use bytes::Bytes;
+use clap::{Args, Subcommand};
+use client::{Client, ClientError, Query};
+use cluster::Archive;
+use http::Method;
+use serde_json::{Value, json};
+use server::snapshots::{Unverified, inspect};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const PATH: &str = "/v1/snapshot";
+
+/// How long an agent may take to begin an archive, or to receive and restore one.
+const TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Saves, inspects and restores backups of the catalog.
+#[derive(Args)]
+pub struct Snapshot {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Verify a snapshot file and show what it contains
+    Inspect(Inspect),
+    /// Replace the whole catalog by a snapshot file
+    Restore(Restore),
+    /// Save the whole catalog to a file
+    Save(Save),
+}
+
+/// Saves the whole catalog to a file.
+#[derive(Args)]
+#[command(
+    long_about = "Saves the whole catalog to a file, which is read back and verified before it gets its name. With \
+                  -stale it needs no leader, and may lack the last writes.",
+    after_help = "Examples:\n  $ rutter snapshot save backup.snap\n  $ rutter snapshot save -stale backup.snap"
+)]
+struct Save {
+    /// File to write; an existing one is replaced
+    file: PathBuf,
+    /// Add these to the file's name, separated by commas: version, dc, node, status
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = ["version", "dc", "node", "status"])]
+    append_filename: Vec<String>,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+/// Replaces the whole catalog by a snapshot file.
+#[derive(Args)]
+#[command(
+    long_about = "Replaces the whole catalog of a running cluster by a snapshot file. Everything that was written since \
+                  is lost, except what agents and sources register again.",
+    after_help = "Examples:\n  $ rutter snapshot restore backup.snap\n  $ rutter snapshot restore -force production.snap"
+)]
+struct Restore {
+    /// File to read
+    file: PathBuf,
+    /// Restore also a snapshot of another cluster, or one that loses the protection of ACLs
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+/// Verifies a snapshot file and shows what it contains.
+#[derive(Args)]
+#[command(
+    after_help = "Examples:\n  $ rutter snapshot inspect backup.snap\n  $ rutter snapshot inspect -format=json backup.snap"
+)]
+struct Inspect {
+    /// File to read
+    file: PathBuf,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+}
+
+impl Snapshot {
+    /// Runs the subcommand.
+    pub async fn run(self) -> Outcome {
+        match self.command {
+            Command::Inspect(command) => command.run(),
+            Command::Restore(command) => command.run().await,
+            Command::Save(command) => command.run().await,
+        }
+    }
+}
+
+impl Save {
+    async fn run(self) -> Outcome {
+        let client = self.connection.client()?;
+        let path = self.path(&client).await?;
+        let failed = |error: ClientError| format!("Error saving snapshot: {error}");
+        let unwritten = |error: std::io::Error| {
+            format!(
+                "Error writing snapshot file {}: {}",
+                path.display(),
+                output::file_error(&error)
+            )
+        };
+        let mut file = Unverified::beside(&path).map_err(unwritten)?;
+        let query = self.connection.query().with_timeout(TIMEOUT);
+        let mut response =
+            client.begin(Method::GET, PATH, &query, Bytes::new()).await.map_err(failed)?;
+        if !response.status.is_success() {
+            return Err(failed(response.read_all().await.map_err(failed)?.status_error()).into());
+        }
+        while let Some(piece) = response.next().await.map_err(failed)? {
+            file.write_all(&piece).map_err(unwritten)?;
+        }
+        let archive =
+            file.verify().map_err(|error| format!("Error verifying snapshot file: {error}"))?;
+        file.keep_as(&path).map_err(unwritten)?;
+        output::print(&format!("Saved and verified snapshot to index {}", archive.contents.index));
+        Ok(())
+    }
+
+    /// The file's path, with the parts of `-append-filename` before its extension.
+    async fn path(&self, client: &Client) -> Result<PathBuf, Failure> {
+        if self.append_filename.is_empty() {
+            return Ok(self.file.clone());
+        }
+        let agent = client.get_json("/v1/agent/self", &Query::new()).await;
+        let agent = agent.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let config = |key: &str| output::cell(&agent["Config"][key]);
+        let status =
+            if agent["Stats"]["consul"]["leader"] == "true" { "leader" } else { "follower" };
+        let parts = [
+            ("version", config("Version")),
+            ("dc", config("Datacenter")),
+            ("node", config("NodeName")),
+            ("status", status.to_owned()),
+        ];
+        let mut name = self.file.file_stem().unwrap_or_default().to_owned();
+        for (_, part) in
+            parts.iter().filter(|(key, _)| self.append_filename.iter().any(|it| it == key))
+        {
+            name.push(format!("-{part}"));
+        }
+        if let Some(extension) = self.file.extension() {
+            name.push(".");
+            name.push(extension);
+        }
+        Ok(self.file.with_file_name(name))
+    }
+}
+
+impl Restore {
+    async fn run(self) -> Outcome {
+        let client = self.connection.client()?;
+        let archive = std::fs::read(&self.file).map_err(|error| unopened(&self.file, &error))?;
+        let query = self.connection.write().with_flag("force", self.force).with_timeout(TIMEOUT);
+        let restored = client.put(PATH, &query, archive).await;
+        let restored = restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
+        output::print("Restored snapshot");
+        if let Some(warning) = restored.header("x-rutter-warning") {
+            output::eprint(&format!("Warning: {warning}"));
+        }
+        Ok(())
+    }
+}
+
+impl Inspect {
+    fn run(self) -> Outcome {
+        let file = std::fs::File::open(&self.file).map_err(|error| unopened(&self.file, &error))?;
+        let archive = inspect(file).map_err(|error| format!("Error reading snapshot: {error}"))?;
+        let report = report(&archive);
+        match self.format {
+            Format::Json => return output::print_json(&report, "   "),
+            Format::Pretty => output::print(&pretty(&report)),
+        }
+        Ok(())
+    }
+}
+
+fn unopened(path: &Path, error: &std::io::Error) -> String {
+    let why = output::file_error(error);
+    format!(
+        "Error opening snapshot file: open {}: {}",
+        path.display(),
+        why.trim_start_matches("open: ")
+    )
+}
+
+/// What an archive contains, with the largest table first.
+fn report(Archive { provenance, id, size, contents }: &Archive) -> Value {
+    let time = i64::try_from(provenance.time_ms / 1000).ok();
+    let time = time.and_then(|time| jiff::Timestamp::from_second(time).ok()).unwrap_or_default();
+    let mut tables: Vec<_> = contents.tables.iter().collect();
+    tables.sort_by_key(|(_, table)| std::cmp::Reverse(table.bytes));
+    let stats =
+        tables.iter().map(|(name, it)| json!({ "Name": name, "Sum": it.bytes, "Count": it.rows }));
+    json!({
+        "Meta": {
+            "ID": id, "Size": size, "Index": contents.index.0, "Term": provenance.term, "Version": 1,
+            "Cluster": provenance.cluster.simple().to_string(), "Time": time.to_string(), "Format": contents.format,
+        },
+        "Stats": stats.collect::<Vec<_>>(),
+        "TotalSize": tables.iter().map(|(_, table)| table.bytes).sum::<u64>(),
+    })
+}
+
+fn pretty(report: &Value) -> String {
+    let meta = report["Meta"].as_object().into_iter().flatten();
+    let meta: Vec<_> = meta.map(|(key, value)| vec![key.clone(), output::cell(value)]).collect();
+    let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
+    let mut tables = vec![row(["Type", "Count", "Size"]), row(["----"; 3])];
+    for table in items(&report["Stats"]) {
+        let [name, count] = ["Name", "Count"].map(|key| output::cell(&table[key]));
+        tables.push(vec![name, count, size(&table["Sum"])]);
+    }
+    tables.extend([row(["----"; 3]), row(["Total", "", &size(&report["TotalSize"])])]);
+    format!("{}\n\n{}", output::columns(&meta), output::columns(&tables))
+}
+
+/// A number of bytes as Consul prints it: `512B`, `1.5KB`.
+fn size(bytes: &Value) -> String {
+    let bytes = bytes.as_u64().unwrap_or_default();
+    let power = (bytes.max(1).ilog2() / 10).min(3);
+    let number = format!("{:.1}", bytes as f64 / f64::from(1 << (10 * power)));
+    format!("{}{}", number.trim_end_matches(".0"), ["B", "KB", "MB", "GB"][power as usize])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_file_is_reported_as_by_go() {
+        let text = unopened(Path::new("a.snap"), &std::io::ErrorKind::NotFound.into());
+        assert_eq!(text, "Error opening snapshot file: open a.snap: no such file or directory");
+    }
+}

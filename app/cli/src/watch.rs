@@ -1,0 +1,128 @@
+//! `rutter watch`: prints the result of a query, or runs a program each time it changes.
+//!
+//! Without a program, the command prints the first result and exits. A program is run for the first
+//! result and each new one, with the JSON on its stdin and the index in `CONSUL_INDEX`.
+
+use client::watch::{Follower, Plan, Subject};
+
+use super::child::{self, Forwarded};
+use super::failure::Outcome;
+use super::flags::ConnectionFlags;
+use super::output;
+use bytes::Bytes;
+use clap::{ArgAction, Args};
+use client::Client;
+use http::Method;
+use serde_json::Value;
+use std::process::Stdio;
+use std::time::Duration;
+use tokio::io::AsyncWriteExt;
+
+/// The time before a retry; multiplied by the square of the number of failures in a row.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The maximum time before a retry.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(180);
+
+/// Watches for changes and runs a program on each.
+#[derive(Args)]
+#[command(
+    long_about = "Prints the result of a query as JSON. Given a program, runs it on every change of the result, with the \
+                  JSON on its stdin and the index in CONSUL_INDEX, until the program fails.",
+    after_help = "Examples:\n  $ rutter watch -type=services\n  $ rutter watch -type=service -service=web -passingonly=true\n  \
+                  $ rutter watch -type=key -key=redis/config 'cat > /tmp/config.json'\n  \
+                  $ rutter watch -type=checks -state=critical -shell=false ./alarm"
+)]
+pub struct Watch {
+    #[command(flatten)]
+    subject: Subject,
+    /// Run the program through $SHELL or /bin/sh; default: true
+    #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
+          default_missing_value = "true", value_parser = super::go_bool)]
+    shell: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+    /// The program with its arguments
+    #[arg(value_name = "PROGRAM", allow_hyphen_values = true)]
+    program: Vec<String>,
+}
+
+impl Watch {
+    /// Prints the result once, or runs the program until it fails.
+    pub async fn run(self) -> Outcome {
+        let plan =
+            Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)?;
+        let client = self.connection.client()?;
+        let mut shutdown = child::listen_for_stop()?;
+        client.check_agent().await?;
+        tokio::select! {
+            done = self.follow(&client, plan) => done,
+            _ = shutdown.next() => Ok(()),
+        }
+    }
+
+    async fn follow(&self, client: &Client, plan: Plan) -> Outcome {
+        let (path, mut follower) = (plan.path.clone(), Follower::new(plan));
+        let mut failures = 0;
+        loop {
+            let response = client.send(Method::GET, &path, &follower.query(), Bytes::new()).await;
+            let change = match response.and_then(|response| follower.accept(&response)) {
+                Ok(change) => change,
+                // A watch with a program continues when the agent restarts.
+                Err(error) if !self.program.is_empty() && error.is_transient() => {
+                    failures += 1;
+                    let pause = retry_delay(failures);
+                    let (kind, seconds) = (&self.subject.kind, pause.as_secs());
+                    output::eprint(&format!(
+                        "Watch (type: {kind}) errored: {error}, retry in {seconds}s"
+                    ));
+                    tokio::time::sleep(pause).await;
+                    follower.restart();
+                    continue;
+                }
+                Err(error) => return Err(format!("Error querying Consul agent: {error}").into()),
+            };
+            failures = 0;
+            let Some((index, result)) = change else { continue };
+            if self.program.is_empty() {
+                return output::print_json(result, "    ");
+            }
+            self.run_program(&index, result).await?;
+        }
+    }
+
+    async fn run_program(&self, index: &str, result: &Value) -> Outcome {
+        let mut forwarded = Forwarded::listen()?;
+        let mut command = child::command(&self.program, self.shell)?;
+        command.env("CONSUL_INDEX", index).env_remove(os::child::NOTIFY_SOCKET);
+        command.stdin(Stdio::piped());
+        let spawned = command.spawn();
+        let mut child = spawned.map_err(|error| format!("Error starting handler: {error}"))?;
+        let stdin = child.stdin.take();
+        let text = format!("{result}\n");
+        let written = async {
+            if let Some(mut stdin) = stdin {
+                // A program may exit without reading its stdin.
+                let _ = stdin.write_all(text.as_bytes()).await;
+            }
+        };
+        let (_, ended) = tokio::join!(written, child::wait(&mut child, &mut forwarded));
+        Ok(ended.map_err(|error| format!("Error executing handler: {error}"))?)
+    }
+}
+
+fn retry_delay(failures: u32) -> Duration {
+    RETRY_DELAY.saturating_mul(failures.saturating_mul(failures)).min(MAX_RETRY_DELAY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_retry_delay_grows_to_three_minutes() {
+        assert_eq!(retry_delay(1), Duration::from_secs(5));
+        assert_eq!(retry_delay(3), Duration::from_secs(45));
+        assert_eq!(retry_delay(u32::MAX), Duration::from_secs(180));
+    }
+}

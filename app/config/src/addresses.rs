@@ -1,0 +1,88 @@
+//! The addresses that this node binds, and those that it advertises to others.
+
+use super::raw::Raw;
+use anyhow::{Context, ensure};
+use integration::addresses::{expand, ip_list};
+use model::{Text, TextMap};
+use std::net::IpAddr;
+
+/// The addresses of this node.
+pub(super) struct Addresses {
+    /// The address to bind for connections from other servers.
+    pub bind: IpAddr,
+    /// The address that is advertised to others.
+    pub advertise: IpAddr,
+    /// Advertised addresses by tag: `lan`, `lan_ipv4` …
+    pub tagged: TextMap,
+}
+
+/// Reads an IP address, which may be a template.
+pub(super) fn ip(key: &str, text: &str) -> anyhow::Result<IpAddr> {
+    let text = expand(key, text)?;
+    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(&text);
+    bare.parse().with_context(|| format!("{key} {text:?} is not an IP address"))
+}
+
+/// Source: Consul, "-bind", "-advertise", "-advertise-wan" and the related keys.
+pub(super) fn addresses(raw: &Raw) -> anyhow::Result<Addresses> {
+    let given = |key: &str, text: &Option<String>, what: &str| {
+        let text = text.as_deref().filter(|text| !text.is_empty());
+        let ip = text.map(|text| ip(key, text)).transpose()?;
+        ensure!(
+            ip.is_none_or(|ip| !ip.is_unspecified()),
+            "{what} address cannot be 0.0.0.0, :: or [::]"
+        );
+        Ok(ip)
+    };
+    let bind = ip("bind_addr", raw.bind_addr.as_deref().unwrap_or("0.0.0.0"))?;
+    let lan = [
+        given("advertise_addr", &raw.advertise_addr, "Advertise")?,
+        given("advertise_addr_ipv4", &raw.advertise_addr_ipv4, "Advertise")?,
+        given("advertise_addr_ipv6", &raw.advertise_addr_ipv6, "Advertise")?,
+    ];
+    let wan = [
+        given("advertise_addr_wan", &raw.advertise_addr_wan, "Advertise WAN")?,
+        given("advertise_addr_wan_ipv4", &raw.advertise_addr_wan_ipv4, "Advertise WAN")?,
+        given("advertise_addr_wan_ipv6", &raw.advertise_addr_wan_ipv6, "Advertise WAN")?,
+    ];
+    let advertise = match lan.into_iter().flatten().next() {
+        Some(given) => given,
+        None if bind.is_unspecified() => net::host::address(bind, has_peers(raw))?,
+        None => bind,
+    };
+    let wan_address = wan.into_iter().flatten().next().unwrap_or(advertise);
+    let mut tagged = TextMap::new();
+    for (tag, text) in raw.tagged_addresses.iter().flatten() {
+        let text = expand(&format!("tagged_addresses.{tag}"), text)?;
+        tagged.insert(Text::from(tag.as_str()), Text::from(text));
+    }
+    for (network, first, given) in [("lan", advertise, lan), ("wan", wan_address, wan)] {
+        tagged.insert(network.into(), Text::from(first.to_string()));
+        for ip in given.into_iter().flatten().chain([first]) {
+            let family = if ip.is_ipv4() { "ipv4" } else { "ipv6" };
+            tagged.insert(Text::from(format!("{network}_{family}")), Text::from(ip.to_string()));
+        }
+    }
+    Ok(Addresses { bind, advertise, tagged })
+}
+
+/// Whether the node is of no use without other members.
+fn has_peers(raw: &Raw) -> bool {
+    let founds_alone = raw.bootstrap == Some(true) || raw.bootstrap_expect == Some(1);
+    !founds_alone || raw.retry_join.iter().chain(&raw.retry_join_wan).any(|it| !it.is_empty())
+}
+
+/// The addresses on which HTTP and DNS are served.
+pub(super) fn client_addresses(raw: &Raw) -> anyhow::Result<(Vec<IpAddr>, Vec<IpAddr>)> {
+    let client = raw.client_addr.as_deref().unwrap_or("127.0.0.1");
+    ip_list("client_addr", client)?;
+    let of = |key, own: &Option<String>| ip_list(key, own.as_deref().unwrap_or(client));
+    Ok((of("addresses.http", &raw.addresses.http)?, of("addresses.dns", &raw.addresses.dns)?))
+}
+
+/// The addresses for HTTPS. Earlier versions accepted any value, so it is not read while the port is off.
+pub(super) fn https_addresses(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
+    let own =
+        raw.addresses.https.as_deref().filter(|_| raw.ports.https.is_some_and(|port| port >= 0));
+    ip_list("addresses.https", own.or(raw.client_addr.as_deref()).unwrap_or("127.0.0.1"))
+}

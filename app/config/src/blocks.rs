@@ -1,0 +1,340 @@
+//! Resolves rutter's own keys and blocks, which Consul does not have, after all files were read.
+//!
+//! If several files have a key, the last value is used; if two blocks have the same labels, the later one replaces the
+//! earlier.
+
+use super::own::{self, DISK_RESERVE_BYTES};
+use super::ports::check_free;
+use super::recursors;
+use super::watches::{self, Watches};
+use catalog::{Interest, Interests};
+use integration::Setup;
+use lang::settings::{Adapter, Complaint, Configured, Settings, members};
+use lang::tree::{Member, Tree, Value};
+use std::time::Duration;
+
+/// The settings that Consul does not have.
+#[derive(Clone, Default)]
+pub struct Own {
+    /// Writes are rejected if less than this is free on the disk, in bytes.
+    pub disk_reserve_bytes: u64,
+    /// Whether a client agent holds the whole catalog.
+    pub is_full_replica: bool,
+    /// After how long a client agent releases rows that nobody requests.
+    pub replica_idle_time: Duration,
+    /// The sources defined by `source` blocks.
+    pub sources: Vec<sources::Configured>,
+    /// The sinks defined by `sink` blocks.
+    pub sinks: Vec<sinks::Configured>,
+    /// Resolvers for single zones.
+    pub zone_recursors: recursors::Zones,
+    /// The blocks of the integrations, by their types.
+    blocks: http::Extensions,
+    /// The rows that these blocks need.
+    holds: Vec<Interest>,
+    /// The block `snapshot`, if there is one.
+    pub snapshot: Option<crate::Schedule>,
+    /// The block `flap_damping`, or the settings without one.
+    pub flap_damping: catalog::damping::Settings,
+    /// The newest format that a server reads.
+    pub format: u32,
+    /// The watches.
+    pub watches: Watches,
+}
+
+impl Own {
+    /// The settings that integrations see.
+    pub fn setup(&self, config: &super::Config) -> Setup {
+        let own = [Some(config.dns.domain.clone()), config.dns.alt_domain.clone()];
+        let added = integration::blocks().map(|block| (block.domain)(&self.blocks));
+        Setup {
+            dev: config.dev,
+            server: config.server,
+            datacenter: config.datacenter.clone(),
+            advertise: config.advertise,
+            http: config.http.clone(),
+            dns_addresses: config.dns_addresses.clone(),
+            dns_port: config.ports.dns,
+            dns: config.dns.clone(),
+            domains: own.into_iter().chain(added).flatten().collect(),
+            sources: self.sources.clone(),
+            sinks: self.sinks.clone(),
+            blocks: self.blocks.clone(),
+        }
+    }
+
+    /// Why blocks cannot be served beside the agent's own settings.
+    pub(super) fn conflicts(&self, config: &super::Config, typed: &[Typed]) -> Vec<String> {
+        let setup = self.setup(config);
+        let is_free = |port: &integration::Port| check_free(config, port.keys[0], &port.addresses);
+        let conflicts = integration::all().iter().filter_map(|it| {
+            let (block, served) = (it.block.as_ref()?.name, (it.extension)(&setup)?);
+            let checked =
+                served.check(&setup).and(served.ports(&setup).iter().try_for_each(is_free));
+            checked.err().map(|why| format!("{}: {block}: {why}", place(typed, block)))
+        });
+        conflicts.collect()
+    }
+
+    /// The rows that a client agent holds although nobody has requested them, because these settings need them.
+    pub fn pinned(&self) -> Interests {
+        let sources = self.sources.iter().flat_map(|it| it.plug.holds);
+        let sinks = self.sinks.iter().flat_map(|it| it.plug.holds);
+        let all = self.is_full_replica.then_some(Interest::Everything);
+        sources.chain(sinks).chain(&self.holds).cloned().chain(all).collect()
+    }
+}
+
+/// One of rutter's own keys or blocks in a file.
+#[derive(Debug, Clone)]
+pub struct Typed {
+    /// The file.
+    pub file: String,
+    /// The key and its value.
+    pub member: Member,
+}
+
+/// Resolves the keys and blocks in the order of the files. Errors have file and line.
+pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
+    let mut complaints = Vec::new();
+    let mut settings = Settings::defaults(own::KEYS);
+    let (mut own, mut damping) = (Own::default(), None);
+    for one @ Typed { file, member } in typed {
+        if member.key == watches::KEY {
+            own.watches.read(one);
+            continue;
+        }
+        let Member { key, place, tree } = member;
+        let mut complain = |all: Vec<Complaint>| {
+            let located =
+                all.into_iter().map(|one| format!("{file}:{}: {}", one.place.line, one.what));
+            complaints.extend(located);
+        };
+        if let Some(known) = own::KEYS.iter().find(|known| known.name == key) {
+            let read = settings.set(known, known.name, tree.clone());
+            complain(
+                read.err().map(|what| Complaint { place: *place, what }).into_iter().collect(),
+            );
+            continue;
+        }
+        complain(match &**key {
+            own::ZONE_RECURSORS => {
+                let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
+                read.err().unwrap_or_default()
+            }
+            own::SNAPSHOT => keep(super::snapshot::read(tree.clone()), &mut own.snapshot),
+            own::FLAP_DAMPING => keep(super::flap_damping::read(tree.clone()), &mut damping),
+            own::SINK => read_adapters(|it| it.sinks, member, &mut own.sinks),
+            own::SOURCE => read_adapters(|it| it.sources, member, &mut own.sources),
+            name => {
+                let block =
+                    integration::blocks().find(|it| it.name == name).expect("it was sorted");
+                own.holds.extend_from_slice(block.holds);
+                (block.read)(tree.clone(), &mut own.blocks).err().unwrap_or_default()
+            }
+        });
+    }
+    let conflicts = sinks::conflicts(&own.sinks).into_iter();
+    complaints.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
+    own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
+    own.is_full_replica = is_full_replica(&settings, typed, &mut complaints);
+    own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
+    own.flap_damping = damping.unwrap_or_default();
+    own.format = format(&settings, typed, &mut complaints);
+    (own, complaints)
+}
+
+/// Keeps a block that was read, and otherwise returns what is wrong with it.
+fn keep<T>(read: Result<T, Vec<Complaint>>, block: &mut Option<T>) -> Vec<Complaint> {
+    read.map(|read| *block = Some(read)).err().unwrap_or_default()
+}
+
+/// Reads the key `max_format`.
+fn format(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> u32 {
+    let (newest, lowest) = (catalog::format::FORMAT, own::LOWEST_MAX_FORMAT);
+    let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
+    let format = given.map_or(newest, |given| given.min(newest));
+    if format < lowest {
+        let place = place(typed, own::MAX_FORMAT.name);
+        complaints.push(format!("{place}: max_format = {format}: use {lowest} or more"));
+    }
+    format
+}
+
+/// Reads the key `replica`.
+fn is_full_replica(settings: &Settings, typed: &[Typed], complaints: &mut Vec<String>) -> bool {
+    let replica = settings.text(&own::REPLICA).to_ascii_lowercase();
+    if !["partial", "full"].contains(&replica.as_str()) {
+        let place = place(typed, own::REPLICA.name);
+        complaints.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
+    }
+    replica == "full"
+}
+
+/// Reads the blocks of sources or sinks under a key, and returns what is wrong with them. A block replaces an earlier one
+/// with the same labels.
+fn read_adapters<A: Adapter>(
+    of: fn(&'static integration::Integration) -> &'static [A],
+    member: &Member,
+    adapters: &mut Vec<Configured<A>>,
+) -> Vec<Complaint> {
+    let mut complaints = Vec::new();
+    let mut plugs: Vec<_> = integration::each(of).collect();
+    plugs.sort_by_key(|it| it.kind());
+    for labelled in labelled(member, plugs.first().copied().map_or("KIND", Adapter::kind)) {
+        let read = labelled.and_then(|Labelled { kind, name, member }| {
+            Configured::read(&plugs, kind, name, member.place, member.tree.clone())
+        });
+        match read {
+            Ok(adapter) => {
+                adapters.retain(|other| !other.has_labels_of(&adapter));
+                adapters.push(adapter);
+            }
+            Err(wrong) => complaints.extend(wrong),
+        }
+    }
+    complaints
+}
+
+/// The last position of a block, as `FILE:LINE`.
+pub fn place(typed: &[Typed], block: &str) -> String {
+    let last = typed.iter().rfind(|one| one.member.key == block);
+    last.map_or(String::new(), |Typed { file, member }| format!("{file}:{}", member.place.line))
+}
+
+/// The settings as JSON, to compare them after a reload.
+pub fn json(typed: &[Typed]) -> impl Iterator<Item = (String, serde_json::Value)> {
+    typed.iter().map(|Typed { member, .. }| {
+        let text = member.tree.clone().json().canonical();
+        let value = serde_json::from_str(&text).unwrap_or(serde_json::Value::String(text));
+        (member.key.clone(), value)
+    })
+}
+
+/// A block with its two labels.
+struct Labelled<'t> {
+    kind: &'t str,
+    name: &'t str,
+    member: &'t Member,
+}
+
+/// The blocks under a key: `key "KIND" "NAME" { … }`. Errors have `example` as the kind if there is none.
+fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Vec<Complaint>>> {
+    let key = &whole.key;
+    let unlabelled = |member: &Member, kind: &str| {
+        let what = format!("a {key} has a kind and a name: {key} {kind:?} \"NAME\" {{ … }}");
+        Err(vec![Complaint { place: member.place, what }])
+    };
+    let mut found = Vec::new();
+    let Some(kinds) = objects(&whole.tree) else { return vec![unlabelled(whole, example)] };
+    for kind in kinds {
+        let Some(names) = objects(&kind.tree) else {
+            found.push(unlabelled(kind, &kind.key));
+            continue;
+        };
+        for name in names {
+            found.push(match members(name.tree.clone()) {
+                Some(_) => Ok(Labelled { kind: &kind.key, name: &name.key, member: name }),
+                // In `source "file" { path = … }` the name is missing, and the first key is in its place.
+                None => unlabelled(name, &kind.key),
+            });
+        }
+    }
+    found
+}
+
+/// The members of an object or of a list of objects.
+fn objects(tree: &Tree) -> Option<Vec<&Member>> {
+    match &tree.value {
+        Value::Object(members) => Some(members.iter().collect()),
+        Value::List(items) => {
+            let all: Option<Vec<_>> = items.iter().map(objects).collect();
+            all.map(|all| all.concat())
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(files: &[&str]) -> Result<Vec<String>, String> {
+        integration::install(bundle::ALL);
+        let typed = files.iter().enumerate().flat_map(|(n, text)| {
+            let tree = lang::hcl::parse(text).expect(text);
+            let members = members(tree).expect("a file is an object").into_iter();
+            members.map(move |member| Typed { file: format!("{n}"), member })
+        });
+        let (own, complaints) = resolve(&typed.collect::<Vec<_>>());
+        if !complaints.is_empty() {
+            return Err(complaints.join("\n"));
+        }
+        let source = |one: &sources::Configured| {
+            format!("{}/{} {:?}", one.plug.kind, one.name, one.settings)
+        };
+        Ok(own.sources.iter().map(source).collect())
+    }
+
+    #[test]
+    fn a_later_block_replaces_one_with_the_same_labels() {
+        let all = read(&[
+            r#"source "file" "a" { path = "/1" } source "file" "b" { path = "/2" }"#,
+            r#"source { FILE { a { path = "/3" } } }"#,
+            r#"source = [{ "file" = [{ c = { path = "/4" } }] }]"#,
+        ]);
+        let all = all.expect("all is well");
+        let names: Vec<&str> = all.iter().map(|one| one.split(' ').next().unwrap_or("")).collect();
+        assert_eq!(names, ["file/b", "file/a", "file/c"]);
+        assert!(all[1].contains("/3"), "{all:?}");
+    }
+
+    #[test]
+    fn two_sinks_that_write_the_same_file_or_open_the_same_port_are_refused() {
+        let sink =
+            |name, keys: &str| format!("sink \"haproxy\" {name:?} {{ groups = [\"x\"] {keys} }}\n");
+        let check = |a: &str, b: &str, keys: &[&str]| {
+            let error = read(&[&(sink("a", a) + &sink("b", b))]).err().unwrap_or_default();
+            let shared = error.lines().filter_map(|line| {
+                let (key, rest) =
+                    line.strip_prefix("0:2: sink \"haproxy\" \"b\": ")?.split_once(' ')?;
+                rest.ends_with("is also that of \"a\"; give each its own").then_some(key)
+            });
+            assert_eq!(shared.collect::<Vec<_>>(), keys, "{a} {b}: {error}");
+            assert_eq!(error.lines().count(), keys.len(), "{error}");
+        };
+        let (admin, http) = (r#"admin_bind = ":1" appid_bind = ":2""#, "bind_http_https = false");
+        let own = format!("config = \"/b.cfg\" {admin}");
+        check("", &format!("{own} http_bind = \":3\" https_bind = \":4\""), &[]);
+        check("", &format!("{own} {http}"), &[]);
+        check("", &own, &["http_bind", "https_bind"]);
+        check(http, &own, &[]);
+        check("", &format!("{admin} {http}"), &["config"]);
+        let run = r#"run_dir = "/r""#;
+        check(run, &format!("{own} {http} {run}"), &["run_dir"]);
+    }
+
+    #[test]
+    fn an_invalid_block_is_reported_with_its_line() {
+        for (text, why) in [
+            ("source = 5", "0:1: a source has a kind and a name"),
+            ("source \"file\" {\n path = \"/a\" }", "0:2: a source has a kind and a name"),
+            (r#"source "fiel" "a" {}"#, r#"there is no source "fiel"; did you mean "file"?"#),
+            ("sink = 5", "0:1: a sink has a kind and a name"),
+            (r#"sink "file" "a" {}"#, r#"0:1: there is no sink "file""#),
+            (r#"source "file" "a/b" { path = "/a" }"#, "may only have letters"),
+            (r#"source "file" "a" {}"#, r#"0:1: source "file" "a" needs path"#),
+            (
+                "source \"file\" \"a\" {\n pth = \"/a\" }",
+                "0:2: invalid config key source \"file\" \"a\": pth; did you mean path?",
+            ),
+            (
+                "disk_reserve_bytes = -1",
+                "0:1: disk_reserve_bytes is out of range; it must be at least 0",
+            ),
+        ] {
+            let error = read(&[text]).expect_err(text);
+            assert!(error.contains(why), "{text}: {error}");
+        }
+    }
+}

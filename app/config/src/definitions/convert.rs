@@ -1,0 +1,168 @@
+//! Converts a definition to the body of a request, and complains about wrong keys and values.
+
+use super::keys::Rule::{Ignored, Is, Kept, List, NamedObjects, Names, Object};
+use super::keys::{OTHERS, Rule, Shape, same};
+use super::scope::Scope;
+use crate::sort::nearest;
+use consul_api::definitions;
+use lang::json::Json;
+use lang::settings::{Complaint, Kind, members, unknown};
+use lang::tree::{Member, Place, Tree, Value};
+
+/// Converts an object to the keys of requests.
+pub(super) fn object(
+    scope: &Scope,
+    tree: Tree,
+    shape: &Shape,
+    complaints: &mut Vec<Complaint>,
+) -> Json {
+    let place = tree.place;
+    let Some(members) = members(tree) else {
+        let what = format!("{} must be an object", scope.path);
+        complaints.push(Complaint { place, what });
+        return Json::Null;
+    };
+    let mut out = Vec::new();
+    for Member { key, place, tree } in members {
+        if tree.value == Value::Null {
+            continue;
+        }
+        match shape.iter().find(|(name, _)| same(name, &key)) {
+            Some((name, rule)) => {
+                member(&mut out, &scope.inside(name), rule, (place, tree), complaints);
+            }
+            None if shape.iter().any(|(name, _)| *name == OTHERS) => {
+                put(&mut out, &key, plain(tree));
+            }
+            None => {
+                let known = shape.iter().map(|(name, _)| name);
+                let nearest = nearest(&key, known, complaints.len());
+                let what = unknown(&format!("{}.{key}", scope.path), nearest);
+                complaints.push(Complaint { place, what });
+            }
+        }
+    }
+    // Consul numbers the checks of `checks` before the one of `check`.
+    if let Some(at) = out.iter().position(|(key, _)| key == "check") {
+        let (_, last) = out.remove(at);
+        put(&mut out, "checks", last);
+    }
+    Json::Object(out)
+}
+
+/// Converts the value of a key at `place`, and adds it to `out`.
+fn member(
+    out: &mut Vec<(String, Json)>,
+    scope: &Scope,
+    rule: &Rule,
+    (place, tree): (Place, Tree),
+    complaints: &mut Vec<Complaint>,
+) {
+    let key = scope.within.trim_end_matches('.');
+    let mut complain = |place, why| {
+        complaints.push(Complaint { place, what: format!("{}{why}", scope.owners) });
+    };
+    match rule {
+        Ignored => {}
+        Kept(name) => put(out, name, plain(tree)),
+        Is(kind, name) => match kind.read(key, tree) {
+            Ok(value) => put(out, name, value),
+            Err(why) => complain(place, why),
+        },
+        Names(kind, name) => match names(*kind, key, (place, tree)) {
+            Ok(value) => put(out, name, value),
+            Err((place, why)) => complain(place, why),
+        },
+        NamedObjects(name, shape) => {
+            let Some(members) = members(tree) else {
+                return complain(place, format!("{key} must be a block"));
+            };
+            let all = members.into_iter().map(|member| {
+                let scope = scope.inside(&member.key);
+                (member.key, object(&scope, member.tree, shape, complaints))
+            });
+            put(out, name, Json::Object(all.collect()));
+        }
+        Object(name, shape) => {
+            if *name == "weights" && !out.iter().any(|(key, _)| key == name) {
+                put(out, name, default_weights());
+            }
+            put(out, name, object(scope, tree, shape, complaints));
+        }
+        List(name, shape) => {
+            let all = blocks(tree).into_iter().map(|tree| {
+                let (scope, place) = (scope.of(&tree), tree.place);
+                let before = complaints.len();
+                let json = object(&scope, tree, shape, complaints);
+                if name.starts_with("check") && complaints.len() == before {
+                    let wrong = definitions::embedded_check(&json).err();
+                    let wrong = wrong.map(|why| format!("{}{why}", scope.owners));
+                    complaints.extend(wrong.map(|what| Complaint { place, what }));
+                }
+                json
+            });
+            let all = all.collect();
+            put(out, name, Json::Array(all));
+        }
+    }
+}
+
+/// The defaults for weights in files. In requests, a missing weight is 0.
+fn default_weights() -> Json {
+    let one = || Json::Number("1".to_owned());
+    Json::Object(vec![("passing".to_owned(), one()), ("warning".to_owned(), one())])
+}
+
+/// Converts an object with any keys, whose values are of this kind. An error has its position.
+fn names(kind: Kind, key: &str, (place, tree): (Place, Tree)) -> Result<Json, (Place, String)> {
+    let Some(members) = members(tree) else {
+        return Err((place, format!("{key} must be a block")));
+    };
+    let mut out = Vec::new();
+    for Member { key: name, place, tree } in members {
+        let value = kind.read(&format!("{key}.{name}"), tree).map_err(|why| (place, why))?;
+        put(&mut out, &name, value);
+    }
+    Ok(Json::Object(out))
+}
+
+/// Converts a value with unknown keys as Consul does: a list with one block becomes that block, and whole numbers have
+/// no decimal point.
+fn plain(tree: Tree) -> Json {
+    match tree.value {
+        Value::Number(text) => Json::Number(lang::number::whole(&text).unwrap_or(text)),
+        Value::List(mut items)
+            if items.len() == 1 && matches!(items[0].value, Value::Object(_)) =>
+        {
+            plain(items.remove(0))
+        }
+        Value::List(items) => Json::Array(items.into_iter().map(plain).collect()),
+        Value::Object(members) => {
+            let mut out = Vec::new();
+            members.into_iter().for_each(|is| put(&mut out, &is.key, plain(is.tree)));
+            Json::Object(out)
+        }
+        _ => tree.json(),
+    }
+}
+
+/// Adds a member. If the key exists already, lists and objects are merged, and other values replaced.
+fn put(out: &mut Vec<(String, Json)>, key: &str, value: Json) {
+    let held = out.iter_mut().find(|(held, _)| held == key).map(|(_, value)| value);
+    match (held, value) {
+        (Some(Json::Array(list)), Json::Array(more)) => list.extend(more),
+        (Some(Json::Object(object)), Json::Object(more)) => {
+            more.into_iter().for_each(|(key, value)| put(object, &key, value));
+        }
+        (Some(held), value) => *held = value,
+        (None, value) => out.push((key.to_owned(), value)),
+    }
+}
+
+/// The blocks of a list, or a single block.
+pub(super) fn blocks(tree: Tree) -> Vec<Tree> {
+    match tree.value {
+        Value::List(items) => items,
+        _ => vec![tree],
+    }
+}

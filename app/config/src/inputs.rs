@@ -1,0 +1,542 @@
+//! The files and flags of a configuration, kept so that it can be reloaded.
+
+use super::blocks::{self, Typed};
+use super::complaints::{self, Missed};
+use super::definitions::{Defined, Definition};
+use super::loaded::{Loaded, SCRIPTS_ARE_OFF, complaints};
+use super::protection::{Guard, refusals};
+use super::raw::Merge;
+use super::recursors;
+use super::resolve::{Use, resolve, scripts};
+use super::{Raw, Read, parse, read_file, sort};
+use anyhow::{Context, bail};
+use lang::tree::{SyntaxError, Tree};
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// Consul warns too. Only the operator knows who can reach the port.
+const SCRIPTS_ARE_ON: &str = "enable_script_checks lets every client of the HTTP port run programs \
+                              here as the agent's user; enable_local_script_checks does not";
+
+/// The language of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    /// HCL, version 1.
+    Hcl,
+    /// JSON.
+    Json,
+}
+
+impl Format {
+    /// Parses the name of a language.
+    pub fn named(name: &str) -> Result<Format, String> {
+        match name {
+            "hcl" => Ok(Format::Hcl),
+            "json" => Ok(Format::Json),
+            _ => Err("-config-format must be either 'hcl' or 'json'".to_owned()),
+        }
+    }
+
+    /// The parser of this language.
+    pub(super) fn reader(self) -> fn(&str) -> Result<Tree, SyntaxError> {
+        match self {
+            Format::Hcl => lang::hcl::parse,
+            Format::Json => lang::hcl::parse_json,
+        }
+    }
+}
+
+/// The files and flags that a process was started with.
+#[derive(Debug, Clone, Default)]
+pub struct Inputs {
+    /// The files and directories in the order of the flags; later ones override earlier ones.
+    pub paths: Vec<PathBuf>,
+    /// The language of all files; `None` selects it by the file's extension.
+    pub format: Option<Format>,
+    /// Settings that apply unless a file or a flag has them: those of the container image.
+    pub defaults: Raw,
+    /// The JSON of `CONSUL_LOCAL_CONFIG`, which overrides the files.
+    pub local_config: Option<String>,
+    /// The flags that have an effect; they override all files.
+    pub flags: Raw,
+    /// The other flags, as the keys of a file.
+    pub other_flags: Option<Tree>,
+    /// Configuration given as HCL text, which overrides the flags.
+    pub fragments: Vec<String>,
+    /// Whether `-dev` is set.
+    pub dev: bool,
+    /// Whether the configuration is only validated.
+    pub only_checked: bool,
+}
+
+/// The state of each file: size, inode and modification time; `None` if the file cannot be accessed, or is a
+/// pipe, which cannot be read again.
+pub type Fingerprint = Vec<(PathBuf, Option<(u64, u64, i64, i64)>)>;
+
+/// The merged contents of all files and flags.
+#[derive(Default)]
+struct Gathered {
+    raw: Raw,
+    warnings: Vec<String>,
+    places: Vec<(String, String)>,
+    complaints: Vec<String>,
+    guards: Vec<Guard>,
+    own: Vec<Typed>,
+    definitions: Vec<(String, Definition)>,
+    missed: Missed,
+}
+
+impl Gathered {
+    fn take(&mut self, shown: &str, read: Read) {
+        self.raw.merge(read.raw);
+        self.warnings.extend(read.warnings);
+        self.places.extend(read.places);
+        self.guards.extend(read.guards);
+        self.own.extend(read.own);
+        self.complaints.extend(read.complaints);
+        self.missed.join(read.missed);
+        let definitions = read.definitions.into_iter();
+        self.definitions.extend(definitions.map(|definition| (shown.to_owned(), definition)));
+    }
+
+    /// A complaint about a key, with the place where the key was set last; `None` if it is a consequence of another
+    /// one.
+    fn placed(&self, complaint: String) -> Option<String> {
+        let about = |key: &str| {
+            let rest = complaint.strip_prefix(key);
+            rest.is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'))
+        };
+        let found = self.places.iter().filter(|(key, _)| about(key));
+        let key = found.max_by_key(|(key, _)| key.len()).map(|(key, _)| key);
+        let place = self.places.iter().rev().find(|(other, _)| Some(other) == key);
+        if self.missed.explains(&complaint, place.is_some()) {
+            return None;
+        }
+        Some(place.map_or(complaint.clone(), |(_, place)| format!("{place}: {complaint}")))
+    }
+}
+
+/// The definitions in files, and all errors in them.
+pub(super) struct Definitions {
+    /// Each definition with its file.
+    pub definitions: Vec<(String, Definition)>,
+    /// All errors, one a line.
+    pub complaints: Vec<String>,
+    /// A warning for each file that was not read.
+    pub skipped: Vec<String>,
+    /// Files that define no service.
+    pub without_service: Vec<String>,
+}
+
+impl Inputs {
+    /// Reads all files and resolves them with the flags. An error lists everything that is wrong, one a line.
+    pub fn load(&self) -> anyhow::Result<Loaded> {
+        let files = self.fingerprint();
+        let mut all = self.gather();
+        let (access, wrong) = super::acl::resolve(&all.guards, &mut all.warnings);
+        all.complaints.extend(wrong.into_iter().chain(refusals(&all.guards)));
+        let (tls, wrong) = super::tls::resolve(&all.guards, &mut all.warnings);
+        all.complaints.extend(wrong);
+        let (own, wrong) = blocks::resolve(&all.own);
+        all.complaints.extend(wrong);
+        all.warnings.extend(own.watches.warnings.iter().cloned());
+        if self.only_checked {
+            all.complaints.extend(own.watches.complaints());
+        }
+        let wanted = if self.dev { Use::Dev } else { Use::Serve };
+        let resolved = resolve(all.raw.clone(), wanted);
+        if let Err(errors) = &resolved {
+            let found = errors.0.iter().filter_map(|why| all.placed(why.clone()));
+            let found: Vec<String> = found.collect();
+            all.complaints.extend(found);
+        }
+        all.complaints.extend(resolved.iter().flat_map(|config| own.conflicts(config, &all.own)));
+        let scripts = scripts(&all.raw);
+        for (file, definition) in &all.definitions {
+            let complaints = complaints(definition, scripts)
+                .filter(|(_, why)| !all.missed.explains(why, !why.contains(SCRIPTS_ARE_OFF)));
+            all.complaints.extend(complaints.map(|(line, why)| format!("{file}:{line}: {why}")));
+        }
+        if !all.complaints.is_empty() {
+            bail!("{}", complaints::together(all.complaints));
+        }
+        let mut config = super::Config { access, tls, ..resolved? };
+        let fixed = self.protect(&mut config, &mut all.warnings)?;
+        config.connect.read(&all.guards, &mut all.warnings);
+        let domains = own.setup(&config).domains;
+        let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
+        all.warnings.extend(recursors::unused(&own.zone_recursors, &domains));
+        config.dns.recursors.zones = own.zone_recursors.clone();
+        if config.checks.scripts == agent::Scripts::On {
+            all.warnings.push(SCRIPTS_ARE_ON.to_owned());
+        }
+        all.warnings.extend(config.warnings.iter().cloned());
+        let mut typed = serde_json::to_value(&all.raw)?;
+        if let Some(typed) = typed.as_object_mut() {
+            typed.extend(blocks::json(&all.own));
+            typed.extend(fixed);
+        }
+        let definitions = all.definitions;
+        let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, files, definitions };
+        all.warnings.extend(loaded.undiscoverable());
+        if self.only_checked {
+            all.warnings.extend(loaded.absent_services());
+        }
+        let mut found = BTreeSet::new();
+        let warnings = all.warnings.into_iter().map(complaints::shortened);
+        loaded.warnings = warnings.filter(|warning| found.insert(warning.clone())).collect();
+        Ok(loaded)
+    }
+
+    /// Adds what `operator secure` has done to this node, and checks the whole. Returns the settings that need a restart.
+    fn protect(
+        &self,
+        config: &mut super::Config,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<[(String, serde_json::Value); 5]> {
+        let tls = &config.tls;
+        let fixed = [
+            ("acl", config.access.fixed()),
+            ("auto_encrypt", format!("{:?}", tls.auto)),
+            ("config_entries", format!("{:?}", config.connect.entries)),
+            ("default_intention_policy", format!("{:?}", config.connect.guards.default_allows)),
+            ("tls.dialects", format!("{:?}", tls.dialects)),
+        ];
+        match config.data.as_deref().map(crate::steps::Steps::load) {
+            Some(Ok(steps)) => config.secured = steps,
+            // Others than the agent's user may validate.
+            Some(Err(error)) if !self.only_checked => bail!(error),
+            _ => {}
+        }
+        config.access.acl = config.secured.acl(config.access.acl);
+        let complaints = super::tls::complete(config, warnings);
+        if !complaints.is_empty() {
+            bail!("{}", complaints::together(complaints));
+        }
+        Ok(fixed.map(|(key, text)| (key.to_owned(), text.into())))
+    }
+
+    /// The definitions in the files, whatever other keys the files have.
+    pub(super) fn definitions(&self) -> Definitions {
+        let (mut all, mut skipped, mut without_service) =
+            (Gathered::default(), Vec::new(), Vec::new());
+        for path in &self.paths {
+            let files = self.files(path).unwrap_or_else(|error| {
+                all.complaints.push(format!("{error:#}"));
+                Files::default()
+            });
+            skipped.extend(files.skipped);
+            for file in files.files {
+                let shown = file.display().to_string();
+                let read = read_file(&file, self.format);
+                if !read.definitions.iter().any(|is| matches!(is.defined, Defined::Service(_))) {
+                    without_service.push(shown.clone());
+                }
+                all.take(&shown, read);
+            }
+        }
+        let Gathered { definitions, complaints, .. } = all;
+        Definitions { definitions, complaints, skipped, without_service }
+    }
+
+    fn gather(&self) -> Gathered {
+        let mut raw = if self.dev { Raw::dev() } else { Raw::default() };
+        // Lists are joined, but default recursors are replaced.
+        raw.merge(Raw { recursors: None, ..self.defaults.clone() });
+        let mut all = Gathered { raw, ..Gathered::default() };
+        for path in &self.paths {
+            match self.files(path) {
+                Ok(Files { files, skipped }) => {
+                    all.warnings.extend(skipped);
+                    for file in files {
+                        all.take(&file.display().to_string(), read_file(&file, self.format));
+                    }
+                }
+                Err(error) => all.complaints.push(format!("{error:#}")),
+            }
+        }
+        if let Some(json) = &self.local_config {
+            let shown = "CONSUL_LOCAL_CONFIG";
+            all.take(shown, parse(json, Format::Json.reader(), shown));
+        }
+        if let Some(flags) = &self.other_flags {
+            all.take("flags", sort(flags.clone(), "flags"));
+        }
+        all.raw.merge(self.flags.clone());
+        for (n, fragment) in self.fragments.iter().enumerate() {
+            let shown = format!("flags-{n}.hcl");
+            all.take(&shown, parse(fragment, Format::Hcl.reader(), &shown));
+        }
+        all.raw.recursors = all.raw.recursors.or_else(|| self.defaults.recursors.clone());
+        all
+    }
+
+    /// The files of a path. For a directory these are its files with the extension of a supported language, in
+    /// alphabetical order, without those of subdirectories.
+    fn files(&self, path: &Path) -> anyhow::Result<Files> {
+        let shown = path.display();
+        let kind = std::fs::metadata(path).with_context(|| format!("cannot read {shown}"))?;
+        if !kind.is_dir() {
+            return Ok(Files { files: vec![path.to_owned()], skipped: Vec::new() });
+        }
+        let (mut files, mut skipped) = (Vec::new(), Vec::new());
+        let entries = std::fs::read_dir(path).with_context(|| format!("cannot read {shown}"))?;
+        for entry in entries {
+            let file = entry.with_context(|| format!("cannot read {shown}"))?.path();
+            // Links are followed; a broken link counts as a file.
+            if std::fs::metadata(&file).is_ok_and(|is| is.is_dir()) {
+                continue;
+            }
+            let ending = file.extension().and_then(|ending| ending.to_str());
+            if self.format.is_some() || matches!(ending, Some("hcl" | "json")) {
+                files.push(file);
+            } else {
+                skipped.push(format!(
+                    "skipping file {}, extension must be .hcl or .json, or config format must be \
+                     set",
+                    file.display()
+                ));
+            }
+        }
+        files.sort();
+        skipped.sort();
+        Ok(Files { files, skipped })
+    }
+
+    /// The state of all files, to detect changes.
+    pub fn fingerprint(&self) -> Fingerprint {
+        let listed = |path: &PathBuf| match self.files(path) {
+            Ok(Files { files, .. }) => files,
+            Err(_) => vec![path.clone()],
+        };
+        let seen = |file: PathBuf| {
+            let found = std::fs::metadata(&file).ok().filter(std::fs::Metadata::is_file);
+            (file, found.map(|is| (is.len(), is.ino(), is.mtime(), is.mtime_nsec())))
+        };
+        self.paths.iter().flat_map(listed).map(seen).collect()
+    }
+}
+
+#[derive(Default)]
+struct Files {
+    files: Vec<PathBuf>,
+    skipped: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::changed;
+    use super::*;
+    use model::Instance;
+    use seams::RegisterError;
+
+    fn inputs(paths: &[&Path]) -> Inputs {
+        let paths = paths.iter().map(|path| path.to_path_buf()).collect();
+        Inputs { paths, dev: true, ..Inputs::default() }
+    }
+
+    #[test]
+    fn flags_override_files_and_hcl_text_overrides_flags() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("a.json");
+        let flags = Raw { node_name: Some("flag".to_owned()), ..Raw::default() };
+        let inputs = Inputs { flags, ..inputs(&[&file]) };
+        std::fs::write(&file, r#"{"node_name": "file", "log_level": "warn"}"#).unwrap();
+        let first = inputs.load().unwrap();
+        assert_eq!(first.config.node.name, "flag".into());
+        std::fs::write(&file, r#"{"node_name": "other", "log_level": "debug"}"#).unwrap();
+        let second = inputs.load().unwrap();
+        assert_eq!(second.config.log_level, tracing::Level::DEBUG);
+        assert_eq!(changed(&first.typed, &second.typed), ["log_level"]);
+        let fragments = vec!["node_name = \"fragment\"".to_owned(), "check {}".to_owned()];
+        let inputs = Inputs { fragments, ..inputs };
+        let error = inputs.load().map(|_| ()).unwrap_err().to_string();
+        assert_eq!(error, "flags-1.hcl:1: check: Missing check name");
+        let inputs = Inputs { fragments: inputs.fragments[..1].to_vec(), ..inputs };
+        assert_eq!(inputs.load().unwrap().config.node.name, "fragment".into());
+        std::fs::write(&file, "{").unwrap();
+        assert!(inputs.load().is_err());
+    }
+
+    #[test]
+    fn files_of_a_directory_are_read_in_order_and_lists_are_merged() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
+        std::fs::write(at("b.hcl"), "datacenter = \"b\"\nservice { name = \"web\" }").unwrap();
+        std::fs::write(at("a.json"), r#"{"datacenter": "a", "services": [{"name": "db"}]}"#)
+            .unwrap();
+        std::fs::write(at("notes.txt"), "not read").unwrap();
+        std::fs::create_dir(at("inner.hcl")).unwrap();
+        std::fs::write(at("inner.hcl/c.hcl"), "nope = 1").unwrap();
+        let loaded = inputs(&[directory.path(), &at("a.json")]).load().unwrap();
+        // The file that is read twice is read last.
+        assert_eq!(loaded.config.datacenter, "a");
+        let names = loaded.definitions(Vec::new()).unwrap().services;
+        let names: Vec<_> = names.iter().map(|is| is.instance.id.to_string()).collect();
+        assert_eq!(names, ["db", "web", "db"]);
+        assert_eq!(loaded.warnings.len(), 1, "{:?}", loaded.warnings);
+        assert!(loaded.warnings[0].contains("notes.txt, extension must be"));
+        let all = Inputs { format: Some(Format::Hcl), ..inputs(&[directory.path()]) };
+        let error = all.load().map(|_| ()).unwrap_err().to_string();
+        assert!(error.contains("notes.txt:1:"), "{error}");
+    }
+
+    #[test]
+    fn errors_in_several_files_are_reported_together() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
+        std::fs::write(at("a.hcl"), "datacenter = \"a b\"\nlog_level = \"loud\"").unwrap();
+        let checks = "\ncheck { name = \"s\" args = [\"x\"] interval = \"1s\" }
+            check { name = \"c\" os_service = \"x\" interval = \"1s\" }";
+        std::fs::write(at("b.hcl"), checks).unwrap();
+        // It may allow scripts.
+        std::fs::write(at("c.json"), "{").unwrap();
+        let absent = at("absent.hcl");
+        let error = inputs(&[directory.path(), &absent]).load().map(|_| ()).unwrap_err();
+        let shown = directory.path().display().to_string();
+        let found = error.to_string().replace(&shown, "");
+        let lines: Vec<&str> = found.lines().collect();
+        assert_eq!(
+            lines,
+            [
+                "/c.json:1:2: expected a key in double quotes, found the end of the file",
+                "cannot read /absent.hcl: No such file or directory (os error 2)",
+                "/a.hcl:1: datacenter can only contain lowercase alphanumeric, - or _ characters.",
+                "/a.hcl:2: log_level \"loud\" is none of trace, debug, info, warn, err",
+                "/b.hcl:3: check \"c\": OSService checks are not supported",
+            ]
+        );
+    }
+
+    fn checked(text: &str) -> Result<Vec<String>, String> {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("a.hcl"), format!("data_dir = \"/x\"\n{text}"))
+            .unwrap();
+        let paths = vec![directory.path().to_owned()];
+        let inputs = Inputs { paths, only_checked: true, ..Inputs::default() };
+        let shown = format!("{}/", directory.path().display());
+        match inputs.load() {
+            Ok(loaded) => {
+                Ok(loaded.warnings.iter().map(|found| found.replace(&shown, "")).collect())
+            }
+            Err(error) => Err(error.to_string().replace(&shown, "")),
+        }
+    }
+
+    #[test]
+    fn names_that_dns_cannot_serve_are_warned_about() {
+        let invalid = "will not be discoverable via DNS due to invalid characters. Valid characters \
+                       include all alpha-numerics and dashes.";
+        let absent = |line, id, of| {
+            format!(
+                "a.hcl:{line}: check {id:?}: no file defines service {of:?}; it must be registered \
+                 through the API"
+            )
+        };
+        let check = |id, of| {
+            format!("check {{ id = {id:?} name = \"c\" ttl = \"9s\" service_id = {of:?} }}")
+        };
+        let node = |name: &str, rest: &str| format!("node_name = {name:?}\n{rest}");
+        for (text, expected) in [
+            (node("n", &check("c", "zz")), vec![absent(3, "c", "zz")]),
+            (node("n", &check("c", "")), vec![]),
+            (node("n", &format!("{}\nservice {{ name = \"web\" }}", check("c", "WEB"))), vec![]),
+            (
+                node("n", &format!("{}\n{}", check("c", "zz"), check("d", "yy"))),
+                vec![absent(3, "c", "zz"), absent(4, "d", "yy")],
+            ),
+            (node("a.b", ""), vec![format!("Node name \"a.b\" {invalid}")]),
+            (
+                node("n", "service { name = \"a_b\" tags = [\"v1\", \"v.2\"] }"),
+                vec![
+                    format!("a.hcl:3: Service name \"a_b\" {invalid}"),
+                    format!("a.hcl:3: Service tag \"v.2\" {invalid}"),
+                ],
+            ),
+        ] {
+            assert_eq!(checked(&text), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn checks_of_unknown_services_are_rejected_with_their_lines() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("a.hcl");
+        let check = |id, of| {
+            format!("check {{ id = {id:?} name = \"c\" ttl = \"9s\" service_id = {of:?} }}\n")
+        };
+        let text = [check("a", "xx"), check("b", "there"), check("c", "zz")].concat();
+        std::fs::write(&file, text).unwrap();
+        let loaded = inputs(&[&file]).load().unwrap();
+        let there = [Instance { id: "there".into(), ..Instance::default() }];
+        let error = loaded.refused(RegisterError::UnknownInstance("xx".to_owned()), &there);
+        let shown = file.display().to_string();
+        assert_eq!(
+            error.to_string().replace(&shown, "FILE"),
+            "FILE:1: check \"a\": unknown service id \"xx\"\n\
+             FILE:3: check \"c\": unknown service id \"zz\""
+        );
+        let other = loaded.refused(RegisterError::ScriptsDisabled, &there);
+        assert_eq!(other.to_string(), RegisterError::ScriptsDisabled.to_string());
+    }
+
+    #[test]
+    fn the_last_file_decides_whether_protection_is_enabled() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
+        let (on, off) = (at("on.hcl"), at("off.hcl"));
+        std::fs::write(&on, "acl { enabled = true\ndefault_policy = \"deny\" }").unwrap();
+        std::fs::write(&off, "acl { enabled = false }").unwrap();
+        let acl = |files: &[_]| inputs(files).load().unwrap().config.access.acl;
+        assert_eq!([acl(&[&on, &off]), acl(&[&off, &on])], [catalog::Acl::Off, catalog::Acl::DENY]);
+    }
+
+    #[test]
+    fn mesos_dns_needs_a_domain_and_a_port_of_its_own() {
+        for (text, expected) in [
+            ("mesos_dns {}", Ok(vec![])),
+            (
+                "mesos_dns { http_port = 8500 }",
+                Err(
+                    "a.hcl:3: mesos_dns: http_port=8500: the address and port are already configured for ports.http",
+                ),
+            ),
+            (
+                "mesos_dns { http_port = 8300 http_listener = \"127.0.0.9\" }",
+                Err(
+                    "a.hcl:3: mesos_dns: http_port=8300: the address and port are already configured for ports.server",
+                ),
+            ),
+            ("mesos_dns { http_port = 8500 http_listener = \"127.0.0.9\" }", Ok(vec![])),
+            (
+                "mesos_dns {}\nmesos_dns { domain = \"Consul\" }",
+                Err("a.hcl:4: mesos_dns: domain \"consul\" is the domain of the agent's own names"),
+            ),
+            (
+                "mesos_dns { soa_mname = \"a..b\" }",
+                Err(
+                    "a.hcl:3: mesos_dns: `a..b` is not a domain name, or too long to name addresses in it",
+                ),
+            ),
+        ] {
+            let found = checked(&format!("node_name = \"n\"\n{text}"));
+            assert_eq!(found, expected.map_err(str::to_owned), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_changed_file_changes_the_fingerprint() {
+        let directory = tempfile::tempdir().unwrap();
+        let inputs = inputs(&[directory.path()]);
+        let empty = inputs.fingerprint();
+        std::fs::write(directory.path().join("a.hcl"), "server = true").unwrap();
+        let one = inputs.fingerprint();
+        assert_ne!(empty, one);
+        assert_eq!(one, inputs.fingerprint());
+        let new = directory.path().join("new");
+        std::fs::write(&new, "server = true").unwrap();
+        std::fs::rename(&new, directory.path().join("a.hcl")).unwrap();
+        assert_ne!(one, inputs.fingerprint());
+    }
+}

@@ -1,0 +1,80 @@
+//! Keys and blocks that Consul does not have; each key has its meaning, default and limits.
+//!
+//! To add a key: a line in [`KEYS`] and its row in `docs/manual/configuration.md`, which a test compares.
+
+use lang::settings::Key;
+use std::time::Duration;
+
+/// Writes are rejected if less than this is free on the disk.
+pub const DISK_RESERVE_BYTES: Key = Key::whole(
+    "disk_reserve_bytes",
+    "free disk, in bytes, below which writes are refused; less leaves the log no room to end in order",
+    64 << 20,
+    0,
+    i64::MAX,
+);
+
+/// Which rows a client agent holds.
+pub const REPLICA: Key = Key::text_or(
+    "replica",
+    "what a client agent holds: `partial`, the rows that are requested from it, or `full`, the whole catalog, which needs as much memory as on a server",
+    "partial",
+);
+
+/// When a client agent releases rows.
+pub const REPLICA_IDLE_TIME: Key = Key::duration(
+    "replica_idle_time",
+    "a client agent releases rows that nobody has requested during this time, or at most twice as long; less saves memory and traffic, more keeps more answers for an outage",
+    Duration::from_secs(3600),
+    Duration::from_secs(1),
+    Duration::from_secs(365 * 24 * 3600),
+);
+
+/// The newest format that a server reads.
+pub const MAX_FORMAT: Key = Key::whole(
+    "max_format",
+    "the newest format of stored data that this server reads and lets its cluster write, to keep the way back to an older version open; 0 for that of the program",
+    0,
+    0,
+    u32::MAX as i64,
+);
+
+/// The first format of several servers. A server needs it for its ordinary work.
+pub const LOWEST_MAX_FORMAT: u32 = 6;
+
+/// All keys outside of blocks.
+pub const KEYS: &[Key] = &[DISK_RESERVE_BYTES, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME];
+
+/// The block that defines a source: `source "KIND" "NAME" { … }`.
+pub const SOURCE: &str = "source";
+
+/// The block that defines a sink: `sink "KIND" "NAME" { … }`.
+pub const SINK: &str = "sink";
+
+/// The block with resolvers for single zones: `zone_recursors { "ZONE" = ["ADDRESS"] }`.
+pub const ZONE_RECURSORS: &str = "zone_recursors";
+
+/// The block with scheduled backups: `snapshot { … }`.
+pub const SNAPSHOT: &str = "snapshot";
+
+/// The block that switches flap damping on: `flap_damping { … }`.
+pub const FLAP_DAMPING: &str = "flap_damping";
+
+/// Consul's list of watches, which is read as our blocks are.
+pub const WATCHES: &str = "watches";
+
+/// The blocks besides those of integrations.
+pub const BLOCKS: &[&str] = &[SOURCE, SINK, ZONE_RECURSORS, SNAPSHOT, FLAP_DAMPING, WATCHES];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_has_each_key_with_its_default() {
+        let page = include_str!("../../../docs/manual/configuration.md");
+        for row in KEYS.iter().map(Key::row) {
+            assert!(page.contains(&row), "configuration.md lacks {row}");
+        }
+    }
+}

@@ -1,0 +1,558 @@
+//! Resolves the configuration: no optional values, all texts parsed, dependencies between keys checked. Pure except for
+//! this host's name and addresses, which are read if they are not configured.
+
+use super::addresses::{Addresses, addresses, client_addresses};
+use super::http_face::{HttpFace, http_face};
+use super::log::{LogTo, log_to};
+use super::members::{self, Members, members};
+use super::ports::{Ports, check_ports, ports};
+use super::prefer;
+use super::raw::{Raw, RawDns};
+use anyhow::{Context, bail, ensure};
+use model::{Nanos, Node, NodeName, Text, TextMap};
+use seams::Expect;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// The settings of a server or a client agent.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// Access control.
+    pub access: super::AccessControl,
+    /// The certificate authority.
+    pub connect: super::connect::Connect,
+    /// TLS.
+    pub tls: super::tls::TlsConfig,
+    /// The steps of `operator secure` that this node has taken.
+    pub secured: crate::steps::Steps,
+    /// Warnings for the operator.
+    pub warnings: Vec<String>,
+    /// The file for the process id.
+    pub pid_file: Option<PathBuf>,
+    /// Whether the configuration is reloaded when a file changes.
+    pub auto_reload: bool,
+    /// This node's row in the catalog: name, address, tagged addresses, metadata.
+    pub node: Node,
+    /// This node's id: configured, or random and then kept in the data directory.
+    pub node_id: Uuid,
+    /// Whether the id was configured; then it replaces the one in the data directory.
+    pub node_id_given: bool,
+    /// The datacenter, in lower case.
+    pub datacenter: String,
+    /// The datacenter that has the ACLs of all.
+    pub primary_datacenter: String,
+    /// The address to bind for connections from other servers.
+    pub bind: IpAddr,
+    /// The address that is advertised to others.
+    pub advertise: IpAddr,
+    /// The addresses for HTTP.
+    pub http: Vec<IpAddr>,
+    /// The addresses for HTTPS, or what is wrong with them.
+    pub https: Result<Vec<IpAddr>, String>,
+    /// The addresses for DNS.
+    pub dns_addresses: Vec<IpAddr>,
+    /// The data directory; `None` keeps all data in memory.
+    pub data: Option<PathBuf>,
+    /// Whether `-dev` is set: JSON responses are indented.
+    pub dev: bool,
+    /// The log level.
+    pub log_level: tracing::Level,
+    /// The destination and format of log lines.
+    pub log: LogTo,
+    /// Whether `bootstrap` is set, about which Consul warns.
+    pub bootstrap: bool,
+    /// Whether this is a server; otherwise it is a client agent.
+    pub server: bool,
+    /// How the server finds others and communicates with them.
+    pub members: Members,
+    /// How it finds the servers of other datacenters.
+    pub wan: super::wan::Wan,
+    /// The minimal TTL of a session.
+    pub session_ttl_min: Nanos,
+    /// How long blocking queries wait, and how old stale reads may be.
+    pub queries: Queries,
+    /// The largest value of a key, in bytes.
+    pub kv_max_value_size: usize,
+    /// The largest transaction, in bytes; at least the largest value.
+    pub txn_max_req_len: usize,
+    /// The most HTTP connections of each client address.
+    pub http_max_conns_per_client: usize,
+    /// Settings for all HTTP requests and responses.
+    pub http_face: HttpFace,
+    /// Whether network coordinates are served.
+    pub coordinates: bool,
+    /// Settings for checks.
+    pub checks: Checks,
+    /// Ports.
+    pub ports: Ports,
+    /// Settings for DNS.
+    pub dns: dns::Config,
+}
+
+/// Settings for checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Checks {
+    /// The most bytes of a check's output that are kept.
+    pub output_max_size: usize,
+    /// After how long a change of the output alone is written to the catalog.
+    pub update_interval: Duration,
+    /// Whether output is discarded.
+    pub discard_output: bool,
+    /// Which script checks are enabled.
+    pub scripts: agent::Scripts,
+}
+
+/// How long blocking queries wait, and how old stale reads may be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Queries {
+    /// The default wait time of a blocking query.
+    pub default_time: Duration,
+    /// The maximal wait time of a blocking query.
+    pub max_time: Duration,
+    /// How old the data for discovery may be; zero reads from the leader.
+    pub discovery_max_stale: Duration,
+}
+
+/// Consul's minimal session TTL.
+const SESSION_TTL_MIN: Nanos = Nanos::seconds(10);
+/// Consul's limits for a value and a transaction.
+const KV_MAX_VALUE_SIZE: i64 = 512 * 1024;
+const TXN_MAX_REQ_LEN: i64 = KV_MAX_VALUE_SIZE;
+/// The upper limit for both: what fits into a log entry.
+const LARGEST_KV_VALUE: usize = 15 << 20;
+/// Consul's limit of connections for each client address.
+const HTTP_MAX_CONNS_PER_CLIENT: i64 = 200;
+
+/// Consul's default and maximal wait time of a blocking query.
+const DEFAULT_QUERY_TIME: Duration = Duration::from_secs(300);
+const MAX_QUERY_TIME: Duration = Duration::from_secs(600);
+
+/// Consul's limit on the output of a check, and the time after which a new output is written to the catalog.
+const CHECK_OUTPUT_MAX_SIZE: i64 = 4096;
+const CHECK_UPDATE_INTERVAL: Nanos = Nanos::seconds(300);
+
+/// All errors in a configuration, one a line; most begin with their key.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .0.join("\n"))]
+pub struct Faults(pub Vec<String>);
+
+/// The purpose of a configuration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Use {
+    /// To run a server in memory.
+    Dev,
+    /// To run or validate any other agent.
+    Serve,
+}
+
+/// Validates the settings and adds defaults.
+pub fn resolve(raw: Raw, wanted: Use) -> Result<Config, Faults> {
+    let dev = wanted == Use::Dev;
+    let text = |error: anyhow::Error| format!("{error:#}");
+    let faults = faults(&raw, wanted).into_iter().filter_map(Result::err);
+    let faults: Vec<String> = faults.map(text).collect();
+    if !faults.is_empty() {
+        return Err(Faults(faults));
+    }
+    fill_in(raw, dev).map_err(|error| Faults(vec![text(error)]))
+}
+
+/// Validates each part of the configuration by itself.
+fn faults(raw: &Raw, wanted: Use) -> Vec<anyhow::Result<()>> {
+    let datacenter = raw.datacenter.as_deref().unwrap_or("dc1").to_ascii_lowercase();
+    vec![
+        check_role(raw, wanted),
+        check_datacenter(&datacenter),
+        addresses(raw).and_then(|own| members(raw, own.bind, 0)).map(drop),
+        client_addresses(raw).map(drop),
+        ports(raw).map(drop),
+        check_ports(raw),
+        super::wan::wan(raw, None).map(drop),
+        node_id(raw).map(drop),
+        node_name(raw).map(drop),
+        check_node_meta(raw),
+        log_level(raw.log_level.as_deref().unwrap_or("info")).map(drop),
+        dns_config(raw, &datacenter).map(drop),
+        checks(raw).map(drop),
+        queries(raw).map(drop),
+        http_face(raw, false).map(drop),
+        limits(raw).map(drop),
+        session_ttl_min(raw).map(drop),
+        log_to(raw).map(drop),
+    ]
+}
+
+fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
+    let server = dev || raw.server == Some(true);
+    raw.server = Some(server);
+    let addresses = addresses(&raw)?;
+    let (http, dns_addresses) = client_addresses(&raw)?;
+    let datacenter = raw.datacenter.as_deref().unwrap_or("dc1").to_ascii_lowercase();
+    let node_id = node_id(&raw)?;
+    let name = node_name(&raw)?;
+    let limits = limits(&raw)?;
+    let ports = ports(&raw)?;
+    let mut members = members(&raw, addresses.bind, ports.serf_lan)?;
+    if dev {
+        members.expect = Expect::Alone;
+    }
+    Ok(Config {
+        access: super::AccessControl::default(),
+        connect: super::connect::Connect::by_default(dev),
+        tls: super::tls::TlsConfig::default(),
+        secured: crate::steps::Steps::default(),
+        https: super::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
+        warnings: warnings(&raw, &name, dev),
+        members,
+        wan: super::wan::wan(&raw, ports.serf_wan)?,
+        server,
+        node: node_row(&name, &addresses, &raw),
+        node_id: node_id.unwrap_or_else(Uuid::new_v4),
+        node_id_given: node_id.is_some(),
+        bind: addresses.bind,
+        advertise: addresses.advertise,
+        http,
+        dns_addresses,
+        dev,
+        log_level: log_level(raw.log_level.as_deref().unwrap_or("info"))?,
+        log: log_to(&raw)?,
+        bootstrap: raw.bootstrap == Some(true) && !dev,
+        auto_reload: raw.auto_reload_config.unwrap_or(false),
+        queries: queries(&raw)?,
+        session_ttl_min: session_ttl_min(&raw)?,
+        kv_max_value_size: limits.kv_max_value_size,
+        txn_max_req_len: limits.txn_max_req_len,
+        http_max_conns_per_client: limits.http_max_conns_per_client,
+        http_face: http_face(&raw, dev)?,
+        coordinates: !raw.disable_coordinates.unwrap_or(false),
+        checks: checks(&raw)?,
+        ports,
+        dns: dns::Config { node: name.clone(), ..dns_config(&raw, &datacenter)? },
+        data: raw.data_dir.filter(|_| !dev),
+        pid_file: raw.pid_file.filter(|file| !file.as_os_str().is_empty()),
+        primary_datacenter: raw
+            .primary_datacenter
+            .filter(|name| !name.is_empty())
+            .unwrap_or_else(|| datacenter.clone()),
+        datacenter,
+    })
+}
+
+fn node_id(raw: &Raw) -> anyhow::Result<Option<Uuid>> {
+    let given = raw.node_id.as_deref().filter(|id| !id.is_empty());
+    given.map(Uuid::parse_str).transpose().context("node_id must be a UUID")
+}
+
+fn node_name(raw: &Raw) -> anyhow::Result<String> {
+    let name = raw.node_name.clone().map_or_else(net::host::name, Ok)?;
+    ensure!(!name.is_empty(), "node_name cannot be empty");
+    Ok(name)
+}
+
+fn session_ttl_min(raw: &Raw) -> anyhow::Result<Nanos> {
+    Ok(duration_of("session_ttl_min", &raw.session_ttl_min)?.unwrap_or(SESSION_TTL_MIN))
+}
+
+/// The block `limits`.
+struct Limits {
+    kv_max_value_size: usize,
+    txn_max_req_len: usize,
+    http_max_conns_per_client: usize,
+}
+
+fn limits(raw: &Raw) -> anyhow::Result<Limits> {
+    let bytes = |key: &str, given: Option<i64>, usual| {
+        let bytes = positive(key, given.unwrap_or(usual))?;
+        ensure!(
+            bytes <= LARGEST_KV_VALUE,
+            "{key}={bytes} is more than the {LARGEST_KV_VALUE} bytes that the log takes"
+        );
+        Ok(bytes)
+    };
+    let typed = &raw.limits;
+    let connections = typed.http_max_conns_per_client.unwrap_or(HTTP_MAX_CONNS_PER_CLIENT);
+    Ok(Limits {
+        kv_max_value_size: bytes(
+            "limits.kv_max_value_size",
+            typed.kv_max_value_size,
+            KV_MAX_VALUE_SIZE,
+        )?,
+        txn_max_req_len: bytes("limits.txn_max_req_len", typed.txn_max_req_len, TXN_MAX_REQ_LEN)?,
+        http_max_conns_per_client: positive("limits.http_max_conns_per_client", connections)?,
+    })
+}
+
+/// Consul's warnings at the start.
+fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
+    let mut warnings: Vec<String> =
+        agent::undiscoverable("Node name", node_name).into_iter().collect();
+    if !dev && raw.bootstrap == Some(true) {
+        warnings.push("bootstrap = true: do not enable unless necessary".to_owned());
+    }
+    if raw.bootstrap_expect == Some(1) {
+        let same = "BootstrapExpect is set to 1; this is the same as Bootstrap mode.";
+        warnings.push(same.to_owned());
+    }
+    if raw.bootstrap_expect == Some(2) {
+        let two =
+            "bootstrap_expect = 2: A cluster with 2 servers will provide no failure tolerance.";
+        warnings.push(two.to_owned());
+    } else if raw.bootstrap_expect.is_some_and(|expected| expected > 2 && expected % 2 == 0) {
+        let even = "bootstrap_expect is even number: A cluster with an even number of servers does \
+                    not achieve optimum fault tolerance.";
+        warnings.push(even.to_owned());
+    }
+    warnings.extend(members::warnings(raw));
+    warnings.extend(prefer::warning(raw));
+    warnings.extend(super::http_face::warning(raw));
+    warnings
+}
+
+/// Source: Consul, "check_output_max_size" and the related keys.
+fn checks(raw: &Raw) -> anyhow::Result<Checks> {
+    let output = raw.check_output_max_size.unwrap_or(CHECK_OUTPUT_MAX_SIZE);
+    let output = usize::try_from(output).ok().filter(|output| *output > 0);
+    let output = output.context(
+        "check_output_max_size must be positive, to discard check output use the \
+         discard_check_output flag",
+    )?;
+    let interval = duration_of("check_update_interval", &raw.check_update_interval)?
+        .unwrap_or(CHECK_UPDATE_INTERVAL);
+    Ok(Checks {
+        output_max_size: output,
+        update_interval: interval.positive().unwrap_or_default(),
+        discard_output: raw.discard_check_output == Some(true),
+        scripts: scripts(raw),
+    })
+}
+
+/// Which script checks are enabled.
+pub(super) fn scripts(raw: &Raw) -> agent::Scripts {
+    if raw.enable_script_checks == Some(true) {
+        agent::Scripts::On
+    } else if raw.enable_local_script_checks == Some(true) {
+        agent::Scripts::Local
+    } else {
+        agent::Scripts::Off
+    }
+}
+
+/// Consul's rules with its messages.
+fn check_role(raw: &Raw, wanted: Use) -> anyhow::Result<()> {
+    let dev = wanted == Use::Dev;
+    let server = raw.server.unwrap_or(false) || dev;
+    let expected = raw.bootstrap_expect.unwrap_or(0);
+    let bootstrap = raw.bootstrap == Some(true);
+    let data = raw.data_dir.as_ref().filter(|dir| !dir.as_os_str().is_empty());
+    ensure!(server || !bootstrap, "'bootstrap = true' requires 'server = true'");
+    ensure!(
+        expected >= 0,
+        "bootstrap_expect cannot be {expected}. Must be greater than or equal to zero"
+    );
+    ensure!(server || expected == 0, "'bootstrap_expect > 0' requires 'server = true'");
+    ensure!(!dev || expected <= 1, "'bootstrap_expect > 0' not allowed in dev mode");
+    ensure!(
+        dev || !bootstrap || expected == 0,
+        "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"
+    );
+    ensure!(dev || data.is_some(), "data_dir cannot be empty");
+    Ok(())
+}
+
+/// Source: Consul, "-datacenter": letters, digits, hyphens and underscores.
+fn check_datacenter(name: &str) -> anyhow::Result<()> {
+    let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    ensure!(
+        !name.is_empty() && name.chars().all(fits),
+        "datacenter can only contain lowercase alphanumeric, - or _ characters."
+    );
+    Ok(())
+}
+
+fn log_level(text: &str) -> anyhow::Result<tracing::Level> {
+    Ok(match text.to_ascii_lowercase().as_str() {
+        "trace" => tracing::Level::TRACE,
+        "debug" => tracing::Level::DEBUG,
+        "info" => tracing::Level::INFO,
+        "warn" | "warning" => tracing::Level::WARN,
+        "err" | "error" => tracing::Level::ERROR,
+        _ => bail!("log_level {text:?} is none of trace, debug, info, warn, err"),
+    })
+}
+
+fn positive(name: &str, value: i64) -> anyhow::Result<usize> {
+    match usize::try_from(value) {
+        Ok(value) if value > 0 => Ok(value),
+        _ => bail!("{name}={value} must be more than 0"),
+    }
+}
+
+/// Parses a duration as Go does.
+pub(super) fn duration(text: &str) -> anyhow::Result<Nanos> {
+    Ok(Nanos(lang::duration::parse(text)?))
+}
+
+/// The duration of a key, if it is set. The error begins with the key.
+pub(super) fn duration_of(key: &str, text: &Option<String>) -> anyhow::Result<Option<Nanos>> {
+    text.as_deref().map(duration).transpose().with_context(|| key.to_owned())
+}
+
+/// A time that is not positive means the default.
+fn queries(raw: &Raw) -> anyhow::Result<Queries> {
+    let read = |name: &'static str, text: &Option<String>, usual: Duration| {
+        anyhow::Ok(duration_of(name, text)?.and_then(Nanos::positive).unwrap_or(usual))
+    };
+    Ok(Queries {
+        default_time: read("default_query_time", &raw.default_query_time, DEFAULT_QUERY_TIME)?,
+        max_time: read("max_query_time", &raw.max_query_time, MAX_QUERY_TIME)?,
+        discovery_max_stale: read("discovery_max_stale", &raw.discovery_max_stale, Duration::ZERO)?,
+    })
+}
+
+fn dns_config(raw: &Raw, datacenter: &str) -> anyhow::Result<dns::Config> {
+    let typed: &RawDns = &raw.dns_config;
+    let usual = dns::Config::default();
+    let ttl = |given: Nanos| given.positive().unwrap_or_default();
+    let mut service_ttl = usual.service_ttl;
+    for (service, text) in typed.service_ttl.iter().flatten() {
+        let given = duration(text).with_context(|| format!("dns_config.service_ttl.{service}"))?;
+        service_ttl.insert(service.clone(), ttl(given));
+    }
+    let soa = typed.soa.as_ref().map_or(usual.soa, |soa| dns::Soa {
+        refresh: soa.refresh.unwrap_or(usual.soa.refresh),
+        retry: soa.retry.unwrap_or(usual.soa.retry),
+        expire: soa.expire.unwrap_or(usual.soa.expire),
+        min_ttl: soa.min_ttl.unwrap_or(usual.soa.min_ttl),
+    });
+    duration_of("dns_config.cache_max_age", &typed.cache_max_age)?;
+    let alt_domain = raw.alt_domain.clone().filter(|domain| !domain.is_empty());
+    check_alt_domain(alt_domain.as_deref().unwrap_or_default(), datacenter)?;
+    Ok(dns::Config {
+        domain: raw.domain.clone().filter(|domain| !domain.is_empty()).unwrap_or(usual.domain),
+        alt_domain,
+        datacenter: datacenter.to_owned(),
+        node: usual.node,
+        availability_zone: prefer::own_zone(raw),
+        prefer: prefer::kind(typed)?,
+        prefer_min_instances: prefer::min_instances(typed, usual.prefer_min_instances)?,
+        node_ttl: duration_of("dns_config.node_ttl", &typed.node_ttl)?.map_or(usual.node_ttl, ttl),
+        service_ttl,
+        only_passing: typed.only_passing.unwrap_or(usual.only_passing),
+        a_record_limit: dns_limit("a_record_limit", typed.a_record_limit, usual.a_record_limit)?,
+        udp_answer_limit: dns_limit(
+            "udp_answer_limit",
+            typed.udp_answer_limit,
+            usual.udp_answer_limit,
+        )?,
+        disable_compression: typed.disable_compression.unwrap_or(usual.disable_compression),
+        enable_truncate: typed.enable_truncate.unwrap_or(usual.enable_truncate),
+        enable_additional_node_meta_txt: typed
+            .enable_additional_node_meta_txt
+            .unwrap_or(usual.enable_additional_node_meta_txt),
+        soa,
+        max_stale: dns_max_stale(raw)?,
+        recursors: dns_recursors(raw)?,
+        ..usual
+    })
+}
+
+/// Source: Consul, `dns_config.allow_stale` and `max_stale`.
+fn dns_max_stale(raw: &Raw) -> anyhow::Result<Option<Duration>> {
+    let typed = &raw.dns_config;
+    let limit = duration_of("dns_config.max_stale", &typed.max_stale)?;
+    Ok(match typed.allow_stale {
+        Some(false) => Some(Duration::ZERO),
+        _ => limit.map(|limit| limit.positive().unwrap_or_default()),
+    })
+}
+
+/// Source: Consul, `recursors`, `dns_config.recursor_timeout` and `recursor_strategy`.
+fn dns_recursors(raw: &Raw) -> anyhow::Result<dns::Recursors> {
+    let typed = &raw.dns_config;
+    let usual = dns::Recursors::default();
+    let timeout = duration_of("dns_config.recursor_timeout", &typed.recursor_timeout)?;
+    let strategy = typed.recursor_strategy.as_deref().unwrap_or_default();
+    Ok(dns::Recursors {
+        servers: integration::addresses::resolvers(
+            "recursors",
+            raw.recursors.as_deref().unwrap_or_default(),
+        )?,
+        timeout: timeout.and_then(Nanos::positive).unwrap_or(usual.timeout),
+        strategy: match strategy.to_ascii_lowercase().as_str() {
+            "" | "sequential" => dns::Strategy::Sequential,
+            "random" => dns::Strategy::Random,
+            _ => bail!(
+                "dns_config.recursor_strategy {strategy:?} is neither \"sequential\" nor \"random\""
+            ),
+        },
+        ..usual
+    })
+}
+
+fn dns_limit(key: &str, given: Option<i64>, usual: usize) -> anyhow::Result<usize> {
+    let Some(given) = given else { return Ok(usual) };
+    usize::try_from(given).ok().with_context(|| {
+        format!("dns_config.{key} cannot be {given}. Must be greater than or equal to zero")
+    })
+}
+
+/// The second domain must not begin with a label that has a meaning within the zone.
+fn check_alt_domain(domain: &str, datacenter: &str) -> anyhow::Result<()> {
+    let first = domain.split('.').next().unwrap_or_default().to_ascii_lowercase();
+    let reserved = ["service", "connect", "node", "query", "addr", datacenter];
+    ensure!(
+        !reserved.contains(&&*first),
+        "alt_domain cannot start with {{service,connect,node,query,addr,{datacenter}}}"
+    );
+    Ok(())
+}
+
+/// Source: Consul, "-node-meta".
+fn check_node_meta(raw: &Raw) -> anyhow::Result<()> {
+    let meta = raw.node_meta.iter().flatten();
+    ensure!(
+        meta.clone().count() <= 64,
+        "node_meta: Node metadata cannot contain more than 64 key/value pairs"
+    );
+    for (key, value) in meta {
+        let known = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        let complaint = if key.is_empty() {
+            "Key cannot be blank"
+        } else if !key.chars().all(known) {
+            "Key contains invalid characters"
+        } else if key.len() > 128 {
+            "Key is too long (limit: 128 characters)"
+        } else if key.starts_with("consul-") {
+            "Key prefix 'consul-' is reserved for internal use"
+        } else if value.len() > 512 {
+            "Value is too long (limit: 512 characters)"
+        } else {
+            continue;
+        };
+        bail!("node_meta: Couldn't load metadata pair ('{key}', '{value}'): {complaint}");
+    }
+    Ok(())
+}
+
+/// The row of this node in the catalog.
+///
+/// Source: observed on Consul 1.21, where each server's node has these addresses and metadata.
+fn node_row(name: &str, addresses: &Addresses, raw: &Raw) -> Node {
+    let mut meta = TextMap::from([
+        ("consul-network-segment".into(), Text::default()),
+        ("consul-version".into(), crate::CONSUL_VERSION.into()),
+    ]);
+    for (key, value) in raw.node_meta.iter().flatten() {
+        meta.insert(Text::from(key.as_str()), Text::from(value.as_str()));
+    }
+    Node {
+        name: NodeName::new(name),
+        id: None,
+        address: Text::from(addresses.advertise.to_string()),
+        tagged_addresses: Some(addresses.tagged.clone()),
+        meta: Some(meta),
+        locality: None,
+    }
+}

@@ -1,0 +1,328 @@
+//! The blocks `tls` and `auto_encrypt`, and the older keys such as `ca_file`. No file is read here.
+//!
+//! Source: Consul, "TLS configuration reference" and "Encryption parameters".
+
+use super::last_values::Reader;
+use super::protection::{Guard, is_off_or_empty};
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+/// Older keys, each with the present one.
+const OLDER: [(&str, &str); 11] = [
+    ("ca_file", "tls.defaults.ca_file"),
+    ("ca_path", "tls.defaults.ca_path"),
+    ("cert_file", "tls.defaults.cert_file"),
+    ("key_file", "tls.defaults.key_file"),
+    ("tls_cipher_suites", "tls.defaults.tls_cipher_suites"),
+    ("tls_min_version", "tls.defaults.tls_min_version"),
+    ("verify_incoming", "tls.defaults.verify_incoming"),
+    ("verify_incoming_https", "tls.https.verify_incoming"),
+    ("verify_incoming_rpc", "tls.internal_rpc.verify_incoming"),
+    ("verify_outgoing", "tls.defaults.verify_outgoing"),
+    ("verify_server_hostname", "tls.defaults.verify_server_hostname"),
+];
+
+/// TLS, as configured.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TlsConfig {
+    /// For `ports.https`, and the ports of the dialects.
+    pub https: Port,
+    /// For `ports.dns_tls`.
+    pub dns: Port,
+    /// For the servers' port and the streams of gossip.
+    pub nodes: Port,
+    /// Whether connections to other nodes use TLS.
+    pub verifies_outgoing: bool,
+    /// Whether a server must have the name of the servers in its certificate.
+    pub verifies_server_name: bool,
+    /// The dialects whose own ports have TLS.
+    pub dialects: Vec<String>,
+    /// Certificates from the cluster's authority.
+    pub auto: AutoEncrypt,
+}
+
+/// The settings of one kind of port.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Port {
+    /// The files of the certificate and of its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    /// A file with authorities.
+    pub ca_file: Option<PathBuf>,
+    /// A directory of such files; unused if there is `ca_file`.
+    pub ca_path: Option<PathBuf>,
+    /// Whether clients must have a certificate.
+    pub verifies_incoming: bool,
+    /// Whether TLS 1.2 is refused.
+    pub requires_1_3: bool,
+    /// The suites for TLS 1.2; all if empty.
+    pub suites: Vec<String>,
+}
+
+/// The block `auto_encrypt`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AutoEncrypt {
+    /// `tls`: this client agent requests its certificate.
+    pub requests: bool,
+    /// `allow_tls`: this server signs such requests.
+    pub allows: bool,
+    /// Further names for the certificate.
+    pub dns_names: Vec<String>,
+    /// Further addresses for the certificate.
+    pub addresses: Vec<IpAddr>,
+}
+
+impl Port {
+    /// Whether it names authorities.
+    pub fn has_authorities(&self) -> bool {
+        self.ca_file.is_some() || self.ca_path.is_some()
+    }
+}
+
+/// Resolves the keys. Returns the errors, and adds the warnings.
+pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig, Vec<String>) {
+    let mut reader = Reader::new(keys, &OLDER);
+    let [https, dns, nodes] =
+        ["https", "dns", "internal_rpc"].map(|block| port(&mut reader, block, warnings));
+    let mut truth = |name| reader.truth(&key(&reader, "internal_rpc", name)).unwrap_or(false);
+    let (verifies_server_name, verifies_outgoing) =
+        (truth("verify_server_hostname"), truth("verify_outgoing"));
+    let auto = AutoEncrypt {
+        requests: reader.truth("auto_encrypt.tls").unwrap_or(false),
+        allows: reader.truth("auto_encrypt.allow_tls").unwrap_or(false),
+        ..AutoEncrypt::default()
+    };
+    let auto = if auto.requests { with_names(auto, &mut reader) } else { auto };
+    let dialects = reader.texts("tls.dialects");
+    let mut known: Vec<_> = integration::all().iter().filter_map(|it| it.tls_name).collect();
+    known.sort_unstable();
+    for name in dialects.iter().filter(|name| !known.contains(&name.as_str())) {
+        let why = format!("has {name:?}, which is none of {}", known.join(", "));
+        reader.complain("tls.dialects", &why);
+    }
+    for unused in
+        keys.iter().filter(|it| it.key.starts_with("tls.grpc.") && !is_off_or_empty(&it.tree))
+    {
+        warnings.push(format!(
+            "{}: {} has no effect: nothing listens for gRPC",
+            unused.place, unused.key
+        ));
+    }
+    // A request for a certificate must reach a real server.
+    let verifies_outgoing = verifies_outgoing || verifies_server_name || auto.requests;
+    let config =
+        TlsConfig { https, dns, nodes, verifies_outgoing, verifies_server_name, dialects, auto };
+    let mut seen = std::collections::BTreeSet::new();
+    reader.complaints.retain(|complaint| seen.insert(complaint.clone()));
+    (config, reader.complaints)
+}
+
+/// The key that sets something for a block: its own, or that of the defaults.
+fn key(reader: &Reader<'_>, block: &str, name: &str) -> String {
+    let own = format!("tls.{block}.{name}");
+    if reader.find(&own).is_some() { own } else { format!("tls.defaults.{name}") }
+}
+
+fn port(reader: &mut Reader<'_>, block: &str, warnings: &mut Vec<String>) -> Port {
+    let [cert, private, ca_file, ca_path, incoming, version, suites] = [
+        "cert_file",
+        "key_file",
+        "ca_file",
+        "ca_path",
+        "verify_incoming",
+        "tls_min_version",
+        "tls_cipher_suites",
+    ]
+    .map(|name| key(reader, block, name));
+    let mut file = |key: &str| reader.text(key).map(PathBuf::from);
+    let (identity, ca_file, ca_path) =
+        ((file(&cert), file(&private)), file(&ca_file), file(&ca_path));
+    match identity {
+        (Some(_), None) => reader.complain(&cert, "needs key_file"),
+        (None, Some(_)) => reader.complain(&private, "needs cert_file"),
+        _ => {}
+    }
+    let verifies_incoming = reader.truth(&incoming).unwrap_or(false);
+    let mut port = Port {
+        identity: identity.0.zip(identity.1),
+        ca_file,
+        ca_path,
+        verifies_incoming,
+        ..Port::default()
+    };
+    // Without TLS, earlier versions accepted any value of the other keys.
+    let (is_used, complaints) = (port != Port::default(), reader.complaints.len());
+    let versions = "TLSv1_2, TLSv1_3 or TLS_AUTO";
+    port.requires_1_3 =
+        reader.read(&version, versions, |text| match text.to_ascii_lowercase().as_str() {
+            "tlsv1_3" | "tls13" => Some(true),
+            "tlsv1_2" | "tls12" | "tls_auto" | "tlsv1_1" | "tls11" | "tlsv1_0" | "tls10" => {
+                Some(false)
+            }
+            _ => None,
+        }) == Some(true);
+    let listed = reader.texts(&suites).join(",");
+    let listed =
+        listed.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned);
+    let (known, unknown): (Vec<_>, Vec<_>) = listed.partition(|name| net::tls::has_suite(name));
+    if known.is_empty() && !unknown.is_empty() {
+        reader.complain(
+            &suites,
+            "has no suite of this program, which has those with ECDHE and GCM or CHACHA20",
+        );
+    } else if is_used && !unknown.is_empty() {
+        warnings.push(format!("{suites}: this program does not have {}", unknown.join(", ")));
+    }
+    if !is_used {
+        reader.complaints.truncate(complaints);
+    }
+    Port { suites: known, ..port }
+}
+
+fn with_names(auto: AutoEncrypt, reader: &mut Reader<'_>) -> AutoEncrypt {
+    let addresses: Result<Vec<_>, _> =
+        reader.texts("auto_encrypt.ip_san").iter().map(|text| text.parse()).collect();
+    let addresses = addresses.unwrap_or_else(|_| {
+        reader.complain("auto_encrypt.ip_san", "must be a list of IP addresses");
+        Vec::new()
+    });
+    AutoEncrypt { dns_names: reader.texts("auto_encrypt.dns_san"), addresses, ..auto }
+}
+
+/// Checks what depends on other keys, and turns off the ports for which there will be no certificate.
+pub(super) fn complete(config: &mut super::Config, warnings: &mut Vec<String>) -> Vec<String> {
+    let TlsConfig { https, dns, nodes, verifies_outgoing, dialects, auto, .. } = &config.tls;
+    let is_secured = config.secured.has(crate::steps::Step::Certificates);
+    let has_certificate = |port: &Port| port.identity.is_some() || auto.requests || is_secured;
+    let trusts = |port: &Port| port.has_authorities() || auto.requests || auto.allows || is_secured;
+    let verifies = |port: &Port| port.verifies_incoming && has_certificate(port);
+    let has_acls = config.access.acl != catalog::Acl::Off;
+    let has_keyring =
+        config.data.as_ref().is_some_and(|data| data.join(crate::KEYRING_FILE).exists());
+    let (ports, is_server) = (&mut config.ports, config.server);
+    let faults = [
+        (
+            auto.requests && is_server,
+            "auto_encrypt.tls is for client agents; a server has auto_encrypt.allow_tls",
+        ),
+        (
+            auto.allows && !is_server,
+            "auto_encrypt.allow_tls is for servers; a client agent has auto_encrypt.tls",
+        ),
+        (
+            auto.allows && !has_certificate(nodes),
+            "auto_encrypt.allow_tls needs cert_file and key_file",
+        ),
+        (
+            auto.allows && has_acls && config.members.key.is_none() && !has_keyring,
+            "auto_encrypt.allow_tls with ACLs needs encrypt: agents prove with that key that they may have a certificate",
+        ),
+        (
+            *verifies_outgoing && !nodes.has_authorities() && !is_secured,
+            "verify_outgoing, verify_server_hostname and auto_encrypt.tls need ca_file or ca_path",
+        ),
+        (
+            nodes.verifies_incoming && !has_certificate(nodes),
+            "verify_incoming needs cert_file and key_file",
+        ),
+        (
+            verifies(nodes) && !trusts(nodes)
+                || ports.https.is_some() && verifies(https) && !trusts(https)
+                || ports.dns_tls.is_some() && verifies(dns) && !trusts(dns),
+            "verify_incoming needs ca_file or ca_path",
+        ),
+        (
+            !has_certificate(https)
+                && (https.verifies_incoming && !nodes.verifies_incoming
+                    || ports.https.is_some() && ports.http.is_none()),
+            "HTTPS needs cert_file and key_file",
+        ),
+        (
+            !dialects.is_empty() && !has_certificate(https),
+            "tls.dialects needs cert_file and key_file",
+        ),
+        (
+            ports.dns_tls.is_some() && !has_certificate(dns),
+            "ports.dns_tls needs cert_file and key_file",
+        ),
+    ];
+    // The test server of Consul's Go programs always configures the port.
+    if ports.https.take_if(|_| !has_certificate(https)).is_some_and(|port| port != 0) {
+        warnings.push(
+            "ports.https has no effect without cert_file and key_file: nothing listens there"
+                .to_owned(),
+        );
+    }
+    faults.into_iter().filter(|(is_so, _)| *is_so).map(|(_, why)| why.to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Inputs;
+    use super::*;
+
+    const OWN: &str = "cert_file = \"c\"\nkey_file = \"k\"\n";
+
+    fn load(text: &str) -> Result<(TlsConfig, Vec<String>), String> {
+        integration::install(bundle::ALL);
+        let loaded =
+            Inputs { fragments: vec![text.to_owned()], dev: true, ..Inputs::default() }.load();
+        loaded.map(|it| (it.config.tls, it.warnings)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_block_overrides_the_defaults_and_those_the_older_keys() {
+        let text = "ca_file = \"old\"\nverify_incoming = true\nverify_incoming_https = false\n\
+            tls { defaults { ca_file = \"new\" verify_server_hostname = true } dns { tls_min_version = \"TLSv1_3\" } }";
+        let (config, _) = load(&format!("{OWN}{text}")).unwrap();
+        assert_eq!(config.nodes.ca_file, Some("new".into()));
+        let ports = [&config.https, &config.dns, &config.nodes];
+        assert_eq!(
+            ports.map(|it| (it.verifies_incoming, it.requires_1_3)),
+            [(false, false), (true, true), (true, false)]
+        );
+        assert!(config.verifies_outgoing);
+    }
+
+    #[test]
+    fn settings_that_cannot_protect_are_refused_with_what_is_missing() {
+        for (text, expected) in [
+            ("cert_file = \"c\"".to_owned(), "flags-0.hcl:1: cert_file needs key_file"),
+            ("verify_outgoing = true".to_owned(), "need ca_file or ca_path"),
+            ("verify_incoming = true".to_owned(), "verify_incoming needs cert_file"),
+            ("verify_incoming_https = true".to_owned(), "HTTPS needs cert_file"),
+            ("ports { http = -1 https = 8501 }".to_owned(), "HTTPS needs cert_file"),
+            ("ports { dns_tls = 853 }".to_owned(), "ports.dns_tls needs cert_file"),
+            ("auto_encrypt { tls = true }".to_owned(), "is for client agents"),
+            (format!("{OWN}verify_incoming = true"), "verify_incoming needs ca_file"),
+            (format!("{OWN}tls_min_version = \"ssl3\""), "must be TLSv1_2, TLSv1_3 or TLS_AUTO"),
+            (
+                format!("{OWN}tls_cipher_suites = \"TLS_RSA_WITH_RC4_128_SHA\""),
+                "has no suite of this program",
+            ),
+            (
+                format!("{OWN}tls {{ dialects = [\"zk\"] }}"),
+                "none of cloud_map, mesos_dns, templates",
+            ),
+            (
+                format!("{OWN}auto_encrypt {{ allow_tls = true }}\nacl {{ enabled = true }}"),
+                "needs encrypt",
+            ),
+        ] {
+            let error = load(&text).unwrap_err();
+            assert_eq!(error.matches(expected).count(), 1, "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn what_has_no_effect_is_accepted() {
+        assert!(load("tls_min_version = \"ssl3\"\ntls_cipher_suites = \"none\"").is_ok());
+        let suites = "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305";
+        let (config, warnings) = load(&format!("{OWN}tls_cipher_suites = \"{suites}\"")).unwrap();
+        assert_eq!(config.https.suites, ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"]);
+        assert!(
+            warnings
+                .iter()
+                .any(|it| it.ends_with("does not have TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA"))
+        );
+    }
+}

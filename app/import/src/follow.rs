@@ -1,0 +1,226 @@
+//! `-follow`: a round whenever a blocking query reports a change of the source.
+//!
+//! Each part has its own loop, so that many keys do not delay a check. The blocking queries only wake the loop: a round
+//! reads everything itself, so a change cannot be missed. A round that fails changes nothing more, and is repeated.
+
+use super::inventory::Direction;
+use super::read::{CHECKS, NODES, QUERIES, SERVICES, keys_path};
+use super::record::Phase;
+use super::report::Report;
+use super::round::{Import, Progress};
+use super::row::{Digest, Part};
+use super::system::Error;
+use client::output::{self, Format};
+use client::{Query, Response};
+use futures_util::future::join_all;
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+use std::cell::Cell;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// The wait time of blocking queries.
+const WAIT: Duration = Duration::from_secs(30);
+
+/// The wait time for lists whose index shows changes that do not end the wait.
+const SHORT_WAIT: Duration = Duration::from_secs(2);
+
+/// The shortest time between two requests for a list that has changed.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The shortest time between two requests that bring nothing new, and between two reads of the phase.
+pub const TICK: Duration = Duration::from_secs(1);
+
+/// The longest time between two rounds, and between two reports of the same failure.
+const PERIOD: Duration = Duration::from_secs(30);
+
+/// The longest pause after a round. A long round is followed by a pause of half its time.
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+/// How often all instances are read, and refused rows are sent, although nothing has changed.
+const FULL_PERIOD: Duration = Duration::from_secs(300);
+
+/// Follows one part.
+pub struct Follower<'f> {
+    import: &'f Import,
+    part: Part,
+    format: Format,
+    changed: Notify,
+    /// When the target was last known to be up to date.
+    current_at: Cell<Option<Instant>>,
+    /// The failure of the last round, and when it was reported.
+    failure: Cell<Option<(Error, Instant)>>,
+}
+
+impl Follower<'_> {
+    /// A follower that has made no round.
+    pub fn new(import: &Import, part: Part, format: Format) -> Follower<'_> {
+        let (changed, current_at, failure) = Default::default();
+        Follower { import, part, format, changed, current_at, failure }
+    }
+
+    /// Follows until another command changes the phase of the part.
+    pub async fn run(&self, progress: Progress) {
+        let lists = match self.part {
+            Part::Catalog => {
+                vec![(NODES.into(), WAIT), (CHECKS.into(), WAIT), (SERVICES.into(), SHORT_WAIT)]
+            }
+            Part::Keys => self.import.prefixes.iter().map(|it| (keys_path(it), WAIT)).collect(),
+            Part::Queries => vec![(QUERIES.into(), WAIT)],
+            Part::Config => vec![("/v1/config/service-defaults".into(), SHORT_WAIT)],
+        };
+        tokio::select! {
+            () = self.rounds(progress) => {}
+            _ = join_all(lists.iter().map(|(path, wait)| self.watch(path, *wait))) => {}
+        }
+    }
+
+    async fn rounds(&self, mut progress: Progress) {
+        let (mut notes, mut full_at) = (None, Instant::now());
+        loop {
+            let began = Instant::now();
+            if began >= full_at + FULL_PERIOD {
+                full_at = began;
+                progress.refused.clear();
+                self.import.consul.forget_instances();
+                self.import.rutter.forget_instances();
+            }
+            let result = match self.has_ended(progress.phase).await {
+                Ok(true) => return,
+                Ok(false) => self.import.round(&mut progress).await,
+                Err(error) => Err(error),
+            };
+            let pause = (began.elapsed() / 2).clamp(PAUSE, LONGEST_PAUSE);
+            match result {
+                Err(Error::PhaseChanged) => continue,
+                Err(error) => {
+                    self.report_failure(error);
+                    sleep(pause.max(TICK)).await;
+                    continue;
+                }
+                Ok(report) => self.report_round(&report, &mut notes),
+            }
+            self.current_at.set(Some(began));
+            sleep(pause).await;
+            while !progress.is_unfinished && began.elapsed() < PERIOD {
+                let is_woken = timeout(TICK, self.changed.notified()).await.is_ok();
+                if is_woken || self.phase().await != Ok(Some(progress.phase)) {
+                    break;
+                }
+            }
+        }
+    }
+
+    async fn phase(&self) -> Result<Option<Phase>, Error> {
+        let mut store = self.import.store.lock().await;
+        store.load(&self.import.rutter.system).await?;
+        Ok(store.record.phase(self.part))
+    }
+
+    /// Whether another command has changed the phase. A rutter that has lost its data gets all of it again.
+    async fn has_ended(&self, own: Phase) -> Result<bool, Error> {
+        let text = match self.phase().await? {
+            Some(phase) if phase == own => return Ok(false),
+            None if self.import.direction == Direction::In => {
+                return self.import.enter(&[self.part], own, "").await.map(|()| false);
+            }
+            None => "the record of the import is gone",
+            Some(Phase::Switched) => "switched to rutter",
+            Some(Phase::Importing | Phase::Returning) => {
+                "another command copies in the other direction"
+            }
+        };
+        self.print(&format!("{text}; following ends"), json!({ "Event": "ended", "Reason": text }));
+        Ok(true)
+    }
+
+    /// Wakes the loop when a list changes or cannot be read. Never returns.
+    async fn watch(&self, path: &str, wait: Duration) {
+        let source = &self.import.sides(self.import.direction).0.system;
+        let (mut index, mut last, mut blocks) = (0, None, true);
+        loop {
+            let began = Instant::now();
+            let query = match index > 0 && blocks {
+                true => Query::new().blocking("index", index, wait),
+                false => Query::new(),
+            };
+            let is_blocking = query != Query::new();
+            let response = source.send(Method::GET, path, query, Vec::new()).await;
+            // A server that does not know blocking queries is polled, and tried again after a change.
+            let is_unknown = |it: &Response| it.status == StatusCode::NOT_FOUND && it.index() == 0;
+            if is_blocking && response.as_ref().is_ok_and(is_unknown) {
+                blocks = false;
+                sleep(TICK).await;
+                continue;
+            }
+            // A lower index is taken too: after a restore, the higher one would block past all changes.
+            index = response.as_ref().map_or(0, |response| response.index());
+            // The tags in the list of services have a random order.
+            let digest = |body: &[u8]| {
+                if path == SERVICES {
+                    body.len() as u64
+                } else {
+                    Digest::new().bytes(body).finish()
+                }
+            };
+            let now = Some(response.ok().map(|it| (it.status, index, digest(&it.body))));
+            let has_changed = now != last;
+            if has_changed {
+                blocks = true;
+                self.changed.notify_one();
+            }
+            last = now;
+            sleep_until(began + if has_changed && index > 0 { PAUSE } else { TICK }).await;
+        }
+    }
+
+    /// Prints the changes of a round, and its notes if they differ from the last ones.
+    fn report_round(&self, report: &Report, last_notes: &mut Option<Value>) {
+        let (total, notes) = (report.total(), report.notes_json());
+        let has_recovered = self.failure.take().is_some();
+        let are_new = last_notes.as_ref() != Some(&notes);
+        if !(are_new || has_recovered || total.written + total.removed > 0) {
+            return;
+        }
+        let state = if report.is_clean() { "up to date" } else { "incomplete" };
+        let mut lines = vec![format!(
+            "{state}: {} written, {} removed, {} unchanged",
+            total.written, total.removed, total.unchanged
+        )];
+        lines.extend(
+            report.note_lines().into_iter().filter(|_| are_new).map(|line| format!("  {line}")),
+        );
+        let event =
+            json!({ "Event": "round", "Clean": report.is_clean(), "Rows": total, "Notes": notes });
+        self.print(&lines.join("\n"), event);
+        *last_notes = Some(notes);
+    }
+
+    fn report_failure(&self, error: Error) {
+        let last = self.failure.take();
+        if last.as_ref().is_some_and(|(known, at)| *known == error && at.elapsed() < PERIOD) {
+            return self.failure.set(last);
+        }
+        let age = self.current_at.get().map(|at| at.elapsed().as_secs());
+        let to = self.import.direction.names().1;
+        let state = match age {
+            Some(age) => format!("{to} keeps the data that was read {age}s ago"),
+            None => format!("{to} keeps the data that it has"),
+        };
+        let event = json!({ "Event": "failed", "Error": error.to_string(), "AgeSeconds": age });
+        self.print(&format!("{error}; {state}; trying again"), event);
+        self.failure.set(Some((error, Instant::now())));
+    }
+
+    fn print(&self, text: &str, mut event: Value) {
+        let (time, part) = (format!("{:.0}", jiff::Timestamp::now()), self.part.name());
+        match self.format {
+            Format::Pretty => output::print(&format!("{time} {part}: {text}")),
+            Format::Json => {
+                (event["Time"], event["Part"]) = (time.into(), part.into());
+                output::print(&output::escaped_json(&event.to_string()));
+            }
+        }
+    }
+}

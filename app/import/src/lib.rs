@@ -1,0 +1,184 @@
+//! `rutter import consul`: moves the data of a running Consul to rutter, and back (decision 0033).
+//!
+//! It works through the HTTP APIs of both systems, so both directions are the same code.
+//!
+//! | pure | with IO |
+//! |---|---|
+//! | `row`, `inventory`: the data of a system | `system`, `read`: its API |
+//! | `record`: what both had when they last agreed | `store`: keeps that in rutter |
+//! | `plan`: the changes | `write` makes them, `round` connects these, `follow` repeats rounds |
+//! | `answers`: differences of responses | `compare`, `dns`: the requests |
+//! | `report`: the output | `steps`: what each flag does |
+
+mod answers;
+mod compare;
+mod dns;
+mod follow;
+mod inventory;
+mod plan;
+mod read;
+mod record;
+mod report;
+mod round;
+mod row;
+mod source_flags;
+mod steps;
+mod store;
+mod system;
+mod write;
+
+use clap::Args;
+use client::failure::Outcome;
+use client::flags::ClientFlags;
+use client::output::{self, Format};
+use inventory::Direction;
+use read::Reader;
+use round::Import;
+use row::Part;
+use source_flags::SourceFlags;
+use std::net::SocketAddr;
+use steps::{Steps, unchanged};
+use system::System;
+
+/// Flags of `rutter import consul`.
+#[derive(Args)]
+#[command(
+    long_about = "Copies the nodes, instances, checks, keys, prepared queries and config entries of the Consul at URL \
+                  into the agent at -http-addr, and compares the answers of both. It changes and removes only what it \
+                  has brought. The exit code is 2 if the answers differ.",
+    after_help = "Examples:\n  $ rutter import consul -dry-run http://consul.example.com:8500\n  \
+                  $ rutter import consul -follow http://consul.example.com:8500\n  \
+                  $ rutter import consul -switch http://consul.example.com:8500\n  \
+                  $ rutter import consul -back -follow http://consul.example.com:8500"
+)]
+pub struct Consul {
+    /// Address of an agent of Consul: HOST:PORT, http://…, https://… or unix:///PATH
+    #[arg(value_name = "URL")]
+    url: Option<String>,
+    /// Print what would be written and removed, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Keep copying changes until the switch or a signal
+    #[arg(long)]
+    follow: bool,
+    /// Only compare the answers
+    #[arg(long)]
+    compare: bool,
+    /// Copy, compare, and if the answers are the same end the import
+    #[arg(long)]
+    switch: bool,
+    /// Copy what has changed in the agent's cluster to Consul
+    #[arg(long)]
+    back: bool,
+    /// Remove the record of the import; the data stays, and -back is no longer possible
+    #[arg(long)]
+    forget: bool,
+    /// Parts to copy, separated by commas; default: all
+    #[arg(long, value_name = "PARTS", value_delimiter = ',')]
+    only: Vec<Part>,
+    /// Of the keys, copy only those with this prefix; may be repeated
+    #[arg(long, value_name = "TEXT")]
+    prefix: Vec<String>,
+    /// Replace rows that were changed in the target
+    #[arg(long)]
+    overwrite: bool,
+    /// Remove rows that the source may have lost by accident
+    #[arg(long)]
+    allow_removals: bool,
+    /// Switch although answers differ, or import although switched
+    #[arg(long)]
+    force: bool,
+    /// Consul's DNS server; names are then compared too
+    #[arg(long, value_name = "IP:PORT")]
+    consul_dns_addr: Option<SocketAddr>,
+    /// The agent's DNS server
+    #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8600")]
+    dns_addr: SocketAddr,
+    /// Domain of both DNS servers
+    #[arg(long, value_name = "NAME", default_value = "consul")]
+    dns_domain: String,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    source: SourceFlags,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Consul {
+    /// Carries out the step that the flags select.
+    pub async fn run(self) -> Outcome {
+        self.check_flags().map_err(unchanged)?;
+        let rutter = System::new("rutter", self.client.client()?, None, Vec::new());
+        if self.forget {
+            let existed = store::forget(&rutter).await.map_err(unchanged)?;
+            output::print(if existed {
+                "The import is forgotten; its data stays"
+            } else {
+                "There is no import"
+            });
+            return Ok(());
+        }
+        let url = self.url.as_deref().ok_or_else(|| unchanged("the URL of Consul is missing"))?;
+        let import = Import {
+            consul: Reader::new(self.source.system(url).map_err(unchanged)?),
+            rutter: Reader::new(rutter),
+            store: Default::default(),
+            direction: if self.back { Direction::Back } else { Direction::In },
+            prefixes: disjoint(&self.prefix),
+            overwrite: self.overwrite,
+            is_dry_run: self.dry_run,
+        };
+        let resolvers = |consul| dns::Resolvers::new(consul, self.dns_addr, &self.dns_domain);
+        let steps = Steps {
+            import,
+            parts: Part::ALL
+                .into_iter()
+                .filter(|it| self.only.is_empty() || self.only.contains(it))
+                .collect(),
+            resolvers: self.consul_dns_addr.map(resolvers),
+            allow_removals: self.allow_removals,
+            force: self.force,
+            format: self.format,
+        };
+        match self {
+            Consul { follow: true, .. } => steps.follow().await,
+            Consul { compare: true, .. } => steps.compare().await,
+            Consul { switch: true, .. } => steps.switch().await,
+            _ => steps.copy().await,
+        }
+    }
+
+    fn check_flags(&self) -> Result<(), String> {
+        let given = |flags: &[(&'static str, bool)]| {
+            let given: Vec<_> =
+                flags.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect();
+            if given.len() > 1 {
+                Err(format!("{} exclude each other", given.join(" and ")))
+            } else {
+                Ok(())
+            }
+        };
+        let (switch, forget) = (("-switch", self.switch), ("-forget", self.forget));
+        given(&[
+            ("-dry-run", self.dry_run),
+            ("-follow", self.follow),
+            ("-compare", self.compare),
+            switch,
+            forget,
+        ])?;
+        given(&[("-back", self.back), switch, forget])?;
+        given(&[("-only", !self.only.is_empty()), forget])
+    }
+}
+
+/// The prefixes without those that another one includes; the empty one if none is given.
+fn disjoint(given: &[String]) -> Vec<String> {
+    let mut all: Vec<String> =
+        given.iter().map(|it| it.strip_prefix('/').unwrap_or(it).to_owned()).collect();
+    all.extend(given.is_empty().then(String::new));
+    all.sort();
+    all.dedup_by(|longer, shorter| longer.starts_with(shorter.as_str()));
+    all
+}

@@ -1,0 +1,12 @@
+//! Durable files, child programs, and the allocator.
+//!
+//! `child` starts a program and ends it with all processes that it started, even if rutter is killed: a second rutter
+//! process, the guard, waits next to the program.
+
+pub mod child;
+pub mod files;
+mod memory;
+mod program_pages;
+
+pub use memory::Allocator;
+pub use program_pages::release_program_pages;

@@ -1,0 +1,98 @@
+//! Serves the APIs and the names, and probes instances, as the block says.
+
+use crate::block::dns::wanted;
+use crate::block::{BLOCK, CloudMap, keys};
+use crate::probes::CloudMapHealth;
+use crate::{CloudMapDns, Settings, SharedSettings};
+use arc_swap::ArcSwap;
+use httpapi::dialect::Dialect;
+use integration::{Block, Extension, Integration, Parts, Port, Setup};
+use std::sync::Arc;
+
+/// What it adds to the program.
+pub const INTEGRATION: Integration = Integration {
+    block: Some(Block {
+        name: BLOCK,
+        read: |tree, blocks| {
+            let block = CloudMap::read(tree)?;
+            blocks.insert(seams::ConsulName(block.api.consul_name.as_str().into()));
+            blocks.insert(block);
+            Ok(())
+        },
+        domain: |_| None,
+        fixed: &[keys::PORT, keys::LISTENER, keys::HEALTH_CHECK_INTERVAL],
+        holds: &[catalog::Interest::CloudMap(model::Tenant::DEFAULT)],
+    }),
+    tls_name: Some(BLOCK),
+    extension: |setup| Some(new(setup)),
+    ..Integration::new("aws")
+};
+
+struct Aws {
+    /// `None` if the APIs only report that they are not enabled.
+    api: Option<SharedSettings>,
+    /// The settings with which the names are served now.
+    names: ArcSwap<Option<CloudMapDns>>,
+}
+
+/// A development agent serves the APIs on its HTTP port also without the block.
+fn new(setup: &Setup) -> Box<dyn Extension> {
+    let block = setup.blocks.get().cloned().or_else(|| setup.dev.then(CloudMap::default));
+    let api = block.map(|block| api_settings(&block, setup).shared());
+    Box::new(Aws { api, names: ArcSwap::from_pointee(wanted(setup, None)) })
+}
+
+fn api_settings(block: &CloudMap, setup: &Setup) -> Settings {
+    let folded = |domain: &String| domain.trim_end_matches('.').to_ascii_lowercase();
+    Settings { reserved_domains: setup.domains.iter().map(folded).collect(), ..block.api.clone() }
+}
+
+impl Extension for Aws {
+    fn ports(&self, setup: &Setup) -> Vec<Port> {
+        Vec::from_iter(setup.blocks.get().map(|block: &CloudMap| Port {
+            addresses: setup.listeners(block.addresses.as_ref(), block.port),
+            block: BLOCK.to_owned(),
+            keys: &[keys::PORT.name, keys::LISTENER.name],
+            dialects: self.dialects(),
+            banner: Some(|url| format!("\nFor the AWS CLI and SDKs:\n\n{}\n", aws_variables(url))),
+        }))
+    }
+
+    fn dialects(&self) -> Vec<Arc<dyn Dialect>> {
+        // Cloud Map's come last, because the last dialect of a port gets all other requests.
+        let route53: Arc<dyn Dialect> = Arc::new(crate::route53::Route53::new(self.api.clone()));
+        [vec![route53], crate::cloud_map::CloudMap::dialects(self.api.clone())].concat()
+    }
+
+    fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
+        let names = wanted(setup, Option::clone(&self.names.load()));
+        dns.schemes.extend(names.map(CloudMapDns::schemes).transpose()?.into_iter().flatten());
+        Ok(())
+    }
+
+    /// Any server may become the leader, so each is ready to probe the instances, also without the block.
+    fn start(&self, setup: &Setup, parts: Parts) -> Option<seams::BoxFuture<'static, ()>> {
+        let checks = agent::Config { passes_redirects: true, ..parts.agent.clone() };
+        let prober = Arc::new(setup.server.then(|| agent::start_prober(&checks))?);
+        let interval = setup.blocks.get::<CloudMap>().cloned().unwrap_or_default().probe_interval;
+        Some(Box::pin(CloudMapHealth { access: parts.access.clone(), prober, interval }.run()))
+    }
+
+    fn reconfigure(&self, setup: &Setup) {
+        self.names.rcu(|before| wanted(setup, Option::clone(before)));
+        // Without the block the old settings stay, so that its removal opens no API.
+        if let Some((api, block)) = self.api.as_ref().zip(setup.blocks.get()) {
+            api.store(Arc::new(api_settings(block, setup)));
+        }
+    }
+}
+
+/// The commands that direct the clients of AWS to this URL. Without the last, they put `data-` before the host to
+/// discover instances.
+fn aws_variables(url: &str) -> String {
+    format!(
+        "  export AWS_ENDPOINT_URL_SERVICEDISCOVERY={url}\n  \
+           export AWS_ENDPOINT_URL_ROUTE_53={url}\n  \
+           export AWS_DISABLE_HOST_PREFIX_INJECTION=true\n"
+    )
+}

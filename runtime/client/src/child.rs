@@ -1,0 +1,125 @@
+//! Child processes of `lock` and `watch`: started with or without a shell, with signals forwarded.
+
+mod process_tree;
+
+pub use process_tree::ProcessTree;
+
+use super::failure::Failure;
+use crate::signals::Stop;
+use nix::sys::signal::{self, Signal};
+use nix::unistd::Pid;
+use std::process::ExitStatus;
+use tokio::process::{Child, Command};
+use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
+
+/// The command for a program and its arguments; with `shell` they are joined into one shell command line.
+pub fn command(command_line: &[String], shell: bool) -> Result<Command, String> {
+    let mut command = match command_line {
+        [] => return Err("need an executable to run".to_owned()),
+        [program, arguments @ ..] if !shell => {
+            let mut command = Command::new(program);
+            command.args(arguments);
+            command
+        }
+        command_line => {
+            let given = std::env::var_os("SHELL").filter(|shell| !shell.is_empty());
+            let mut command = Command::new(given.unwrap_or_else(|| "/bin/sh".into()));
+            command.arg("-c").arg(command_line.join(" "));
+            command
+        }
+    };
+    command.kill_on_drop(false);
+    Ok(command)
+}
+
+/// Sends a signal to a child that has not been reaped.
+pub fn send(child: &Child, signal: Signal) -> Result<(), String> {
+    let Some(id) = child.id().and_then(|id| i32::try_from(id).ok()) else { return Ok(()) };
+    signal::kill(Pid::from_raw(id), signal).map_err(|error| error.to_string())
+}
+
+/// Converts an exit status; the error is worded as in Go.
+pub fn check_status(status: ExitStatus) -> Result<(), String> {
+    use std::os::unix::process::ExitStatusExt;
+    match (status.code(), status.signal().and_then(|n| Signal::try_from(n).ok())) {
+        (Some(0), _) => Ok(()),
+        (Some(code), _) => Err(format!("exit status {code}")),
+        (None, Some(signal)) => Err(format!("signal: {}", go_name(signal))),
+        (None, None) => Err("unknown exit status".to_owned()),
+    }
+}
+
+fn go_name(signal: Signal) -> String {
+    match signal {
+        Signal::SIGTERM => "terminated".to_owned(),
+        Signal::SIGKILL => "killed".to_owned(),
+        Signal::SIGINT => "interrupt".to_owned(),
+        Signal::SIGHUP => "hangup".to_owned(),
+        other => other.as_str().to_owned(),
+    }
+}
+
+/// Receives SIGINT and SIGTERM, which end a command.
+pub fn listen_for_stop() -> Result<Stop, Failure> {
+    Stop::listen().map_err(|error| format!("cannot listen for signals: {error}").into())
+}
+
+/// Receives the signals that are forwarded to a child.
+pub struct Forwarded {
+    hangup: Signals,
+    user1: Signals,
+    user2: Signals,
+    quit: Signals,
+}
+
+impl Forwarded {
+    /// Installs the handlers.
+    pub fn listen() -> Result<Forwarded, Failure> {
+        let of = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
+        Ok(Forwarded {
+            hangup: of(SignalKind::hangup())?,
+            user1: of(SignalKind::user_defined1())?,
+            user2: of(SignalKind::user_defined2())?,
+            quit: of(SignalKind::quit())?,
+        })
+    }
+
+    /// Waits for the next signal.
+    pub async fn next(&mut self) -> Signal {
+        tokio::select! {
+            _ = self.hangup.recv() => Signal::SIGHUP,
+            _ = self.user1.recv() => Signal::SIGUSR1,
+            _ = self.user2.recv() => Signal::SIGUSR2,
+            _ = self.quit.recv() => Signal::SIGQUIT,
+        }
+    }
+}
+
+/// Waits for a child to exit and forwards signals to it.
+pub async fn wait(child: &mut Child, forwarded: &mut Forwarded) -> Result<(), String> {
+    loop {
+        tokio::select! {
+            status = child.wait() => {
+                return status.map_err(|error| error.to_string()).and_then(check_status);
+            }
+            signal = forwarded.next() => {
+                if let Err(error) = send(child, signal) {
+                    super::output::eprint(&format!("Warning, could not forward signal: {error}"));
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::process::ExitStatusExt;
+
+    #[test]
+    fn an_exit_status_is_worded_as_in_go() {
+        assert_eq!(check_status(ExitStatus::from_raw(0)), Ok(()));
+        assert_eq!(check_status(ExitStatus::from_raw(3 << 8)), Err("exit status 3".to_owned()));
+        assert_eq!(check_status(ExitStatus::from_raw(15)), Err("signal: terminated".to_owned()));
+    }
+}

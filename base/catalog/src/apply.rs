@@ -112,9 +112,7 @@ fn carry_out(
     let Tx { state, touched: changed, mut before, .. } = tx;
     let replies = replies?;
     touched.add(changed);
-    if state.tables.coordinates == index {
-        before.retain(|row| !matches!(row, Before::Coordinate(..)));
-    }
+    before.retain(Before::is_in_history);
     if !before.is_empty() {
         let (rows, bytes) = past_rows(before);
         state.history.add(index, HistoryEntry { time, author: entry.author, tables, rows, bytes });

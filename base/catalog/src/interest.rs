@@ -2,9 +2,11 @@
 
 use crate::keys::{KvRowKey, NodeKey, ServiceKey};
 use crate::tables::kv::common_length;
+use crate::tables::{Declared, TABLES};
 use crate::watch::Watch;
 use imbl::OrdSet;
 use model::{KvKey, Owner, SessionId, Tenant};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -101,46 +103,44 @@ impl Interest {
 
     /// The keys that are touched when its rows change; none if that needs no immediate reaction.
     pub fn watches(&self) -> Vec<Watch> {
-        let registry = |tenant| [Watch::Nodes, Watch::Services, Watch::Checks].map(|of| of(tenant));
-        match self {
-            Interest::Nodes(tenant) => vec![Watch::Nodes(*tenant)],
-            Interest::Node(key) => vec![Watch::Node(key.clone())],
-            Interest::Services(tenant) => vec![Watch::Nodes(*tenant), Watch::Services(*tenant)],
-            Interest::Service(key) => vec![Watch::Service(key.clone())],
-            Interest::Checks(tenant) => vec![Watch::Checks(*tenant)],
-            Interest::Registry(tenant) => registry(*tenant).into(),
-            Interest::Key(key) => vec![Watch::Kv(key.clone())],
-            Interest::Kv(prefix) => vec![Watch::KvPrefix(prefix.clone())],
-            Interest::Session(tenant, _) | Interest::Sessions(tenant) => {
-                vec![Watch::Sessions(*tenant)]
+        let own = match self {
+            Interest::Node(key) => Watch::Node(key.clone()),
+            Interest::Service(key) => Watch::Service(key.clone()),
+            Interest::Key(key) => Watch::Kv(key.clone()),
+            Interest::Kv(prefix) => Watch::KvPrefix(prefix.clone()),
+            Interest::Session(tenant, _) => Watch::Sessions(*tenant),
+            Interest::Query(tenant, _) => Watch::Queries(*tenant),
+            Interest::Address(..) | Interest::Owner(..) | Interest::History => return Vec::new(),
+            _ => {
+                let keys = Watch::KvPrefix(KvRowKey::new(Tenant::DEFAULT, b""));
+                let keys = (*self == Interest::Everything).then_some(keys);
+                let tables = self.tables().filter_map(|table| Some(table.watch?(self.tenant())));
+                return BTreeSet::from_iter(tables.chain(keys)).into_iter().collect();
             }
-            Interest::CloudMap(tenant) => {
-                let own = [Watch::Namespaces(*tenant), Watch::CloudMapServices(*tenant)];
-                own.into_iter().chain(registry(*tenant)).collect()
-            }
-            Interest::Queries(tenant) | Interest::Query(tenant, _) => vec![Watch::Queries(*tenant)],
-            Interest::ConfigEntries(tenant) => vec![Watch::ConfigEntries(*tenant)],
-            Interest::Coordinates(tenant) => vec![Watch::Coordinates(*tenant)],
-            Interest::Authority => vec![Watch::Authority],
-            Interest::Secrets(tenant) => vec![Watch::Acl(*tenant)],
-            Interest::Everything => {
-                Interest::tables(Tenant::DEFAULT).iter().flat_map(Interest::watches).collect()
-            }
-            Interest::Address(..) | Interest::Owner(..) | Interest::History => Vec::new(),
-        }
+        };
+        vec![own]
     }
 
-    /// The interests that have all rows of a tenant together.
-    fn tables(tenant: Tenant) -> Vec<Interest> {
-        vec![
-            Interest::CloudMap(tenant),
-            Interest::Kv(KvRowKey::new(tenant, b"")),
-            Interest::Sessions(tenant),
-            Interest::Queries(tenant),
-            Interest::ConfigEntries(tenant),
-            Interest::Coordinates(tenant),
-            Interest::Authority,
-        ]
+    /// The tables of which it has all rows.
+    pub(crate) fn tables(&self) -> impl Iterator<Item = &'static Declared> {
+        let only = Interests::from_iter([self.clone()]);
+        TABLES.iter().filter(move |table| only.cover(&(table.interest)(self.tenant())))
+    }
+
+    /// Whether it has all nodes, all instances or all checks.
+    pub(crate) fn is_of_registry(&self) -> bool {
+        use Interest::{Checks, CloudMap, Nodes, Registry, Services};
+        matches!(self, Nodes(_) | Services(_) | Checks(_) | Registry(_) | CloudMap(_))
+    }
+
+    /// The tenant of an interest in whole tables.
+    fn tenant(&self) -> Tenant {
+        use Interest::*;
+        match *self {
+            Nodes(it) | Services(it) | Checks(it) | Registry(it) | CloudMap(it) => it,
+            Sessions(it) | Queries(it) | ConfigEntries(it) | Coordinates(it) | Secrets(it) => it,
+            _ => Tenant::DEFAULT,
+        }
     }
 }
 

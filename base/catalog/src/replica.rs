@@ -29,7 +29,10 @@ use model::{Index, Timestamp};
 use std::sync::Arc;
 
 pub use follow::Replica;
+pub(crate) use follow::Writing;
+pub(crate) use needs::{Gets, Needs};
 pub(crate) use omitted::Omitted;
+pub(crate) use readable::Readable;
 pub use visibility::{Exposure, Visibility};
 
 /// The state of the catalog that an agent's rows show.

@@ -16,7 +16,7 @@
 use crate::acl::templates::built_in_policies;
 use crate::format::{Contents, SnapshotError, read_renumbered, read_snapshot};
 use crate::state::{State, TableIndexes};
-use crate::tables::Before;
+use crate::tables::TABLES;
 use crate::tables::history::History;
 use crate::{Refusal, View};
 use bytes::{Buf, Bytes};
@@ -199,7 +199,7 @@ impl State {
                 if !backup.has_all_nodes() {
                     return Err(refusal("it has rows on nodes that it does not have"));
                 }
-                self.keep_protection(&mut backup, *format);
+                TABLES.iter().for_each(|table| (table.keep)(self, &mut backup, *format));
                 self.replace_by(backup, *origin);
                 Ok(true)
             }
@@ -214,16 +214,6 @@ impl State {
         rows.all(|(tenant, node)| self.nodes.contains_key(&crate::NodeKey::new(tenant, node)))
     }
 
-    /// So no node returns that was shut out since, and none is open until the leader has written its settings again.
-    fn keep_protection(&self, backup: &mut State, format: u32) {
-        let kinds = Kind::OF_NODES
-            .into_iter()
-            .chain((format >= Restore::KEEPS_SETTINGS).then_some(Kind::Enabled));
-        for row in kinds.flat_map(|kind| self.acl.of_kind(Tenant::DEFAULT, kind)) {
-            backup.restore(Before::Acl((Tenant::DEFAULT, row.key()), Some(Arc::clone(row))));
-        }
-    }
-
     fn replace_by(&mut self, backup: State, origin: Uuid) {
         let index = backup.index;
         let offset = self.restores.offset + (index.0 - self.index.0);
@@ -232,7 +222,6 @@ impl State {
             tables: TableIndexes::restored_at(index),
             history: History { dropped: index, ..History::new(self.history.limits) },
             requests: std::mem::take(&mut self.requests),
-            leases: std::mem::take(&mut self.leases),
             restores: Restores { offset, origin: Some(origin), upload: None },
             ..backup
         };

@@ -61,8 +61,8 @@ pub struct State {
     pub(crate) acl: Arc<crate::tables::acl::Tables>,
     /// Behind one pointer for the same reason.
     pub(crate) vips: Arc<Vips>,
-    pub(crate) authority: Option<Arc<Row<model::authority::Authority>>>,
-    pub(crate) autopilot: Option<Arc<Row<model::Autopilot>>>,
+    pub(crate) authority: OrdMap<(), Arc<Row<model::authority::Authority>>>,
+    pub(crate) autopilot: OrdMap<(), Arc<Row<model::Autopilot>>>,
     pub(crate) requests: Requests,
     pub(crate) history: History,
     pub(crate) restores: Restores,

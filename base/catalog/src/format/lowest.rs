@@ -138,7 +138,7 @@ pub(super) fn of_state(state: &State) -> u32 {
     {
         return NODE_ACCESS;
     }
-    if state.authority.is_some() {
+    if !state.authority.is_empty() {
         return AUTHORITY;
     }
     let is_refused =
@@ -151,7 +151,7 @@ pub(super) fn of_state(state: &State) -> u32 {
     if state.tables.acl > Index(0) {
         return ACL;
     }
-    if state.autopilot.is_some() {
+    if !state.autopilot.is_empty() {
         return AUTOPILOT;
     }
     if !state.vips.ranges.is_empty() {

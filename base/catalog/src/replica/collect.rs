@@ -8,10 +8,7 @@ use crate::same_task::is_task;
 use crate::state::State;
 use crate::tables::history::{HistoryEntry, PastRow};
 use crate::tables::{Before, Listed, RowKey};
-use crate::tables::{
-    acl, checks, cloud_map, config_entries, coordinates, holds, leases, nodes, queries, services,
-    sessions, vips,
-};
+use crate::tables::{acl, coordinates, leases, nodes};
 use crate::{View, Watch};
 use imbl::ordmap::DiffItem;
 use model::acl::Kind;
@@ -124,13 +121,10 @@ impl Collector<'_> {
     /// Adds the rows that changed after an index. Returns the empty prefixes near which a key changed.
     fn changed_since(&mut self, index: Index) -> Vec<KvRowKey> {
         let Needs { state, interests } = self.needs;
-        let is_wide = |interest: &Interest| {
-            use Interest::{Authority, ConfigEntries, Coordinates, Kv, Queries, Sessions};
-            let has_own_table = matches!(
-                interest,
-                Authority | Kv(_) | Sessions(_) | Queries(_) | ConfigEntries(_) | Coordinates(_)
-            );
-            !interest.has_one_key() && !has_own_table
+        let is_wide = |it: &Interest| {
+            use Interest::{Address, Everything, History, Owner, Secrets};
+            it.is_of_registry()
+                || matches!(it, Address(..) | Owner(..) | Secrets(_) | History | Everything)
         };
         let reads_all = index < state.index && interests.iter().any(is_wide);
         let mut keys = Vec::new();
@@ -237,18 +231,12 @@ impl Collector<'_> {
     fn interest(&mut self, interest: &Interest) {
         let state = self.needs.state;
         match interest {
-            Interest::Nodes(_) => self.table::<nodes::Nodes>(),
             Interest::Node(key) => self.node(key),
-            Interest::Services(_) => self.instances(),
             Interest::Service(key) => {
                 self.add(Before::Service(key.clone(), state.services.get(key).copied()));
                 state.instances_of_service(key).for_each(|row| self.instance(key.tenant, row));
             }
-            Interest::Checks(_) => self.table::<checks::Checks>(),
-            Interest::Registry(_) | Interest::Owner(..) => {
-                self.instances();
-                self.table::<checks::Checks>();
-            }
+            Interest::Owner(tenant, _) => self.interest(&Interest::Registry(*tenant)),
             Interest::Address(tenant, ip) => {
                 self.table::<nodes::Nodes>();
                 let rows = state.instances.of(*tenant).filter(|row| row.address.parse() == Ok(*ip));
@@ -259,33 +247,8 @@ impl Collector<'_> {
             Interest::Session(tenant, id) => {
                 self.add(state.row_now(&Before::Session((*tenant, *id), None)));
             }
-            Interest::Sessions(_) => self.table::<sessions::Sessions>(),
-            Interest::CloudMap(tenant) => {
-                self.interest(&Interest::Registry(*tenant));
-                self.table::<cloud_map::Namespaces>();
-                self.table::<cloud_map::Services>();
-                self.table::<cloud_map::Revisions>();
-                self.table::<cloud_map::Operations>();
-                self.table::<cloud_map::PendingHealth>();
-            }
-            Interest::Queries(_) => self.table::<queries::Queries>(),
-            Interest::ConfigEntries(_) => self.table::<config_entries::ConfigEntries>(),
-            Interest::Coordinates(_) => self.table::<coordinates::Coordinates>(),
-            Interest::Secrets(_) => self.table::<acl::Secrets>(),
-            Interest::Authority => self.table::<crate::tables::authority::Table>(),
-            Interest::History | Interest::Query(..) => {}
-            Interest::Everything => state.rows().for_each(|row| self.add(row)),
+            _ => interest.tables().flat_map(|it| (it.rows)(state)).for_each(|row| self.add(row)),
         }
-    }
-
-    fn instances(&mut self) {
-        self.table::<nodes::Nodes>();
-        self.table::<nodes::NodeMarks>();
-        self.table::<services::Instances>();
-        self.table::<services::Services>();
-        self.table::<holds::Holds>();
-        self.table::<vips::Ranges>();
-        self.table::<vips::Addresses>();
     }
 
     fn node(&mut self, key: &NodeKey) {

@@ -14,9 +14,7 @@ use super::{Changes, Omitted, Position, Visibility};
 use crate::same_task::is_task;
 use crate::state::State;
 use crate::tables::history::{HistoryEntry, PastRow};
-use crate::tables::{
-    Before, Listed, RowKey, cloud_map, config_entries, coordinates, nodes, services, sessions, vips,
-};
+use crate::tables::{Before, Listed, RowKey, cloud_map, nodes, services, vips};
 use crate::{Interest, Interests, KvRowKey, ServiceKey, View};
 use imbl::ordmap::DiffItem;
 use model::{Author, Index, Tenant};
@@ -219,10 +217,7 @@ impl Concerned {
                 Interest::Checks(key.tenant),
             ]),
             Before::Kv(key, _) => _ = self.0.insert(Interest::Key(key.clone())),
-            Before::Session((tenant, _), _) => _ = self.0.insert(Interest::Sessions(*tenant)),
-            Before::Coordinate((key, _), _) => _ = self.0.insert(Interest::Coordinates(key.tenant)),
-            Before::ConfigEntry(key, _) => _ = self.0.insert(Interest::ConfigEntries(key.tenant)),
-            _ => {}
+            _ => self.0.extend(row.reported_in()),
         }
     }
 
@@ -268,9 +263,6 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
                 state.kv.range(prefix.clone()..).take_while(|(key, _)| key.is_below(prefix));
             below.any(|(key, _)| !readable.key(key))
         }
-        Interest::Sessions(_) => in_table::<sessions::Sessions>(readable),
-        Interest::Coordinates(_) => in_table::<coordinates::Coordinates>(readable),
-        Interest::ConfigEntries(_) => in_table::<config_entries::ConfigEntries>(readable),
         Interest::Everything => {
             let parts = [
                 Interest::Registry(tenant),
@@ -279,7 +271,10 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
             ];
             parts.iter().any(|part| lacks_rows(readable, part))
         }
-        _ => false,
+        Interest::Key(_) | Interest::Session(..) => false,
+        _ => interest
+            .tables()
+            .any(|it| it.reports_hidden && (it.rows)(state).any(|row| !readable.row(&row))),
     }
 }
 

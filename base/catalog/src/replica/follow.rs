@@ -3,7 +3,6 @@
 use super::needs::Needs;
 use super::{Changes, Omitted, Position};
 use crate::acl::Acl;
-use crate::cloud_map::Directory;
 use crate::interest::{Holdings, Interest, Interests};
 use crate::keys::{NodeKey, ServiceKey};
 use crate::state::State;
@@ -154,11 +153,11 @@ impl Replica {
 }
 
 /// Writes rows, and records what `apply` would have touched for them.
-struct Writing<'w> {
-    state: &'w mut State,
-    changes: EntryChanges,
+pub(crate) struct Writing<'w> {
+    pub state: &'w mut State,
+    pub changes: EntryChanges,
     /// The nodes on which an instance was replaced or removed, so that other rows may no longer be needed.
-    nodes: BTreeSet<NodeKey>,
+    pub nodes: BTreeSet<NodeKey>,
 }
 
 impl<'w> Writing<'w> {
@@ -202,7 +201,7 @@ impl<'w> Writing<'w> {
             return;
         }
         self.share(&mut row);
-        self.touch(&old, &row);
+        old.touch(&row, self);
         self.state.restore(row);
     }
 
@@ -217,71 +216,24 @@ impl<'w> Writing<'w> {
         }
     }
 
-    fn touch(&mut self, old: &Before, new: &Before) {
-        let watches = match (old, new) {
-            (Before::Node(key, _), _) => {
-                self.changes.touch_whole_node(key.clone());
-                vec![Watch::Node(key.clone()), Watch::Nodes(key.tenant)]
-            }
-            (Before::Instance(key, old), Before::Instance(_, new)) => {
-                self.changes.touch_instance(key, old.clone());
-                old.iter().chain(new).for_each(|row| self.touch_service_of(key.tenant, row));
-                self.nodes.extend(old.as_ref().map(|_| key.node_key()));
-                vec![Watch::Node(key.node_key()), Watch::Services(key.tenant)]
-            }
-            (Before::Check(key, old), Before::Check(_, new)) => {
-                let node = key.node_key();
-                for row in old.iter().chain(new) {
-                    match self.state.instance(&node.instance(&row.instance)).cloned() {
-                        Some(instance) => self.touch_instance(key.tenant, &instance),
-                        None if row.instance.is_empty() => {
-                            self.changes.touch_whole_node(node.clone())
-                        }
-                        None => {}
-                    }
-                }
-                vec![Watch::Node(node), Watch::Checks(key.tenant)]
-            }
-            (Before::NodeMark(key, _), _) => vec![Watch::Node(key.clone())],
-            (Before::Service(key, _), _) => vec![Watch::Service(key.clone())],
-            (Before::Kv(key, _), _) => vec![Watch::Kv(key.clone())],
-            (Before::Session((tenant, _), _), _) => vec![Watch::Sessions(*tenant)],
-            (Before::Namespace((tenant, _), _), _) => vec![Watch::Namespaces(*tenant)],
-            (Before::CloudMapService((tenant, id), _), _) => {
-                // The records of its instances depend on it.
-                let node = Directory::new(self.state, *tenant).node(id);
-                self.changes.touch_whole_node(node.clone());
-                vec![Watch::CloudMapServices(*tenant), Watch::Node(node)]
-            }
-            (Before::PendingHealth(key, _), _) => vec![Watch::CloudMapServices(key.tenant)],
-            (Before::Query((tenant, _), _), _) => vec![Watch::Queries(*tenant)],
-            (Before::Acl(key, _), Before::Acl(_, new)) => self.state.acl.watches(key, new.as_ref()),
-            (Before::Authority(..), _) => vec![Watch::Authority],
-            (Before::Secret((tenant, _), _), _) => vec![Watch::Acl(*tenant)],
-            (Before::ConfigEntry(key, _), _) => vec![Watch::ConfigEntries(key.tenant)],
-            (Before::Coordinate((node, _), _), _) => vec![Watch::Coordinates(node.tenant)],
-            (Before::VipRange((tenant, _), _), _) => vec![Watch::Services(*tenant)],
-            (Before::VipAddress(((tenant, _), name), _), _) => {
-                // Their records in DNS have the address.
-                for key in self.state.declaring(*tenant, model::vip::Host::Name(name.clone())) {
-                    self.changes.touch_instance(&key, self.state.instance(&key).cloned());
-                }
-                vec![Watch::Services(*tenant)]
-            }
-            _ => Vec::new(),
-        };
-        watches.into_iter().for_each(|watch| self.changes.touch(watch));
+    pub fn touch(&mut self, watch: Watch) {
+        self.changes.touch(watch);
+    }
+
+    pub fn touch_whole_node(&mut self, key: NodeKey) {
+        self.changes.touch_whole_node(key.clone());
+        self.touch(Watch::Node(key));
     }
 
     /// Touches an instance whose checks change.
-    fn touch_instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
+    pub fn touch_instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
         let key = NodeKey::new(tenant, &row.node).instance(&row.id);
         self.changes.touch_instance(&key, Some(Arc::clone(row)));
         self.touch_service_of(tenant, row);
     }
 
     /// Touches the service of an instance, and the other row of its task.
-    fn touch_service_of(&mut self, tenant: Tenant, row: &Instance) {
+    pub fn touch_service_of(&mut self, tenant: Tenant, row: &Instance) {
         self.changes.touch(Watch::Service(ServiceKey::new(tenant, &row.service)));
         let state = &*self.state;
         if let Some(other) = state.withheld_for(tenant, row).or(state.served_instead(tenant, row)) {

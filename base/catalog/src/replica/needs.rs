@@ -11,58 +11,18 @@ use model::{Check, Instance, Node, Owner, Row, Tenant, Text};
 
 /// Interests in a state.
 #[derive(Clone, Copy)]
-pub(super) struct Needs<'n> {
+pub(crate) struct Needs<'n> {
     pub interests: &'n Interests,
     pub state: &'n State,
 }
 
-type Gets<'g> = &'g dyn Fn(&Instance) -> bool;
+/// Whether the agent gets an instance. The others make no row needed.
+pub(crate) type Gets<'g> = &'g dyn Fn(&Instance) -> bool;
 
 impl Needs<'_> {
     /// Whether a row is needed; false for a key without a row.
     pub fn row(self, row: &Before) -> bool {
-        self.among(row, &|_| true)
-    }
-
-    /// The same for an agent that gets only some instances. The others make no row needed.
-    pub fn among(self, row: &Before, gets: Gets) -> bool {
-        match row {
-            _ if !row.exists() => false,
-            Before::Node(key, row) => row.as_ref().is_some_and(|row| self.node(key, row, gets)),
-            Before::NodeMark(key, _) => self.has_instances_of(key),
-            Before::Instance(key, row) => {
-                row.as_ref().is_some_and(|row| self.instance(&key.node_key(), row, gets))
-            }
-            Before::Service(key, _) => {
-                self.has(Interest::Services(key.tenant)) || self.has(Interest::Service(key.clone()))
-            }
-            Before::Check(key, row) => {
-                row.as_ref().is_some_and(|row| self.check(&key.node_key(), row, gets))
-            }
-            Before::Hold(key, _) => self.has_instances_of(&key.node_key()),
-            Before::Kv(key, _) | Before::Tombstone(key, _) => self.has(Interest::Key(key.clone())),
-            Before::Authority(..) => self.has(Interest::Authority),
-            Before::Autopilot(..) => self.has(Interest::Everything),
-            // Only `apply` reads them.
-            Before::LockDelay(..) => false,
-            Before::Session((tenant, id), _) => self.has(Interest::Session(*tenant, *id)),
-            // They are few, and decide whether a source may write.
-            Before::Lease(..) => true,
-            // Every request is authorized by them, also while no server responds. `visibility` selects among them.
-            Before::Acl(..) => true,
-            Before::Secret((tenant, _), _) => self.has(Interest::Secrets(*tenant)),
-            Before::Namespace((tenant, _), _)
-            | Before::CloudMapService((tenant, _), _)
-            | Before::Revision((tenant, _), _)
-            | Before::Operation((tenant, _), _) => self.has(Interest::CloudMap(*tenant)),
-            Before::PendingHealth(key, _) => self.has(Interest::CloudMap(key.tenant)),
-            Before::Query((tenant, _), _) => self.has(Interest::Queries(*tenant)),
-            Before::ConfigEntry(key, _) => self.has(Interest::ConfigEntries(key.tenant)),
-            Before::Coordinate((node, _), _) => self.has(Interest::Coordinates(node.tenant)),
-            Before::VipRange((tenant, _), _) | Before::VipAddress(((tenant, _), _), _) => {
-                self.has(Interest::Services(*tenant))
-            }
-        }
+        row.is_needed(self, &|_| true)
     }
 
     /// Whether all rows on a node are needed.
@@ -74,11 +34,11 @@ impl Needs<'_> {
         self.interests.cover(&interest)
     }
 
-    fn has_instances_of(self, key: &NodeKey) -> bool {
+    pub fn has_instances_of(self, key: &NodeKey) -> bool {
         self.has(Interest::Services(key.tenant)) || self.whole_node(key)
     }
 
-    fn node(self, key: &NodeKey, row: &Row<Node>, gets: Gets) -> bool {
+    pub fn node(self, key: &NodeKey, row: &Row<Node>, gets: Gets) -> bool {
         self.has(Interest::Nodes(key.tenant))
             || self.whole_node(key)
             || self.has_owner(key.tenant, &row.owner)
@@ -86,7 +46,7 @@ impl Needs<'_> {
             || self.state.instances_of(key).any(|row| self.instance(key, row, gets) && gets(row))
     }
 
-    fn instance(self, node: &NodeKey, row: &Row<Instance>, gets: Gets) -> bool {
+    pub fn instance(self, node: &NodeKey, row: &Row<Instance>, gets: Gets) -> bool {
         let tenant = node.tenant;
         self.has_service(tenant, row)
             || self.has_instances_of(node)
@@ -102,7 +62,7 @@ impl Needs<'_> {
                 .is_some_and(|it| self.has_service(tenant, it) && gets(it))
     }
 
-    fn check(self, node: &NodeKey, row: &Row<Check>, gets: Gets) -> bool {
+    pub fn check(self, node: &NodeKey, row: &Row<Check>, gets: Gets) -> bool {
         let tenant = node.tenant;
         if self.has(Interest::Checks(tenant))
             || self.whole_node(node)

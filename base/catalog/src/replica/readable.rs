@@ -1,21 +1,19 @@
 //! Which rows an agent may receive: those that an HTTP API would show to one of its tokens.
 //!
-//! The `match` in [`Readable::row`] has no default, so a new table does not compile without its rule.
+//! Each table declares its rule; these are the parts that several have in common.
 
 use super::needs::Needs;
 use super::{Exposure, Visibility};
-use crate::acl::{Access, Resource, config_entries};
+use crate::acl::{Access, Resource};
 use crate::cloud_map::Directory;
 use crate::state::State;
 use crate::tables::Before;
-use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, Token, mesh};
-use model::acl::Object;
-use model::{Check, ConfigEntry, Folded, Instance, Tenant};
-use std::sync::Arc;
+use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, mesh};
+use model::{Check, Folded, Instance, Tenant};
 
 /// A visibility in a state.
 #[derive(Clone, Copy)]
-pub(super) struct Readable<'r> {
+pub(crate) struct Readable<'r> {
     pub to: &'r Visibility,
     pub state: &'r State,
     pub interests: &'r Interests,
@@ -31,87 +29,22 @@ impl Readable<'_> {
     /// where that runs, and the agent would not keep it.
     pub fn sent(self, row: &Before) -> Option<Before> {
         let needs = Needs { interests: self.interests, state: self.state };
-        self.shown(row).filter(|row| needs.among(row, &|it| self.instance(Tenant::DEFAULT, it)))
+        self.shown(row).filter(|row| row.is_needed(needs, &|it| self.instance(Tenant::DEFAULT, it)))
     }
 
     /// Whether the agent may know of a row. For a key without a row: whether the key alone shows that.
     pub fn row(self, row: &Before) -> bool {
-        match row {
-            // With tokens, the visibility has the objects.
-            Before::Acl((_, key), _) => !self.to.is_filtered() && !key.is_of_nodes(),
-            Before::Secret(..) => self.to.exposure == Exposure::All,
-            _ if !self.to.is_filtered() => true,
-            Before::Node(key, _) | Before::NodeMark(key, _) | Before::Coordinate((key, _), _) => {
-                self.node(key)
-            }
-            Before::Instance(key, row) => {
-                self.whole_node(&key.node)
-                    || row.as_ref().is_some_and(|row| self.instance(key.tenant, row))
-            }
-            Before::Hold(key, _) | Before::PendingHealth(key, _) => self.instance_at(key),
-            Before::Check(key, row) => {
-                self.whole_node(&key.node)
-                    || row.as_ref().is_some_and(|row| self.check(&key.node_key(), row))
-            }
-            Before::Service(key, _) => self.in_registry(|it| it.service_read(key.service.as_str())),
-            Before::Kv(key, _) | Before::Tombstone(key, _) => self.key(key),
-            Before::LockDelay(..) => false,
-            Before::Session(_, row) => {
-                row.as_ref().is_some_and(|row| self.any(|it| it.session_read(row.node.as_str())))
-            }
-            // Sources and sinks need them before they write, and the roots are public.
-            Before::Lease(..) | Before::VipRange(..) | Before::Authority(..) => true,
-            Before::VipAddress(((tenant, _), name), _) => {
-                let mut declaring =
-                    self.state.declaring(*tenant, model::vip::Host::Name(name.clone()));
-                self.in_registry(|it| it.service_read(name))
-                    || declaring.any(|key| self.instance_at(&key))
-            }
-            Before::Namespace(..) => self.cloud_map(),
-            Before::CloudMapService(_, row) => row.as_ref().is_some_and(|row| {
-                self.in_registry(|it| it.service_read(row.consul_name.as_str()))
-            }),
-            Before::Revision((tenant, id), _) => self.cloud_map_service(*tenant, id) == Some(true),
-            Before::Operation((tenant, _), row) => row.as_ref().is_some_and(|row| {
-                self.cloud_map_service(*tenant, &row.service).unwrap_or_else(|| self.cloud_map())
-            }),
-            Before::Query((_, id), row) => {
-                let named = row.as_ref().filter(|row| row.is_named());
-                self.to.queries.contains(id)
-                    || named.is_some_and(|row| self.any(|it| it.query_read(&row.name)))
-            }
-            Before::ConfigEntry(_, row) => row.as_ref().is_some_and(|row| self.config_entry(row)),
-            Before::Autopilot(..) => self.any(Authorizer::operator_read),
-        }
+        row.is_visible(self)
     }
 
     pub fn without_secrets(self, mut row: Before) -> Before {
-        match &mut row {
-            _ if self.to.exposure == Exposure::All => {}
-            Before::Query(_, Some(row)) if !Token::new(&row.token).is_anonymous() => {
-                let query = &mut Arc::make_mut(row).claim;
-                query.token = self.to.alias(&query.token).secret().0.clone();
-            }
-            // An older agent verifies JWTs itself, with public keys. Other types have credentials.
-            Before::Acl(_, Some(row)) => {
-                if let Object::AuthMethod(method) = &row.claim
-                    && method.kind != *"jwt"
-                {
-                    let method = model::acl::AuthMethod { config: "{}".into(), ..method.clone() };
-                    Arc::make_mut(row).claim = Object::AuthMethod(method);
-                }
-            }
-            Before::Authority(_, Some(row))
-                if self.to.is_filtered() && !self.any(Authorizer::operator_write) =>
-            {
-                Arc::make_mut(row).claim.settings.shown = "{}".into()
-            }
-            _ => {}
+        if self.to.exposure != Exposure::All {
+            row.redact(self);
         }
         row
     }
 
-    fn node(self, key: &NodeKey) -> bool {
+    pub fn node(self, key: &NodeKey) -> bool {
         self.whole_node(&key.node)
             || self.any(|it| it.node_read(key.node.as_str()))
             || self.cloud_map_service(key.tenant, key.node.as_str()) == Some(true)
@@ -130,11 +63,11 @@ impl Readable<'_> {
             || self.state.served_instead(tenant, row).is_some_and(|served| is_read(served))
     }
 
-    fn instance_at(self, key: &InstanceKey) -> bool {
+    pub fn instance_at(self, key: &InstanceKey) -> bool {
         self.state.instance(key).is_some_and(|row| self.instance(key.tenant, row))
     }
 
-    fn check(self, node: &NodeKey, row: &Check) -> bool {
+    pub fn check(self, node: &NodeKey, row: &Check) -> bool {
         if row.instance.is_empty() {
             return self.node(node);
         }
@@ -169,41 +102,25 @@ impl Readable<'_> {
                 .any(|it| it.key_read(&name) && (!self.to.hides_unlisted_keys() || is_listed(it)))
     }
 
-    fn config_entry(self, entry: &ConfigEntry) -> bool {
-        let is_read =
-            |rights: &Authorizer| config_entries::read(rights, &entry.kind, &entry.name).is_ok();
-        self.any(is_read)
-            || match (entry.kind.as_str(), entry.name.as_str()) {
-                // Blocking queries depend on its existence.
-                (ConfigEntry::IMPORT, ConfigEntry::IMPORT_REVISION) => true,
-                // `connect/authorize` applies them for those who may write the destination.
-                (config_entries::INTENTIONS, "*") => {
-                    self.any(|it| it.allows_any(Resource::Service, Access::Write))
-                }
-                (config_entries::INTENTIONS, name) => self.any(|it| it.service_write(name)),
-                _ => false,
-            }
-    }
-
-    fn cloud_map(self) -> bool {
+    pub fn cloud_map(self) -> bool {
         self.in_registry(|it| it.operator_read() || it.allows_any(Resource::Service, Access::Read))
     }
 
     /// `None` if no service has this id.
-    fn cloud_map_service(self, tenant: Tenant, id: &str) -> Option<bool> {
+    pub fn cloud_map_service(self, tenant: Tenant, id: &str) -> Option<bool> {
         let service = Directory::new(self.state, tenant).service(id)?;
         Some(self.in_registry(|it| it.service_read(service.consul_name.as_str())))
     }
 
-    fn whole_node(self, node: &Folded) -> bool {
+    pub fn whole_node(self, node: &Folded) -> bool {
         self.to.exposure >= Exposure::Registry || self.to.node.as_ref() == Some(node)
     }
 
-    fn in_registry(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
+    pub fn in_registry(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
         self.to.exposure >= Exposure::Registry || self.any(allows)
     }
 
-    fn any(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
+    pub fn any(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
         self.to.readers.iter().any(allows)
     }
 }

@@ -32,13 +32,13 @@ pub enum Exposure {
 /// What an agent may receive. Cloning is cheap.
 #[derive(Debug, Clone, Default)]
 pub struct Visibility {
-    pub(super) exposure: Exposure,
+    pub(crate) exposure: Exposure,
     /// Its own node, if it has proved to be that one.
     pub(super) node: Option<Folded>,
     /// The different rights of its tokens.
     pub(super) readers: Arc<Vec<Authorizer>>,
     /// The queries that it executes.
-    pub(super) queries: OrdSet<QueryId>,
+    pub(crate) queries: OrdSet<QueryId>,
     /// The services of those that have a token, with its rights.
     pub(super) executions: Arc<Vec<(Folded, Authorizer)>>,
     /// The objects that it gets besides those of its exposure.
@@ -177,7 +177,7 @@ impl Visibility {
     }
 
     /// What this agent gets in place of the token of a query.
-    pub(super) fn alias(&self, secret: &str) -> Token {
+    pub(crate) fn alias(&self, secret: &str) -> Token {
         if self.is_filtered() { Token::alias(secret) } else { Token::older_alias(secret) }
     }
 

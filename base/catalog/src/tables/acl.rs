@@ -1,10 +1,12 @@
 //! The objects of access control in one table, and the secrets of tokens in another, which no agent gets.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
+use crate::Interest;
 use crate::Watch;
 use crate::acl::grants::{Grants, Source};
 use crate::acl::{Change, Stored};
 use crate::entry::Reply;
+use crate::replica::Readable;
 use crate::state::{State, Tx};
 use imbl::{OrdMap, OrdSet};
 use model::acl::{
@@ -140,13 +142,35 @@ fn method_of(object: &Object) -> Option<&str> {
 pub(crate) struct Objects;
 
 impl Rows for Objects {
-    type Key = ObjectKey;
-    type Row = Stored;
+    stored_in!(acl.objects: ObjectKey => Stored);
     const COUNTED: Option<&'static str> = Some("acl_objects");
-
-    fn get(state: &State, key: &ObjectKey) -> Option<Stored> {
-        state.acl.objects.get(key).cloned()
-    }
+    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
+    // Every request is authorized by them, also while no server responds.
+    const NEEDED: Needed<Self> = |_, _, _, _| true;
+    const TOUCH: Touch<Self> = |to, key, _, new| {
+        to.state.acl.watches(key, new.as_ref()).into_iter().for_each(|it| to.touch(it))
+    };
+    // With tokens, the `Visibility` selects the objects.
+    const VISIBLE: Visible<Self> = |_, _, _| false;
+    const VISIBLE_UNFILTERED: Visible<Self> = |_, (_, key), _| !key.is_of_nodes();
+    // An older agent verifies JWTs itself, with public keys. Other types have credentials.
+    const REDACT: fn(Readable, &mut Self::Row) = |_, row| {
+        if let Object::AuthMethod(method) = &row.claim
+            && method.kind != *"jwt"
+        {
+            let method = model::acl::AuthMethod { config: "{}".into(), ..method.clone() };
+            Arc::make_mut(row).claim = Object::AuthMethod(method);
+        }
+    };
+    const NAME: Name<Self> = |(_, key)| Some(format!("acl/{}", key.0));
+    // So no node returns that was shut out since, and none is open until the leader has written its settings again.
+    const KEEP: fn(&State, &mut State, u32) = |running, to, format| {
+        let settings = (format >= crate::Restore::KEEPS_SETTINGS).then_some(Kind::Enabled);
+        let kinds = Kind::OF_NODES.into_iter().chain(settings);
+        for row in kinds.flat_map(|kind| running.acl.of_kind(Tenant::DEFAULT, kind)) {
+            Objects::put(to, &(Tenant::DEFAULT, row.key()), Some(Arc::clone(row)));
+        }
+    };
 
     fn put(state: &mut State, key: &ObjectKey, row: Option<Stored>) {
         let tables = Arc::make_mut(&mut state.acl);
@@ -173,14 +197,6 @@ impl Rows for Objects {
         tables.grants.extend(changed);
     }
 
-    fn all(state: &State) -> impl Iterator<Item = (ObjectKey, Stored)> {
-        pairs(&state.acl.objects)
-    }
-
-    fn count(state: &State) -> usize {
-        state.acl.objects.len()
-    }
-
     fn weight(_: &ObjectKey, row: Option<&Stored>) -> u64 {
         row.map_or(0, |row| match &row.claim {
             Object::Policy(policy) => 256 + policy.rules.len() as u64,
@@ -194,24 +210,14 @@ impl Rows for Objects {
 pub(crate) struct Secrets;
 
 impl Rows for Secrets {
-    type Key = (Tenant, Uuid);
-    type Row = Secret;
-    const COUNTED: Option<&'static str> = None;
-
-    fn get(state: &State, key: &(Tenant, Uuid)) -> Option<Secret> {
-        state.acl.secrets.get(key).cloned()
-    }
+    stored_in!(acl.secrets: (Tenant, Uuid) => Secret);
+    const INTEREST: fn(Tenant) -> Interest = Interest::Secrets;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Acl);
+    const VISIBLE: Visible<Self> = |_, _, _| false;
+    const VISIBLE_UNFILTERED: Visible<Self> = |by, _, _| by.to.exposure == crate::Exposure::All;
 
     fn put(state: &mut State, key: &(Tenant, Uuid), row: Option<Secret>) {
         replace(&mut Arc::make_mut(&mut state.acl).secrets, key, row);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = ((Tenant, Uuid), Secret)> {
-        pairs(&state.acl.secrets)
-    }
-
-    fn count(state: &State) -> usize {
-        state.acl.secrets.len()
     }
 }
 

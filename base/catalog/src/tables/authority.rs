@@ -2,37 +2,30 @@
 //!
 //! The row exists only after the authority was first used, so that a cluster without it keeps its format.
 
-use super::rows::Rows;
+use super::rows::{Name, Rows, Visible, stored_in};
 use crate::entry::Reply;
+use crate::replica::Readable;
 use crate::state::{State, Tx};
 use crate::{Held, Interest, View, Watch};
 use model::authority::Authority;
-use model::{Index, Row};
+use model::{Index, Row, Tenant};
 use std::sync::Arc;
 
 /// The table.
 pub(crate) struct Table;
 
 impl Rows for Table {
-    type Key = ();
-    type Row = Arc<Row<Authority>>;
-    const COUNTED: Option<&'static str> = None;
-
-    fn get(state: &State, (): &()) -> Option<Self::Row> {
-        state.authority.clone()
-    }
-
-    fn put(state: &mut State, (): &(), row: Option<Self::Row>) {
-        state.authority = row;
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = ((), Self::Row)> {
-        state.authority.iter().map(|row| ((), Arc::clone(row)))
-    }
-
-    fn count(state: &State) -> usize {
-        state.authority.iter().count()
-    }
+    stored_in!(plain authority: () => Arc<Row<Authority>>);
+    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Authority;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(|_| Watch::Authority);
+    // The roots are public.
+    const VISIBLE: Visible<Self> = |_, _, _| true;
+    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+        if by.to.is_filtered() && !by.any(|it| it.operator_write()) {
+            Arc::make_mut(row).claim.settings.shown = "{}".into();
+        }
+    };
+    const NAME: Name<Self> = |_| Some("certificate-authority".to_owned());
 
     fn weight((): &(), row: Option<&Self::Row>) -> u64 {
         row.map_or(0, |row| {
@@ -47,14 +40,14 @@ impl View {
     /// The certificate authority; `None` before its first use.
     pub fn authority(&self) -> Held<Option<&Arc<Row<Authority>>>> {
         self.holds(|| Interest::Authority)?;
-        Ok(self.state().authority.as_ref())
+        Ok(self.state().authority.get(&()))
     }
 }
 
 impl Tx<'_> {
     /// Replaces the authority if it was last modified at `unchanged`, or creates it if that is 0.
     pub fn put_authority(&mut self, mut claim: Authority, unchanged: Index) -> Reply {
-        let old = self.state.authority.clone();
+        let old = Table::get(self.state, &());
         if old.as_ref().map_or(Index(0), |row| row.modified) != unchanged {
             return Reply::ConditionFailed;
         }

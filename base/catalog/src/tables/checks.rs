@@ -2,11 +2,11 @@
 //!
 //! When a check becomes critical or is removed, the sessions that depend on it end.
 
-use super::rows::Rows;
+use super::rows::{Name, Needed, Rows, Touch, Visible};
 use crate::keys::{CheckKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Refusal, ServiceKey, Watch};
-use model::{Check, CheckId, NodeName, Row, Status, empty_tags};
+use crate::{Interest, Refusal, ServiceKey, Watch};
+use model::{Check, CheckId, NodeName, Row, Status, Tenant, empty_tags};
 use std::sync::Arc;
 
 /// Checks by node and id; maintains the index by instance.
@@ -16,6 +16,24 @@ impl Rows for Checks {
     type Key = CheckKey;
     type Row = Arc<Row<Check>>;
     const COUNTED: Option<&'static str> = Some("checks");
+    const INTEREST: fn(Tenant) -> Interest = Interest::Checks;
+    const NEEDED: Needed<Self> = |needs, key, row, gets| needs.check(&key.node_key(), row, gets);
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Checks);
+    const TOUCH: Touch<Self> = |to, key, old, new| {
+        let node = key.node_key();
+        for row in old.iter().chain(new) {
+            match to.state.instance(&node.instance(&row.instance)).cloned() {
+                Some(instance) => to.touch_instance(key.tenant, &instance),
+                None if row.instance.is_empty() => to.touch_whole_node(node.clone()),
+                None => {}
+            }
+        }
+        to.touch(Watch::Node(node));
+    };
+    const VISIBLE: Visible<Self> = |by, key, row| {
+        by.whole_node(&key.node) || row.is_some_and(|row| by.check(&key.node_key(), row))
+    };
+    const NAME: Name<Self> = |key| Some(format!("check/{}/{}", key.node, key.id));
 
     #[inline]
     fn get(state: &State, key: &CheckKey) -> Option<Arc<Row<Check>>> {

@@ -5,14 +5,24 @@ mod namespaces;
 mod operations;
 mod services;
 mod tags;
+
+/// Replaces a row. Returns the old one with `false`, then the new one with `true`.
+fn swap<T: Clone>(
+    map: &mut OrdMap<Key, T>,
+    key: &Key,
+    row: Option<T>,
+) -> impl Iterator<Item = (T, bool)> + use<T> {
+    replace(map, key, row.clone()).zip(Some(false)).into_iter().chain(row.zip(Some(true)))
+}
+
 #[cfg(test)]
 mod tests;
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
 use crate::cloud_map::{Change, Directory, Quotas, Rejection, Request, Revision};
 use crate::keys::InstanceKey;
 use crate::state::{State, Tx};
-use crate::{Refusal, Reply};
+use crate::{Interest, Refusal, Reply, Watch};
 use imbl::{OrdMap, OrdSet};
 use model::cloud_map::{Namespace, Operation, Service};
 use model::{Folded, Index, Row, Tenant, Text, Timestamp};
@@ -46,85 +56,120 @@ impl CloudMap {
     }
 }
 
-/// Defines a table. `derive` adds the entries of a row to the indexes, or with `false` removes them.
-macro_rules! table {
-    ($(#[$doc:meta])* $table:ident: $field:ident<$key:ty, $row:ty>, $counted:expr, $weight:expr, $derive:expr) => {
-        $(#[$doc])*
-        pub(crate) struct $table;
+/// Namespaces by id.
+pub(crate) struct Namespaces;
 
-        impl Rows for $table {
-            type Key = $key;
-            type Row = $row;
-            const COUNTED: Option<&'static str> = $counted;
+impl Rows for Namespaces {
+    stored_in!(cloud_map.namespaces: Key => Arc<Row<Namespace>>);
+    const COUNTED: Option<&'static str> = Some("cloud_map_namespaces");
+    const INTEREST: fn(Tenant) -> Interest = Interest::CloudMap;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Namespaces);
+    const VISIBLE: Visible<Self> = |by, _, _| by.cloud_map();
+    const NAME: Name<Self> = |(_, id)| Some(format!("cloud-map/{id}"));
 
-            fn get(state: &State, key: &$key) -> Option<$row> {
-                state.cloud_map.$field.get(key).cloned()
-            }
-
-            fn put(state: &mut State, key: &$key, row: Option<$row>) {
-                let derive: fn(&mut CloudMap, &$key, &$row, bool) = $derive;
-                let tables = Arc::make_mut(&mut state.cloud_map);
-                if let Some(old) = replace(&mut tables.$field, key, row.clone()) {
-                    derive(tables, key, &old, false);
-                }
-                if let Some(row) = row {
-                    derive(tables, key, &row, true);
-                }
-            }
-
-            fn all(state: &State) -> impl Iterator<Item = ($key, $row)> {
-                pairs(&state.cloud_map.$field)
-            }
-
-            fn count(state: &State) -> usize {
-                state.cloud_map.$field.len()
-            }
-
-            fn weight(_: &$key, row: Option<&$row>) -> u64 {
-                let weight: fn(&$row) -> usize = $weight;
-                row.map_or(0, weight) as u64
-            }
+    fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
+        let (tables, (tenant, id)) = (Arc::make_mut(&mut state.cloud_map), key);
+        for (row, is_added) in swap(&mut tables.namespaces, key, row) {
+            set(
+                &mut tables.http_names,
+                (*tenant, Folded::new(&row.http_name), id.clone()),
+                is_added,
+            );
         }
+    }
+
+    fn weight(_: &Key, row: Option<&Self::Row>) -> u64 {
+        row.map_or(0, |row| {
+            1024 + bytes(&row.tags) + row.zone.as_ref().map_or(0, |zone| bytes(&zone.tags))
+        }) as u64
+    }
+}
+
+/// Services by id.
+pub(crate) struct Services;
+
+impl Rows for Services {
+    stored_in!(cloud_map.services: Key => Arc<Row<Service>>);
+    const COUNTED: Option<&'static str> = Some("cloud_map_services");
+    const INTEREST: fn(Tenant) -> Interest = Interest::CloudMap;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::CloudMapServices);
+    // The records of its instances depend on it.
+    const TOUCH: Touch<Self> =
+        |to, key, _, _| to.touch_whole_node(Directory::new(to.state, key.0).node(&key.1));
+    const VISIBLE: Visible<Self> = |by, _, row| {
+        row.is_some_and(|row| by.in_registry(|it| it.service_read(row.consul_name.as_str())))
     };
-}
+    const NAME: Name<Self> = |(_, id)| Some(format!("cloud-map/{id}"));
 
-table! {
-    /// Namespaces by id.
-    Namespaces: namespaces<Key, Arc<Row<Namespace>>>, Some("cloud_map_namespaces"),
-    |row| 1024 + bytes(&row.tags) + row.zone.as_ref().map_or(0, |zone| bytes(&zone.tags)),
-    |tables, (tenant, id), row, is_added| {
-        set(&mut tables.http_names, (*tenant, Folded::new(&row.http_name), id.clone()), is_added);
-    }
-}
-
-table! {
-    /// Services by id.
-    Services: services<Key, Arc<Row<Service>>>, Some("cloud_map_services"),
-    |row| 1024 + bytes(&row.tags) + bytes(row.attributes.pairs()),
-    |tables, (tenant, id), row, is_added| {
-        set(&mut tables.namespace_services, (*tenant, row.namespace.clone(), id.clone()), is_added);
-    }
-}
-
-table! {
-    /// The revision of each service. It is apart from the service, which a registration would otherwise copy.
-    Revisions: revisions<Key, Revision>, None, |_| 0, |_, _, _, _| {}
-}
-
-table! {
-    /// Recent operations by id.
-    Operations: operations<Key, Arc<Row<Operation>>>, Some("cloud_map_operations"), |_| 512,
-    |tables, (tenant, id), row, is_added| {
-        set(&mut tables.operation_order, (row.created, *tenant, id.clone()), is_added);
-        if !row.token.is_empty() {
-            set(&mut tables.tokens, (*tenant, row.token.clone(), id.clone()), is_added);
+    fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
+        let (tables, (tenant, id)) = (Arc::make_mut(&mut state.cloud_map), key);
+        for (row, is_added) in swap(&mut tables.services, key, row) {
+            set(
+                &mut tables.namespace_services,
+                (*tenant, row.namespace.clone(), id.clone()),
+                is_added,
+            );
         }
     }
+
+    fn weight(_: &Key, row: Option<&Self::Row>) -> u64 {
+        row.map_or(0, |row| 1024 + bytes(&row.tags) + bytes(row.attributes.pairs())) as u64
+    }
 }
 
-table! {
-    /// When the custom status of an instance becomes the opposite one.
-    PendingHealth: pending_health<InstanceKey, Timestamp>, None, |_| 0, |_, _, _, _| {}
+/// The revision of each service. It is apart from the service, which a registration would otherwise copy.
+pub(crate) struct Revisions;
+
+impl Rows for Revisions {
+    stored_in!(cloud_map.revisions: Key => Revision);
+    const INTEREST: fn(Tenant) -> Interest = Interest::CloudMap;
+    const VISIBLE: Visible<Self> = |by, key, _| by.cloud_map_service(key.0, &key.1) == Some(true);
+
+    fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
+        replace(&mut Arc::make_mut(&mut state.cloud_map).revisions, key, row);
+    }
+}
+
+/// Recent operations by id.
+pub(crate) struct Operations;
+
+impl Rows for Operations {
+    stored_in!(cloud_map.operations: Key => Arc<Row<Operation>>);
+    const COUNTED: Option<&'static str> = Some("cloud_map_operations");
+    const INTEREST: fn(Tenant) -> Interest = Interest::CloudMap;
+    const VISIBLE: Visible<Self> = |by, key, row| {
+        row.is_some_and(|it| {
+            by.cloud_map_service(key.0, &it.service).unwrap_or_else(|| by.cloud_map())
+        })
+    };
+
+    fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {
+        let (tables, (tenant, id)) = (Arc::make_mut(&mut state.cloud_map), key);
+        for (row, is_added) in swap(&mut tables.operations, key, row) {
+            set(&mut tables.operation_order, (row.created, *tenant, id.clone()), is_added);
+            if !row.token.is_empty() {
+                set(&mut tables.tokens, (*tenant, row.token.clone(), id.clone()), is_added);
+            }
+        }
+    }
+
+    fn weight(_: &Key, row: Option<&Self::Row>) -> u64 {
+        row.map_or(0, |_| 512)
+    }
+}
+
+/// When the custom status of an instance becomes the opposite one.
+pub(crate) struct PendingHealth;
+
+impl Rows for PendingHealth {
+    stored_in!(cloud_map.pending_health: InstanceKey => Timestamp);
+    const INTEREST: fn(Tenant) -> Interest = Interest::CloudMap;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::CloudMapServices);
+    const VISIBLE: Visible<Self> = |by, key, _| by.instance_at(key);
+
+    fn put(state: &mut State, key: &InstanceKey, row: Option<Self::Row>) {
+        replace(&mut Arc::make_mut(&mut state.cloud_map).pending_health, key, row);
+    }
 }
 
 fn set<T: Ord + Clone>(index: &mut OrdSet<T>, entry: T, is_added: bool) {

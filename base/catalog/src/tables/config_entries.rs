@@ -3,9 +3,11 @@
 //! A write that would change nothing succeeds whatever its condition is, as in Consul, which skips it
 //! before it compares indexes.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Rows, Visible, stored_in};
+use crate::acl::{Access, Authorizer, Resource, config_entries};
 use crate::entry::Reply;
 use crate::keys::ConfigEntryKey;
+use crate::replica::Readable;
 use crate::state::{State, Tx};
 use crate::{Held, Indexed, Interest, View, Watch};
 use model::{ConfigEntry, Index, Row, Tenant};
@@ -17,25 +19,13 @@ type Stored = Arc<Row<ConfigEntry>>;
 pub(crate) struct ConfigEntries;
 
 impl Rows for ConfigEntries {
-    type Key = ConfigEntryKey;
-    type Row = Stored;
+    stored_in!(plain config_entries: ConfigEntryKey => Stored);
     const COUNTED: Option<&'static str> = Some("config_entries");
-
-    fn get(state: &State, key: &ConfigEntryKey) -> Option<Stored> {
-        state.config_entries.get(key).cloned()
-    }
-
-    fn put(state: &mut State, key: &ConfigEntryKey, row: Option<Stored>) {
-        replace(&mut state.config_entries, key, row);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (ConfigEntryKey, Stored)> {
-        pairs(&state.config_entries)
-    }
-
-    fn count(state: &State) -> usize {
-        state.config_entries.len()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::ConfigEntries;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::ConfigEntries);
+    const VISIBLE: Visible<Self> = |by, _, row| row.is_some_and(|row| is_visible(by, row));
+    const REPORTS_HIDDEN: bool = true;
+    const NAME: Name<Self> = |key| Some(format!("config/{}/{}", key.kind, key.name));
 
     fn weight(_: &ConfigEntryKey, row: Option<&Stored>) -> u64 {
         row.map_or(0, |entry| 128 + entry.body.len() as u64)
@@ -99,6 +89,22 @@ impl Tx<'_> {
         self.touched.touch(Watch::ConfigEntries(self.tenant));
         Reply::Done
     }
+}
+
+fn is_visible(by: Readable, entry: &ConfigEntry) -> bool {
+    let is_read =
+        |rights: &Authorizer| config_entries::read(rights, &entry.kind, &entry.name).is_ok();
+    by.any(is_read)
+        || match (entry.kind.as_str(), entry.name.as_str()) {
+            // Blocking queries depend on its existence.
+            (ConfigEntry::IMPORT, ConfigEntry::IMPORT_REVISION) => true,
+            // `connect/authorize` applies them for those who may write the destination.
+            (config_entries::INTENTIONS, "*") => {
+                by.any(|it| it.allows_any(Resource::Service, Access::Write))
+            }
+            (config_entries::INTENTIONS, name) => by.any(|it| it.service_write(name)),
+            _ => false,
+        }
 }
 
 #[cfg(test)]

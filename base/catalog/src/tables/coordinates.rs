@@ -4,7 +4,7 @@
 //! in the history: they would displace all others. A past state has the present coordinates. A change
 //! touches only [`Watch::Coordinates`]; lists that are sorted by distance do not wait for it.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Rows, Visible, stored_in};
 use crate::keys::NodeKey;
 use crate::state::{State, Tx};
 use crate::{Held, Indexed, Interest, View, Watch};
@@ -19,25 +19,13 @@ type Key = (NodeKey, Text);
 pub(crate) struct Coordinates;
 
 impl Rows for Coordinates {
-    type Key = Key;
-    type Row = Arc<NodeCoordinate>;
+    stored_in!(plain coordinates: Key => Arc<NodeCoordinate>);
     const COUNTED: Option<&'static str> = Some("coordinates");
-
-    fn get(state: &State, key: &Key) -> Option<Arc<NodeCoordinate>> {
-        state.coordinates.get(key).cloned()
-    }
-
-    fn put(state: &mut State, key: &Key, row: Option<Arc<NodeCoordinate>>) {
-        replace(&mut state.coordinates, key, row);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (Key, Arc<NodeCoordinate>)> {
-        pairs(&state.coordinates)
-    }
-
-    fn count(state: &State) -> usize {
-        state.coordinates.len()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::Coordinates;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Coordinates);
+    const VISIBLE: Visible<Self> = |by, (node, _), _| by.node(node);
+    const REPORTS_HIDDEN: bool = true;
+    const IN_HISTORY: bool = false;
 }
 
 impl View {

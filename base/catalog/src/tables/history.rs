@@ -60,31 +60,7 @@ impl PastRow {
 impl HistoryEntry {
     /// The rows that it changed, each as its kind and its key, without those that only serve others.
     pub fn changed(&self) -> Vec<String> {
-        let name = |row: &PastRow| {
-            Some(match row {
-                PastRow::Kv(key, _) => format!("key/{}", key.key),
-                PastRow::Row(Before::Node(key, _)) => format!("node/{}", key.node),
-                PastRow::Row(Before::Instance(key, _)) => {
-                    format!("instance/{}/{}", key.node, key.id)
-                }
-                PastRow::Row(Before::Check(key, _)) => format!("check/{}/{}", key.node, key.id),
-                PastRow::Row(Before::Session((_, id), _)) => format!("session/{id}"),
-                PastRow::Row(Before::Query((_, id), _)) => format!("query/{id}"),
-                PastRow::Row(Before::ConfigEntry(key, _)) => {
-                    format!("config/{}/{}", key.kind, key.name)
-                }
-                PastRow::Row(
-                    Before::Namespace((_, id), _) | Before::CloudMapService((_, id), _),
-                ) => {
-                    format!("cloud-map/{id}")
-                }
-                PastRow::Row(Before::Authority(..)) => "certificate-authority".to_owned(),
-                PastRow::Row(Before::Autopilot(..)) => "autopilot".to_owned(),
-                PastRow::Row(Before::Acl((_, key), _)) => format!("acl/{}", key.0),
-                PastRow::Row(_) => return None,
-            })
-        };
-        let mut names: Vec<String> = self.rows.iter().filter_map(name).collect();
+        let mut names: Vec<String> = self.rows.iter().filter_map(|row| row.key().name()).collect();
         names.sort_unstable();
         names.dedup();
         names

@@ -4,11 +4,11 @@
 //! log time. A hold ends when its instance is removed or written again, so a held instance always
 //! belongs to the source that lost it.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Needed, Rows, Visible, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Held, View};
-use model::{InstanceId, NodeName, Owner, Timestamp};
+use crate::{Held, Interest, View};
+use model::{InstanceId, NodeName, Owner, Tenant, Timestamp};
 
 /// The maximum duration of a hold, in milliseconds of log time.
 pub const LONGEST_HOLD: u64 = 10 * 60_000;
@@ -28,26 +28,11 @@ pub struct Hold {
 pub(crate) struct Holds;
 
 impl Rows for Holds {
-    type Key = InstanceKey;
-    type Row = Timestamp;
+    stored_in!(plain holds: InstanceKey => Timestamp);
     const COUNTED: Option<&'static str> = Some("holds");
-
-    #[inline]
-    fn get(state: &State, key: &InstanceKey) -> Option<Timestamp> {
-        state.holds.get(key).copied()
-    }
-
-    fn put(state: &mut State, key: &InstanceKey, since: Option<Timestamp>) {
-        replace(&mut state.holds, key, since);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (InstanceKey, Timestamp)> {
-        pairs(&state.holds)
-    }
-
-    fn count(state: &State) -> usize {
-        state.holds.len()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const NEEDED: Needed<Self> = |needs, key, _, _| needs.has_instances_of(&key.node_key());
+    const VISIBLE: Visible<Self> = |by, key, _| by.instance_at(key);
 }
 
 impl View {

@@ -2,12 +2,12 @@
 //!
 //! Source: Consul, "KV store HTTP API"; observed on Consul 1.21 (stories 04 to 10).
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
 use crate::entry::{KvCondition, KvWrite, Reply};
 use crate::keys::KvRowKey;
 use crate::state::{State, Tombstone, Tx};
-use crate::{Refusal, Watch};
-use model::{Index, KvEntry, KvKey, Row, SessionId, Timestamp};
+use crate::{Interest, Refusal, Watch};
+use model::{Index, KvEntry, KvKey, Row, SessionId, Tenant, Timestamp};
 use std::sync::Arc;
 
 /// Values by key; maintains the index of the keys that each session has locked.
@@ -20,14 +20,13 @@ pub(crate) struct Tombstones;
 pub(crate) struct LockDelays;
 
 impl Rows for Values {
-    type Key = KvRowKey;
-    type Row = Arc<Row<KvEntry>>;
+    stored_in!(kv: KvRowKey => Arc<Row<KvEntry>>);
     const COUNTED: Option<&'static str> = Some("kv");
-
-    #[inline]
-    fn get(state: &State, key: &KvRowKey) -> Option<Arc<Row<KvEntry>>> {
-        state.kv.get(key).cloned()
-    }
+    const INTEREST: fn(Tenant) -> Interest = |tenant| Interest::Kv(KvRowKey::new(tenant, b""));
+    const NEEDED: Needed<Self> = |needs, key, _, _| needs.has(Interest::Key(key.clone()));
+    const TOUCH: Touch<Self> = |to, key, _, _| to.touch(Watch::Kv(key.clone()));
+    const VISIBLE: Visible<Self> = |by, key, _| by.key(key);
+    const NAME: Name<Self> = |key| Some(format!("key/{}", key.key));
 
     fn put(state: &mut State, key: &KvRowKey, row: Option<Arc<Row<KvEntry>>>) {
         let new = row.as_ref().and_then(|row| row.session);
@@ -42,38 +41,14 @@ impl Rows for Values {
             state.session_keys.insert((key.tenant, session, key.key.clone()));
         }
     }
-
-    fn all(state: &State) -> impl Iterator<Item = (KvRowKey, Arc<Row<KvEntry>>)> {
-        pairs(&state.kv)
-    }
-
-    fn count(state: &State) -> usize {
-        state.kv.len()
-    }
 }
 
 impl Rows for Tombstones {
-    type Key = KvRowKey;
-    type Row = Tombstone;
+    stored_in!(plain tombstones: KvRowKey => Tombstone);
     const COUNTED: Option<&'static str> = Some("tombstones");
-
-    #[inline]
-    fn get(state: &State, key: &KvRowKey) -> Option<Tombstone> {
-        state.tombstones.get(key).copied()
-    }
-
-    #[inline]
-    fn put(state: &mut State, key: &KvRowKey, stone: Option<Tombstone>) {
-        replace(&mut state.tombstones, key, stone);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (KvRowKey, Tombstone)> {
-        pairs(&state.tombstones)
-    }
-
-    fn count(state: &State) -> usize {
-        state.tombstones.len()
-    }
+    const INTEREST: fn(Tenant) -> Interest = |tenant| Interest::Kv(KvRowKey::new(tenant, b""));
+    const NEEDED: Needed<Self> = |needs, key, _, _| needs.has(Interest::Key(key.clone()));
+    const VISIBLE: Visible<Self> = |by, key, _| by.key(key);
 
     fn weight(key: &KvRowKey, _: Option<&Tombstone>) -> u64 {
         key.key.as_bytes().len() as u64
@@ -81,14 +56,12 @@ impl Rows for Tombstones {
 }
 
 impl Rows for LockDelays {
-    type Key = KvRowKey;
-    type Row = Timestamp;
+    stored_in!(lock_delays: KvRowKey => Timestamp);
     const COUNTED: Option<&'static str> = Some("lock_delays");
-
-    #[inline]
-    fn get(state: &State, key: &KvRowKey) -> Option<Timestamp> {
-        state.lock_delays.get(key).copied()
-    }
+    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
+    // Only `apply` reads them.
+    const NEEDED: Needed<Self> = |_, _, _, _| false;
+    const VISIBLE: Visible<Self> = |_, _, _| false;
 
     fn put(state: &mut State, key: &KvRowKey, until: Option<Timestamp>) {
         if let Some(old) = replace(&mut state.lock_delays, key, until) {
@@ -97,14 +70,6 @@ impl Rows for LockDelays {
         if let Some(until) = until {
             state.lock_delay_ends.insert((until, key.clone()));
         }
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (KvRowKey, Timestamp)> {
-        pairs(&state.lock_delays)
-    }
-
-    fn count(state: &State) -> usize {
-        state.lock_delays.len()
     }
 
     fn weight(key: &KvRowKey, _: Option<&Timestamp>) -> u64 {

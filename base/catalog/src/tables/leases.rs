@@ -9,7 +9,8 @@
 //! or when the holder has freed it. A freed lease keeps its term, so that the entries of the last
 //! holder stay fenced off.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Needed, Rows, Visible, stored_in};
+use crate::Interest;
 use crate::Refusal;
 use crate::entry::{Claim, Command, Entry, Reply, TakeLease};
 use crate::state::{State, Tx};
@@ -29,25 +30,13 @@ pub struct Lease {
 pub(crate) struct Leases;
 
 impl Rows for Leases {
-    type Key = (Tenant, Owner);
-    type Row = Lease;
+    stored_in!(plain leases: (Tenant, Owner) => Lease);
     const COUNTED: Option<&'static str> = Some("leases");
-
-    fn get(state: &State, key: &(Tenant, Owner)) -> Option<Lease> {
-        state.leases.get(key).cloned()
-    }
-
-    fn put(state: &mut State, key: &(Tenant, Owner), lease: Option<Lease>) {
-        replace(&mut state.leases, key, lease);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = ((Tenant, Owner), Lease)> {
-        pairs(&state.leases)
-    }
-
-    fn count(state: &State) -> usize {
-        state.leases.len()
-    }
+    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
+    // They are few, and decide whether a source may write.
+    const NEEDED: Needed<Self> = |_, _, _, _| true;
+    const VISIBLE: Visible<Self> = |_, _, _| true;
+    const KEEP: fn(&State, &mut State, u32) = |running, to, _| to.leases = running.leases.clone();
 }
 
 impl View {

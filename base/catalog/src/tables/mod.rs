@@ -1,7 +1,7 @@
 //! The tables of the state, one file each, with the methods of [`crate::state::Tx`] that write them.
 //!
-//! `each_table` is the only list of the tables with rows. Rollback, history, snapshots and metrics are
-//! generated from it. Decision 0014.
+//! `each_table` is the only list of the tables with rows. Rollback, history, snapshots, restores, metrics and what
+//! client agents receive follow from it and from what each table declares in [`Rows`]. Decision 0014.
 
 /// Calls a macro with the list of all tables.
 ///
@@ -64,4 +64,4 @@ pub(crate) mod sorted;
 mod time;
 pub(crate) mod vips;
 
-pub(crate) use rows::{Before, Listed, RowKey, Rows};
+pub(crate) use rows::{Before, Declared, Listed, RowKey, Rows, TABLES};

@@ -11,11 +11,11 @@
 //!
 //! Source: observed on Consul 1.21 (stories 21 and 22).
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Refusal, Watch};
-use model::{CheckId, Folded, Index, Node, NodeName, Owner, Row, Status};
+use crate::{Interest, Refusal, Watch};
+use model::{CheckId, Folded, Index, Node, NodeName, Owner, Row, Status, Tenant};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -29,14 +29,14 @@ pub(crate) struct Nodes;
 pub(crate) struct NodeMarks;
 
 impl Rows for Nodes {
-    type Key = NodeKey;
-    type Row = Arc<Row<Node>>;
+    stored_in!(nodes: NodeKey => Arc<Row<Node>>);
     const COUNTED: Option<&'static str> = Some("nodes");
-
-    #[inline]
-    fn get(state: &State, key: &NodeKey) -> Option<Arc<Row<Node>>> {
-        state.nodes.get(key).cloned()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::Nodes;
+    const NEEDED: Needed<Self> = |needs, key, row, gets| needs.node(key, row, gets);
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Nodes);
+    const TOUCH: Touch<Self> = |to, key, _, _| to.touch_whole_node(key.clone());
+    const VISIBLE: Visible<Self> = |by, key, _| by.node(key);
+    const NAME: Name<Self> = |key| Some(format!("node/{}", key.node));
 
     fn put(state: &mut State, key: &NodeKey, row: Option<Arc<Row<Node>>>) {
         let new = row.as_ref().and_then(|row| row.id);
@@ -56,14 +56,6 @@ impl Rows for Nodes {
         }
     }
 
-    fn all(state: &State) -> impl Iterator<Item = (NodeKey, Arc<Row<Node>>)> {
-        pairs(&state.nodes)
-    }
-
-    fn count(state: &State) -> usize {
-        state.nodes.len()
-    }
-
     fn weight(_: &NodeKey, row: Option<&Arc<Row<Node>>>) -> u64 {
         row.map_or(0, |node| {
             let meta = node.meta.iter().flatten().map(|(k, v)| k.len() + v.len());
@@ -73,27 +65,11 @@ impl Rows for Nodes {
 }
 
 impl Rows for NodeMarks {
-    type Key = NodeKey;
-    type Row = Index;
-    const COUNTED: Option<&'static str> = None;
-
-    #[inline]
-    fn get(state: &State, key: &NodeKey) -> Option<Index> {
-        state.node_marks.get(key).copied()
-    }
-
-    #[inline]
-    fn put(state: &mut State, key: &NodeKey, mark: Option<Index>) {
-        replace(&mut state.node_marks, key, mark);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (NodeKey, Index)> {
-        pairs(&state.node_marks)
-    }
-
-    fn count(state: &State) -> usize {
-        state.node_marks.len()
-    }
+    stored_in!(plain node_marks: NodeKey => Index);
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const NEEDED: Needed<Self> = |needs, key, _, _| needs.has_instances_of(key);
+    const TOUCH: Touch<Self> = |to, key, _, _| to.touch(Watch::Node(key.clone()));
+    const VISIBLE: Visible<Self> = |by, key, _| by.node(key);
 }
 
 impl Tx<'_> {

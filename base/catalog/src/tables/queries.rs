@@ -1,7 +1,8 @@
 //! Prepared queries, by id. Names are unique without case, and a query ends with its session.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Rows, Visible, replace, stored_in};
 use crate::entry::Reply;
+use crate::replica::Readable;
 use crate::state::{State, Tx};
 use crate::{Held, Indexed, Interest, Refusal, View, Watch};
 use model::{Folded, Index, PreparedQuery, QueryId, Row, SessionId, Tenant, Text};
@@ -13,13 +14,20 @@ type Stored = Arc<Row<PreparedQuery>>;
 pub(crate) struct Queries;
 
 impl Rows for Queries {
-    type Key = (Tenant, QueryId);
-    type Row = Stored;
+    stored_in!(queries: (Tenant, QueryId) => Stored);
     const COUNTED: Option<&'static str> = Some("prepared_queries");
-
-    fn get(state: &State, key: &(Tenant, QueryId)) -> Option<Stored> {
-        state.queries.get(key).cloned()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::Queries;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Queries);
+    const VISIBLE: Visible<Self> = |by, (_, id), row| {
+        by.to.queries.contains(id)
+            || row.is_some_and(|row| row.is_named() && by.any(|it| it.query_read(&row.name)))
+    };
+    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+        if !crate::Token::new(&row.token).is_anonymous() {
+            Arc::make_mut(row).claim.token = by.to.alias(&row.token).secret().0.clone();
+        }
+    };
+    const NAME: Name<Self> = |(_, id)| Some(format!("query/{id}"));
 
     fn put(state: &mut State, key: &(Tenant, QueryId), row: Option<Stored>) {
         let (tenant, id) = *key;
@@ -40,14 +48,6 @@ impl Rows for Queries {
         if let Some(session) = row.session {
             state.session_queries.insert((tenant, session, id));
         }
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = ((Tenant, QueryId), Stored)> {
-        pairs(&state.queries)
-    }
-
-    fn count(state: &State) -> usize {
-        state.queries.len()
     }
 
     fn weight(_: &(Tenant, QueryId), row: Option<&Stored>) -> u64 {

@@ -4,13 +4,13 @@
 //! `service_extinct` index is used instead, so that no index decreases and nothing is kept for ever.
 
 use super::nodes::NodeMarks;
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Needed, Rows, Touch, Visible, stored_in};
 use super::vips::has_labels;
 use crate::keys::{InstanceKey, NodeKey};
 use crate::same_task::is_task;
 use crate::state::{State, Tx};
-use crate::{Refusal, ServiceKey, ServiceMark, Watch};
-use model::{Instance, InstanceId, NodeName, Owner, Row};
+use crate::{Interest, Refusal, ServiceKey, ServiceMark, Watch};
+use model::{Instance, InstanceId, NodeName, Owner, Row, Tenant};
 use std::sync::Arc;
 
 /// How many instances of a service are searched for one with the same app, to share it.
@@ -26,6 +26,19 @@ impl Rows for Instances {
     type Key = InstanceKey;
     type Row = Arc<Row<Instance>>;
     const COUNTED: Option<&'static str> = Some("instances");
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const NEEDED: Needed<Self> = |needs, key, row, gets| needs.instance(&key.node_key(), row, gets);
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    const TOUCH: Touch<Self> = |to, key, old, new| {
+        to.changes.touch_instance(key, old.clone());
+        old.iter().chain(new).for_each(|row| to.touch_service_of(key.tenant, row));
+        to.nodes.extend(old.as_ref().map(|_| key.node_key()));
+        to.touch(Watch::Node(key.node_key()));
+    };
+    const VISIBLE: Visible<Self> = |by, key, row| {
+        by.whole_node(&key.node) || row.is_some_and(|row| by.instance(key.tenant, row))
+    };
+    const NAME: Name<Self> = |key| Some(format!("instance/{}/{}", key.node, key.id));
 
     #[inline]
     fn get(state: &State, key: &InstanceKey) -> Option<Arc<Row<Instance>>> {
@@ -65,27 +78,15 @@ impl Rows for Instances {
 }
 
 impl Rows for Services {
-    type Key = ServiceKey;
-    type Row = ServiceMark;
+    stored_in!(plain services: ServiceKey => ServiceMark);
     const COUNTED: Option<&'static str> = Some("services");
-
-    #[inline]
-    fn get(state: &State, key: &ServiceKey) -> Option<ServiceMark> {
-        state.services.get(key).copied()
-    }
-
-    #[inline]
-    fn put(state: &mut State, key: &ServiceKey, mark: Option<ServiceMark>) {
-        replace(&mut state.services, key, mark);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (ServiceKey, ServiceMark)> {
-        pairs(&state.services)
-    }
-
-    fn count(state: &State) -> usize {
-        state.services.len()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const NEEDED: Needed<Self> = |needs, key, _, _| {
+        needs.has(Interest::Services(key.tenant)) || needs.has(Interest::Service(key.clone()))
+    };
+    const TOUCH: Touch<Self> = |to, key, _, _| to.touch(Watch::Service(key.clone()));
+    const VISIBLE: Visible<Self> =
+        |by, key, _| by.in_registry(|it| it.service_read(key.service.as_str()));
 }
 
 impl Tx<'_> {

@@ -6,10 +6,10 @@
 //! time. The prepared queries that are bound to it are removed.
 
 use super::kv::LockDelays;
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Name, Needed, Rows, Visible, replace, stored_in};
 use crate::keys::{CheckKey, KvRowKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Refusal, Watch};
+use crate::{Interest, Refusal, Watch};
 use model::{Behavior, KvKey, Nanos, Row, Session, SessionId, Status, Tenant};
 use std::sync::Arc;
 
@@ -22,14 +22,15 @@ pub const MAX_LOCK_DELAY: Nanos = Nanos::seconds(60);
 pub(crate) struct Sessions;
 
 impl Rows for Sessions {
-    type Key = (Tenant, SessionId);
-    type Row = Arc<Row<Session>>;
+    stored_in!(sessions: (Tenant, SessionId) => Arc<Row<Session>>);
     const COUNTED: Option<&'static str> = Some("sessions");
-
-    #[inline]
-    fn get(state: &State, key: &(Tenant, SessionId)) -> Option<Arc<Row<Session>>> {
-        state.sessions.get(key).cloned()
-    }
+    const INTEREST: fn(Tenant) -> Interest = Interest::Sessions;
+    const NEEDED: Needed<Self> = |needs, key, _, _| needs.has(Interest::Session(key.0, key.1));
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Sessions);
+    const VISIBLE: Visible<Self> =
+        |by, _, row| row.is_some_and(|row| by.any(|it| it.session_read(row.node.as_str())));
+    const REPORTS_HIDDEN: bool = true;
+    const NAME: Name<Self> = |(_, id)| Some(format!("session/{id}"));
 
     fn put(state: &mut State, key: &(Tenant, SessionId), row: Option<Arc<Row<Session>>>) {
         let (tenant, id) = *key;
@@ -45,14 +46,6 @@ impl Rows for Sessions {
                 state.check_sessions.insert((check, id));
             }
         }
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = ((Tenant, SessionId), Arc<Row<Session>>)> {
-        pairs(&state.sessions)
-    }
-
-    fn count(state: &State) -> usize {
-        state.sessions.len()
     }
 
     fn weight(_: &(Tenant, SessionId), row: Option<&Arc<Row<Session>>>) -> u64 {

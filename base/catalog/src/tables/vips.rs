@@ -4,12 +4,12 @@
 //! last instance it keeps them for the range's hold time. They are freed when another name needs an address, so no
 //! timer is involved. Without a range nothing is written, and the data keeps its format.
 
-use super::rows::{Rows, pairs, replace};
+use super::rows::{Rows, Touch, Visible, pairs, replace, stored_in};
 use crate::entry::Reply;
 use crate::keys::InstanceKey;
 use crate::state::{State, Tx};
 use crate::vip::Range;
-use crate::{View, Watch};
+use crate::{Interest, View, Watch};
 use imbl::{OrdMap, OrdSet};
 use model::vip::Host;
 use model::{Folded, Instance, Nanos, Tenant, Text, Timestamp};
@@ -54,24 +54,14 @@ pub(crate) struct Ranges;
 pub(crate) struct Addresses;
 
 impl Rows for Ranges {
-    type Key = RangeKey;
-    type Row = Nanos;
-    const COUNTED: Option<&'static str> = None;
-
-    fn get(state: &State, key: &RangeKey) -> Option<Nanos> {
-        state.vips.ranges.get(key).copied()
-    }
+    stored_in!(vips.ranges: RangeKey => Nanos);
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    // Sinks need them before they write.
+    const VISIBLE: Visible<Self> = |_, _, _| true;
 
     fn put(state: &mut State, key: &RangeKey, hold: Option<Nanos>) {
         replace(&mut Arc::make_mut(&mut state.vips).ranges, key, hold);
-    }
-
-    fn all(state: &State) -> impl Iterator<Item = (RangeKey, Nanos)> {
-        pairs(&state.vips.ranges)
-    }
-
-    fn count(state: &State) -> usize {
-        state.vips.ranges.len()
     }
 }
 
@@ -79,7 +69,18 @@ impl Rows for Addresses {
     type Key = NameKey;
     /// Boxed, because each row of the history has the size of the largest one of any table.
     type Row = Box<Assignment>;
-    const COUNTED: Option<&'static str> = None;
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    // The records in DNS have the address.
+    const TOUCH: Touch<Self> = |to, ((tenant, _), name), _, _| {
+        for key in to.state.declaring(*tenant, Host::Name(name.clone())) {
+            to.changes.touch_instance(&key, to.state.instance(&key).cloned());
+        }
+    };
+    const VISIBLE: Visible<Self> = |by, ((tenant, _), name), _| {
+        by.in_registry(|it| it.service_read(name))
+            || by.state.declaring(*tenant, Host::Name(name.clone())).any(|key| by.instance_at(&key))
+    };
 
     fn get(state: &State, key: &NameKey) -> Option<Box<Assignment>> {
         state.vips.names.get(key).copied().map(Box::new)

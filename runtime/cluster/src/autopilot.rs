@@ -71,6 +71,23 @@ impl Settings {
     }
 }
 
+/// Whether the voters that are alive are a majority without this server, as well as with it.
+pub(crate) fn has_majority_without(
+    voters: &[consensus::Server],
+    id: u64,
+    alive: &BTreeSet<u64>,
+) -> bool {
+    let count = |voters: &mut dyn Iterator<Item = &consensus::Server>| {
+        let (mut all, mut responding) = (0, 0);
+        for voter in voters {
+            all += 1;
+            responding += usize::from(alive.contains(&voter.id));
+        }
+        responding > all / 2
+    };
+    count(&mut voters.iter()) && count(&mut voters.iter().filter(|voter| voter.id != id))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

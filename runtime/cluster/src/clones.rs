@@ -14,6 +14,7 @@
 
 use crate::clock::Clock;
 use crate::network::{Handler, Kind, Messenger};
+use crate::protocol::servers::Claim;
 use crate::tags::{server_address, servers};
 use bytes::Bytes;
 use consensus::planted::{self, Bug};
@@ -44,26 +45,6 @@ const CLEARLY_LONGER_MS: u64 = 10_000;
 
 /// For how long a clone that was stopped is reported.
 const REPORTED_TIME: Duration = Duration::from_secs(60);
-
-/// Why a server should be the one that goes on.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct Claim {
-    /// A random number of the process.
-    #[prost(fixed64, tag = "1")]
-    pub run: u64,
-    #[prost(string, tag = "2")]
-    pub name: String,
-    #[prost(string, tag = "3")]
-    pub address: String,
-    #[prost(bool, tag = "4")]
-    pub has_yielded: bool,
-    #[prost(bool, tag = "5")]
-    pub works_with_others: bool,
-    #[prost(uint64, tag = "6")]
-    pub uptime_ms: u64,
-    #[prost(bool, tag = "7")]
-    pub has_moved: bool,
-}
 
 impl Claim {
     fn yields_to(&self, other: &Claim) -> bool {
@@ -104,7 +85,7 @@ impl Clones {
     /// Looks at the addresses that the log has or had for this server. Returns the server that goes on in its place.
     pub async fn look(&self) -> Option<String> {
         let status = self.consensus.status();
-        let recorded = crate::membership::all(&status).find(|it| it.id == status.node_id);
+        let recorded = crate::log::all(&status).find(|it| it.id == status.node_id);
         let recorded = recorded.map(|it| it.address.clone()).filter(|it| *it != self.own.address);
         let former = status.former_address.filter(|_| self.uptime() < FORMER_ADDRESS_TIME);
         if let Some(address) = recorded.or(former) {
@@ -198,7 +179,7 @@ impl Clones {
         Claim {
             has_yielded: self.winner.borrow().is_some(),
             works_with_others: has_leader && status.voters.len() > 1,
-            uptime_ms: crate::agents::wire::millis(self.uptime()),
+            uptime_ms: crate::protocol::agents::millis(self.uptime()),
             has_moved: status.former_address.is_some(),
             ..self.own.clone()
         }

@@ -2,14 +2,15 @@
 //!
 //! A server tries its connection to each other one when it is requested to, so no finding outlives its cause.
 
-use crate::membership::{Members, all};
+use crate::log::all;
+use crate::members::Members;
 use crate::network::{Kind, Messenger};
+use crate::protocol::conditions::decode;
 use bytes::Bytes;
 use consensus::Server;
 use futures_util::future::join_all;
 use gossip::{Gossip, Notice, NoticeKind};
 use net::peers::Obstacle;
-use prost::Message;
 use seams::{Condition, ConditionKind};
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -21,35 +22,6 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How many round trips in a row must be slow. The first may have to connect, and the machine may be busy.
 const SLOW_ROUND_TRIPS: usize = 3;
-
-#[derive(Message)]
-struct Report {
-    #[prost(message, repeated, tag = "1")]
-    conditions: Vec<Listed>,
-}
-
-#[derive(Message)]
-struct Listed {
-    #[prost(string, tag = "1")]
-    kind: String,
-    #[prost(string, tag = "2")]
-    node: String,
-    #[prost(string, tag = "3")]
-    text: String,
-}
-
-/// Encodes conditions for another node.
-pub(crate) fn encode(conditions: Vec<Condition>) -> Bytes {
-    let listed =
-        |Condition { kind, node, text }| Listed { kind: kind.word().to_owned(), node, text };
-    Report { conditions: conditions.into_iter().map(listed).collect() }.encode_to_vec().into()
-}
-
-/// Decodes those of the kinds that this version knows.
-pub(crate) fn decode(bytes: Bytes) -> Vec<Condition> {
-    let known = |it: Listed| Some(ConditionKind::named(&it.kind)?.about(&it.node, it.text));
-    Report::decode(bytes).unwrap_or_default().conditions.into_iter().filter_map(known).collect()
-}
 
 /// What this server sees, and then what those see that it reaches.
 pub(crate) async fn of_all(members: &Members) -> Vec<Condition> {
@@ -73,7 +45,8 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Condition> {
     }
     let mut conditions: Vec<_> = join_all(links).await.into_iter().flatten().collect();
     conditions.extend(members.clock.conditions(own, status.is_leader));
-    conditions.extend(members.agents.conditions(members));
+    let listed = members.watch().borrow().clone();
+    conditions.extend(members.agents.conditions(&listed, status.cluster_id));
     conditions.extend(members.clones.as_ref().and_then(|clones| clones.condition()));
     conditions.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
     conditions.extend(

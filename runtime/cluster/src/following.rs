@@ -6,10 +6,10 @@
 use crate::addresses::Addresses;
 use crate::founding::{Candidate, Step, next_step};
 use crate::joining::{Attempt, FIRST_PAUSE};
-use crate::membership::Members;
-use crate::options::Join;
+use crate::members::Members;
 use crate::tags::{ServerTags, server_address, servers};
 use gossip::{Gossip, Member, Status};
+use seams::Join;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! So during an upgrade no server receives what it cannot apply, and each can go back until the last one is upgraded.
 //! A server that has failed still counts, because it may return with its old version.
 
-use crate::membership::all;
+use crate::log::all;
 use crate::tags::ServerTags;
 use consensus::{Consensus, Status};
 use gossip::Member;

@@ -13,9 +13,10 @@
 //!
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
-use crate::options::Join;
+use crate::sites::order::datacenter;
 use futures_util::future::join_all;
 use gossip::{Expected, Gossip, JoinError, Member};
+use seams::Join;
 use seams::{Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -172,7 +173,7 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
         match pool {
             Pool::OwnCluster => attempt.keep_one_cluster(gossip).await,
             Pool::AnyCluster => attempt.targets.values_mut().for_each(|it| *it = Expected::Anyone),
-            Pool::Wan => crate::sites::search::expect_known(&mut attempt, gossip),
+            Pool::Wan => expect_known(&mut attempt, gossip),
         }
         attempt.run(gossip).await;
         if !attempt.joined.is_empty() || attempt.problems.is_empty() {
@@ -237,6 +238,15 @@ pub(crate) fn split(text: &str, default_port: u16) -> Option<(&str, u16)> {
     let port =
         port.map_or(Some(default_port), |port| port.parse().ok().filter(|port| *port > 0))?;
     (!host.is_empty()).then_some((host, port))
+}
+
+/// At the configured address of a failed server, expects its datacenter: an unrelated one may have the address now.
+pub(crate) fn expect_known(attempt: &mut Attempt, wan: &Gossip) {
+    for member in wan.members().borrow().iter().filter(|it| it.status == gossip::Status::Failed) {
+        if let Some(expected) = attempt.targets.get_mut(&member.address) {
+            *expected = Expected::NameEnding(format!(".{}", datacenter(member)));
+        }
+    }
 }
 
 #[cfg(test)]

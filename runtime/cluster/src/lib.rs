@@ -3,6 +3,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | how a committed batch becomes a view, and the order of notifications | `machine` |
+//! | the messages between nodes | `protocol` |
 //! | how a write becomes an entry, and what is retried | `writer` |
 //! | how a read gets an up-to-date view | `reader` |
 //! | what happens to a request if another server leads | `forward/` |
@@ -35,6 +36,7 @@ mod clones;
 mod conditions;
 mod coordinates;
 mod duties;
+mod error;
 mod following;
 mod formats;
 mod forward;
@@ -48,6 +50,7 @@ mod log;
 mod machine;
 mod margins;
 mod member_counts;
+mod members;
 mod membership;
 mod meters;
 mod neighbours;
@@ -56,10 +59,12 @@ mod options;
 mod peers_file;
 mod pool;
 mod port;
+mod protocol;
 mod reader;
 #[cfg(test)]
 mod sim;
 mod sites;
+mod sizes;
 mod start;
 mod tags;
 mod writer;
@@ -70,10 +75,11 @@ pub use client::{Client, start_client};
 pub use coordinates::publish_coordinate;
 pub use duties::acl::AclSetup;
 pub use duties::members::ServerRow;
+pub use error::StartError;
 pub use meters::Meters;
 pub use options::WanOptions;
 pub use options::{ClientOptions, Expect, Join, Network, Options};
+pub use options::{SiteOptions, SiteProjection};
 pub use peers_file::PeersFileError;
 pub use pool::pool;
-pub use sites::{SiteOptions, SiteProjection};
-pub use start::{Cluster, StartError, start};
+pub use start::{Cluster, start};

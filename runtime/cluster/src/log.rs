@@ -101,3 +101,8 @@ impl Log for Consensus {
         Consensus::spawn(self, task);
     }
 }
+
+/// All servers of the log, in the order of [`Members::list`].
+pub(crate) fn all(status: &consensus::Status) -> impl Iterator<Item = &consensus::Server> {
+    status.voters.iter().chain(&status.learners)
+}

@@ -1,6 +1,7 @@
 //! Metrics of how much more a cluster can bear: failures of servers, their lag, and the space on the disk.
 
-use crate::membership::{Members, all};
+use crate::log::all;
+use crate::members::Members;
 use consensus::Status;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMetric};
 use prometheus_client::metrics::MetricType;

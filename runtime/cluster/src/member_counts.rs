@@ -1,6 +1,6 @@
 //! Metrics of the members, gossip and the servers of the log. All are counted when the metrics are read.
 
-use crate::membership::Members;
+use crate::members::Members;
 use gossip::{Counts, Gossip, Status};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};

@@ -3,11 +3,8 @@
 //! Histograms are updated where the time is spent. Sizes are read from the newest view when the metrics
 //! are scraped, so that they cost the writers nothing.
 
-use crate::agents::Feeds;
-use crate::machine::Published;
 use catalog::View;
-use consensus::{Consensus, Leadership, Status};
-use prometheus_client::collector::Collector;
+use consensus::Leadership;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -15,7 +12,6 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 use std::fmt;
-use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The metrics of a server; clones share them.
@@ -65,7 +61,11 @@ impl Meters {
         }
     }
 
-    pub(crate) fn register(&self, registry: &mut Registry, sizes: Sizes) {
+    pub(crate) fn register(
+        &self,
+        registry: &mut Registry,
+        sizes: impl prometheus_client::collector::Collector,
+    ) {
         registry.register_with_unit(
             "commit",
             "Time from a proposal to its response",
@@ -102,53 +102,6 @@ impl Meters {
     }
 }
 
-/// The metrics that are read when they are scraped: rows of the view, position of the log, waiters.
-pub(crate) struct Sizes {
-    pub published: Arc<Published>,
-    pub consensus: Consensus,
-    pub feeds: Arc<Feeds>,
-}
-
-impl fmt::Debug for Sizes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Sizes")
-    }
-}
-
-impl Collector for Sizes {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let (view, status) = (self.published.view.load(), self.consensus.status());
-        encode_rows(&mut encoder, &view)?;
-        let waiters = &self.published.waiters;
-        let gauges = [
-            ("log_index", "The index of the newest entry applied", view.index().0),
-            ("leader", "1 while this server leads", u64::from(status.is_leader)),
-            ("term", "The term of the log's leader", status.term),
-            (
-                "log_first_index",
-                "The index of the first entry still in the log",
-                status.first_log_index,
-            ),
-            (
-                "log_snapshot_index",
-                "The index of the last entry in the newest snapshot",
-                status.last_snapshot_index,
-            ),
-            ("proposals_queued", "Proposals in flight", status.queued as u64),
-            ("waiters", "Subscriptions of waiting requests to keys", waiters.waiting() as u64),
-            ("agents", "Client agents that follow this server", self.feeds.agents() as u64),
-        ];
-        encode_gauges(&mut encoder, &gauges)?;
-        let bytes = Some(&Unit::Bytes);
-        gauge(&mut encoder, "log_size", "Size of the log on disk", bytes, status.log_bytes)?;
-        let queued = status.queued_bytes as u64;
-        gauge(&mut encoder, "proposals_queued_size", "Size of proposals in flight", bytes, queued)?;
-        let signals = "Wake-ups of waiters because a subscribed key was touched";
-        counter(&mut encoder, "waiters_signalled", signals, None, waiters.woken())?;
-        encode_log(&mut encoder, &status)
-    }
-}
-
 /// Encodes gauges without a unit, each with its name and help.
 pub(crate) fn encode_gauges(
     encoder: &mut DescriptorEncoder<'_>,
@@ -170,29 +123,7 @@ pub(crate) fn encode_rows(
     Ok(())
 }
 
-/// The counters of the log since the start.
-fn encode_log(encoder: &mut DescriptorEncoder<'_>, status: &Status) -> Result<(), fmt::Error> {
-    let counts = [
-        ("log_appends", "Synced appends of entries to the log", status.appends.0),
-        ("log_syncs", "Syncs of the log; one covers many appends", status.log_syncs),
-        ("snapshots", "Snapshots taken", status.snapshots.0),
-        (
-            "proposals_refused",
-            "Proposals rejected because too many were in flight",
-            status.refused as u64,
-        ),
-    ];
-    for (name, help, value) in counts {
-        counter(encoder, name, help, None, value)?;
-    }
-    let seconds = Some(&Unit::Seconds);
-    let help = "Total time from each append until it is synced";
-    counter(encoder, "log_append", help, seconds, status.appends.1.as_secs_f64())?;
-    let help = "Total time spent on taking snapshots";
-    counter(encoder, "snapshot", help, seconds, status.snapshots.1.as_secs_f64())
-}
-
-fn gauge(
+pub(crate) fn gauge(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,
@@ -203,7 +134,7 @@ fn gauge(
     ConstGauge::new(value).encode(gauge)
 }
 
-fn counter<N>(
+pub(crate) fn counter<N>(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,

@@ -61,7 +61,7 @@ pub struct ClientOptions {
     /// Other rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
     /// How it follows other datacenters.
-    pub sites: crate::SiteOptions,
+    pub sites: SiteOptions,
 }
 
 /// How a server finds those of other datacenters.
@@ -75,7 +75,7 @@ pub struct WanOptions {
     /// The servers to join.
     pub join: Join,
     /// How it follows them.
-    pub sites: crate::SiteOptions,
+    pub sites: SiteOptions,
 }
 
 /// How a server finds other servers and is reached by them.
@@ -109,3 +109,19 @@ pub struct Network {
     /// How this server manages the others as the leader, until an operator stores a configuration.
     pub autopilot: model::Autopilot,
 }
+
+/// How a node follows other datacenters.
+#[derive(Clone, Default)]
+pub struct SiteOptions {
+    /// The name of the datacenter that has the ACLs, if that is another one.
+    pub primary: Option<String>,
+    /// The DNS domain, for the names in the certificates of their servers.
+    pub domain: String,
+    /// Rows are released when nobody has requested them for this time, or for up to twice as long.
+    pub idle_time: Duration,
+    /// What is derived from their rows.
+    pub projection: Option<SiteProjection>,
+}
+
+/// Makes the projection for the rows of the datacenter with this name.
+pub type SiteProjection = Arc<dyn Fn(&str) -> Arc<dyn Projection> + Send + Sync>;

@@ -1,7 +1,7 @@
 //! Gives the HTTP API what it needs of gossip, and gossip what it needs of the catalog.
 
 use crate::coordinates::convert;
-use crate::membership::shown;
+use crate::tags::shown;
 use catalog::Watch;
 use gossip::{Gossip, Key, KeyChange, Keyring};
 use model::Tenant;

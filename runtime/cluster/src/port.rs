@@ -2,9 +2,14 @@
 //!
 //! While it is closed, connections are accepted and ended at once, so that others do not wait for a timeout.
 
-use crate::network::Answers;
+use crate::addresses::Addresses;
+use crate::network::{AgentHandler, Handler, Kind};
+use bytes::Bytes;
+use consensus::Consensus;
 use net::connections::Connections;
-use net::peers::{Secrets, Server};
+use net::peers::{Answer, Identity, Peer, Secrets, Server};
+use net::tls::Role;
+use seams::BoxFuture;
 use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -94,6 +99,66 @@ async fn refuse(listener: TcpListener) {
     loop {
         if listener.accept().await.is_err() {
             tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Passes each request to the part that handles its kind.
+#[derive(Clone)]
+pub(crate) struct Answers {
+    /// For [`Kind::Log`].
+    pub consensus: Consensus,
+    /// For [`Kind::Write`], [`Kind::Read`] and [`Kind::Renew`].
+    pub forward: Arc<dyn Handler>,
+    /// For [`Kind::Operate`] and [`Kind::Conditions`].
+    pub servers: Arc<dyn Handler>,
+    /// For [`Kind::Agent`].
+    pub agents: Arc<dyn AgentHandler>,
+    /// For [`Kind::RootKey`].
+    pub root_keys: Arc<dyn Handler>,
+    /// For [`Kind::Clock`].
+    pub clock: Arc<dyn Handler>,
+    /// For [`Kind::Claim`].
+    pub clones: Arc<dyn Handler>,
+    /// Where the servers live.
+    pub addresses: Arc<Addresses>,
+}
+
+impl Answer for Answers {
+    fn answer(
+        &self,
+        peer: Arc<Peer>,
+        kind: u8,
+        request: Bytes,
+    ) -> BoxFuture<'static, Option<Bytes>> {
+        let kind = Kind::from_number(kind)
+            .filter(|kind| *kind == Kind::Agent || peer.role == Role::Server);
+        let Some(kind) = kind else { return Box::pin(async { None }) };
+        let response = match kind {
+            Kind::Log => {
+                let consensus = self.consensus.clone();
+                Box::pin(async move { consensus.answer(request).await })
+            }
+            Kind::Write | Kind::Read | Kind::Renew => self.forward.answer(kind, request),
+            Kind::Operate | Kind::Conditions => self.servers.answer(kind, request),
+            Kind::Clock => self.clock.answer(kind, request),
+            Kind::Claim => self.clones.answer(kind, request),
+            Kind::RootKey => self.root_keys.answer(kind, request),
+            Kind::Agent => Arc::clone(&self.agents).answer(peer, request),
+        };
+        Box::pin(async move { Some(response.await) })
+    }
+
+    /// Of two servers with one ID, only the member is accepted, also if they do not reach each other. A clone of this
+    /// server itself must get through with its claim.
+    fn admit(&self, client: &Identity) -> Result<(), String> {
+        let member = client.log.and_then(|id| self.addresses.living(id));
+        match member.filter(|address| *address != client.address) {
+            Some(address) if client.log != Some(self.consensus.status().node_id) => Err(format!(
+                "the server at {} has the identity of the one at {address}, which has not failed yet",
+                client.address
+            )),
+            _ => Ok(()),
         }
     }
 }

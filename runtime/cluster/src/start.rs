@@ -10,67 +10,38 @@ use crate::autopilot::Settings;
 use crate::backups::ServerBackups;
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
-use crate::clones::{Claim, Clones};
+use crate::clones::Clones;
 use crate::duties::Duties;
 use crate::duties::damping::Damping;
 use crate::duties::roster::Roster;
+use crate::error::StartError;
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
 use crate::joining::failure_of;
 use crate::kept::Kept;
 use crate::machine::{Machine, Published};
 use crate::member_counts::MemberCounts;
-use crate::membership::Members;
-use crate::meters::{Meters, Sizes};
+use crate::members::Members;
+use crate::meters::Meters;
 use crate::neighbours::Neighbours;
+use crate::network::secrets;
 use crate::network::{Direct, LogTransport, Messenger, OwnIdentity};
 use crate::options::{Expect, Network, Options};
-use crate::peers_file::{self, PeersFileError};
+use crate::peers_file::{self};
+use crate::protocol::servers::Claim;
+use crate::sizes::Sizes;
 use catalog::{Acl, format};
 use consensus::{Consensus, Limits, Origin, Timing};
 use model::NodeName;
-use net::peers::{Identity, Peers, Secrets};
+use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
 use seams::{Backups, BoxFuture, CatalogAccess, Membership, Projection, Waiters};
-use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
-
-/// Why a server or a client agent did not start; nothing was changed.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The log could not be opened; the message says what to do.
-    #[error(transparent)]
-    Log(#[from] consensus::StartError),
-    /// The sockets for gossip could not be used, or the node's name or tags are invalid.
-    #[error(transparent)]
-    Gossip(#[from] gossip::StartError),
-    /// The data directory cannot be written, or the port for other servers cannot be used.
-    #[error("cannot use the data directory or the port for other servers")]
-    Io(#[from] io::Error),
-    /// The file `raft/peers.json` is wrong, or could not be carried out.
-    #[error(transparent)]
-    Peers(#[from] PeersFileError),
-    /// A client agent was started with the data directory of a server.
-    #[error(
-        "the data directory {} has the log of a server; add -server, or give the client agent another directory",
-        .0.display()
-    )]
-    DataOfServer(PathBuf),
-    /// The named server has the same identity, and goes on in place of this one.
-    #[error(
-        "this server is a clone of {0}: one data directory is a copy of the other, and two servers must not cast one \
-         vote. To make this one a new server, move its data directory away and start it without -bootstrap and \
-         -node-id. If it is the original, do that with the other one, and delete the file `clone` in the data directory \
-         here"
-    )]
-    Clone(String),
-}
 
 /// A running server of the catalog. Cloning shares it.
 #[derive(Clone)]
@@ -252,23 +223,6 @@ async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
         // An error means that the process ends.
         let _ = tokio::task::spawn_blocking(move || members.kept.end_incomplete()).await;
     }
-}
-
-/// The keys that both ends of a connection between servers must know: those of gossip. With them, what this end states.
-pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnIdentity) -> Secrets {
-    let (keys, identity) = (keys.clone(), Arc::clone(identity));
-    let now = move || {
-        let mut all = crate::pool::bytes(keys.keyring());
-        match keys.plain() {
-            gossip::Plain::Sent => all.insert(0, Vec::new()),
-            gossip::Plain::Accepted => all.push(Vec::new()),
-            gossip::Plain::Refused => {}
-        }
-        all
-    };
-    Secrets::changing(now)
-        .with_tls(tls.clone())
-        .with_identity(move || Identity::clone(&identity.load()))
 }
 
 /// Limits the proposals in flight to fewer than the outcomes that are remembered (invariant 6).

@@ -13,6 +13,7 @@
 //! Tags with the prefix `rutter_` are not shown to clients.
 
 use gossip::{Member, Tags};
+use seams::MemberStatus;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
@@ -109,6 +110,23 @@ pub(crate) fn server_address(member: &Member, tags: &ServerTags) -> String {
 /// The members that are servers, with their tags.
 pub(crate) fn servers(members: &[Member]) -> impl Iterator<Item = (&Member, ServerTags)> + Clone {
     members.iter().filter_map(|member| Some((member, ServerTags::of(member)?)))
+}
+
+/// A member without the tags that only servers use.
+pub(crate) fn shown(member: &Member) -> seams::Member {
+    let tags: Tags = member.tags.clone();
+    seams::Member {
+        name: member.name.clone(),
+        address: member.address.ip(),
+        port: member.address.port(),
+        tags: tags.into_iter().filter(|(name, _)| !name.starts_with(PRIVATE)).collect(),
+        status: match member.status {
+            gossip::Status::Alive => MemberStatus::Alive,
+            gossip::Status::Leaving => MemberStatus::Leaving,
+            gossip::Status::Left => MemberStatus::Left,
+            gossip::Status::Failed => MemberStatus::Failed,
+        },
+    }
 }
 
 #[cfg(test)]

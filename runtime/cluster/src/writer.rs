@@ -9,9 +9,9 @@ pub(crate) mod waiting;
 
 use crate::forward::leading::{Leading, priority};
 use crate::forward::route::{Attempts, Leader, Route};
-use crate::forward::wire::Failure;
 use crate::meters::Meters;
 use crate::network::Kind;
+use crate::protocol::leader::Failure;
 use bytes::Bytes;
 use catalog::{Entry, Outcome, Refusal, format};
 use consensus::ProposeError;

@@ -10,8 +10,8 @@
 //! The first certificate enrols the name. Leaving, `force-leave` and `duties/enrolments` free it.
 
 use super::sender::Sender;
-use crate::authority::wire::Signing;
 use crate::duties::members::{is_member, is_server};
+use crate::protocol::authority::Signing;
 use catalog::acl::{Change, digest};
 use catalog::{NodeKey, View};
 use model::acl::{Enrolment, Kind, Object, SecretDigest};

@@ -3,10 +3,12 @@
 use super::feeds::PAGE_BYTES;
 use super::findings::Topic;
 use super::sender::Sender;
-use super::wire::{Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Write};
 use super::{Agents, enrolment, relay, writes};
-use crate::authority::wire::{Operation as OfAuthority, Signing};
-use crate::sites::wire::Operation as OfSites;
+use crate::protocol::agents::{
+    Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Write,
+};
+use crate::protocol::authority::{Operation as OfAuthority, Signing};
+use crate::protocol::sites::Operation as OfSites;
 use catalog::acl::{Access, Change, Resource};
 use catalog::{Command, Outcome, Reply, View, format};
 use model::acl::Kind;
@@ -65,7 +67,7 @@ impl Agents {
                 Ok(Response { servers, ..Response::default() })
             }
             Operation::ListConditions(()) => {
-                let bytes = crate::conditions::encode(self.members.conditions(OWN).await);
+                let bytes = crate::protocol::conditions::encode(self.members.conditions(OWN).await);
                 Ok(Response { bytes, ..Response::default() })
             }
             Operation::ReadAutopilot(is_stale) => {

@@ -4,11 +4,14 @@
 //! or after [`HEARTBEAT`]. A feed only saves the agent from sending all its interests each time: a server that does not
 //! have it says so.
 
-use super::findings::Follower;
 use super::presented::{Presented, Sent};
 use super::sender::Sender;
-use super::wire::{Cause, Failure, Follow, Relayed, Response, Server, decode_interests, millis};
+use crate::protocol::agents::HEARTBEAT;
+use crate::protocol::agents::{
+    Cause, Failure, Follow, Relayed, Response, Server, decode_interests, millis,
+};
 use bytes::Bytes;
+use catalog::Token;
 use catalog::{Changes, Interest, Interests, Position, Visibility, format};
 use consensus::Consensus;
 use model::{Index, Tenant};
@@ -18,9 +21,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-
-/// After this time without a change, an agent gets the present position.
-pub(crate) const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// How long a request waits for the leader's confirmation or for an index, or three round trips. The agent's other
 /// requests wait meanwhile.
@@ -33,7 +33,7 @@ const IDLE_LIMIT: Duration = Duration::from_secs(10);
 const MOST_AGENTS: usize = 8192;
 
 /// The most interests of one agent: twice as many as it keeps.
-const MOST_INTERESTS: usize = 4 * crate::client::MOST_SHOWN;
+const MOST_INTERESTS: usize = 4 * crate::protocol::agents::MOST_SHOWN;
 
 /// The most bytes of changes in one response.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
@@ -380,4 +380,14 @@ fn unavailable(text: impl Into<String>) -> Failure {
 
 fn no_feed() -> Failure {
     Failure::new(Cause::NoFeed, "the server does not have this agent's interests")
+}
+
+/// An agent that follows this server.
+#[derive(Clone)]
+pub(super) struct Follower {
+    pub sender: Sender,
+    pub interests: Interests,
+    /// Those of its configuration and its registrations.
+    pub tokens: Arc<Vec<Token>>,
+    pub noted: Instant,
 }

@@ -2,11 +2,10 @@
 //!
 //! The latter follow from the rows that an agent maintains, so they are also found while it writes nothing.
 
-use super::Feeds;
+use super::feeds::{Feeds, Follower};
 use super::sender::{Sender, rules};
 use super::writes::node_of;
-use crate::membership::Members;
-use catalog::{Exposure, Interest, Interests, Token, View, Visibility};
+use catalog::{Exposure, Interest, View, Visibility};
 use model::{Folded, Owner, Tenant};
 use seams::{Condition, ConditionKind, Reader};
 use std::collections::BTreeMap;
@@ -38,16 +37,6 @@ impl Topic {
             Topic::Snapshot => 25 * 3600,
         })
     }
-}
-
-/// An agent that follows this server.
-#[derive(Clone)]
-pub(super) struct Follower {
-    pub sender: Sender,
-    pub interests: Interests,
-    /// Those of its configuration and its registrations.
-    pub tokens: Arc<Vec<Token>>,
-    pub noted: Instant,
 }
 
 /// The cause of each refusal with its time, by the agent's address and name.
@@ -88,8 +77,8 @@ impl Findings {
     }
 
     /// All findings now.
-    pub fn conditions(&self, members: &Members) -> Vec<Condition> {
-        let (view, listed) = (self.reader.view(), Arc::clone(&members.watch().borrow()));
+    pub fn conditions(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Condition> {
+        let view = self.reader.view();
         let clients = listed
             .iter()
             .filter(|it| crate::tags::is_client(it) && it.status == gossip::Status::Alive);
@@ -116,7 +105,7 @@ impl Findings {
         if view.acl_settings().is_none() {
             return conditions;
         }
-        if rules(&view, members.consensus.status().cluster_id).are_trusted {
+        if rules(&view, cluster).are_trusted {
             let text =
                 "the servers trust client agents, so an intruder on one can change everything";
             conditions.push(ConditionKind::AgentTrusted.about("", text.to_owned()));

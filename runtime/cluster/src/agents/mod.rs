@@ -7,7 +7,6 @@
 //! | what is done for it | `execute`, `relay` |
 //! | the rows and their changes; which of them an agent gets | `feeds`; `presented` |
 //! | what operators are shown | `findings` |
-//! | the messages | `wire` |
 //! | the other end | `client/` |
 //!
 //! Decisions 0022 and 0028.
@@ -15,18 +14,18 @@
 mod enrolment;
 mod execute;
 mod feeds;
-mod findings;
+pub(crate) mod findings;
 mod permissions;
 mod presented;
 mod relay;
 mod sender;
-pub(crate) mod wire;
 mod writes;
 
-use crate::authority::wire::Operation::Sign;
 use crate::backups::ServerBackups;
-use crate::membership::Members;
+use crate::members::Members;
 use crate::network::AgentHandler;
+use crate::protocol::agents::{Cause, Failure, Operation, Request, Response};
+use crate::protocol::authority::Operation::Sign;
 use crate::writer::Writer;
 use bytes::Bytes;
 use catalog::View;
@@ -37,9 +36,8 @@ use prost::Message;
 use seams::{BoxFuture, CatalogAccess, Consistency, Denied};
 use sender::Sender;
 use std::sync::Arc;
-use wire::{Cause, Failure, Operation, Request, Response};
 
-pub(crate) use feeds::{Feeds, HEARTBEAT};
+pub(crate) use feeds::Feeds;
 pub(crate) use findings::Findings;
 pub(crate) use sender::rules;
 

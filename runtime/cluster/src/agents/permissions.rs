@@ -3,9 +3,9 @@
 //! The `match` has no default, so a new request does not compile without its rule.
 
 use super::sender::Sender;
-use super::wire::Operation;
-use crate::authority::wire::Operation as OfAuthority;
-use crate::sites::wire::Operation as OfSites;
+use crate::protocol::agents::Operation;
+use crate::protocol::authority::Operation as OfAuthority;
+use crate::protocol::sites::Operation as OfSites;
 use catalog::acl::Access::{Read, Write};
 use catalog::acl::Resource;
 use catalog::{Exposure, View};

@@ -1,13 +1,13 @@
 //! The tokens that an agent has presented to this server, and what it may therefore receive.
 
 use super::sender::Sender;
-use super::wire::{Cause, Failure, Follow, Relayed, Tokens};
+use crate::protocol::agents::{Cause, Failure, Follow, Relayed, Tokens};
 use catalog::{Exposure, Interests, Position, Token, View, Visibility};
 use model::Folded;
 use std::sync::Arc;
 
 /// The most tokens of each kind, and the most bytes of their secrets together.
-const MOST_TOKENS: usize = 2 * crate::client::MOST_TOKENS;
+const MOST_TOKENS: usize = 2 * crate::protocol::agents::MOST_TOKENS;
 const MOST_BYTES: usize = 16 << 20;
 
 /// What a feed knows about the rights of its agent.

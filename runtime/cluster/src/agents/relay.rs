@@ -1,8 +1,8 @@
 //! Marks an agent's request for another datacenter, whose servers would otherwise take it for this server's own.
 
 use super::sender::Sender;
-use super::wire::{Cause, Failure, Operation, Relayed, Request};
-use crate::sites::wire::Relay;
+use crate::protocol::agents::{Cause, Failure, Operation, Relayed, Request};
+use crate::protocol::sites::Relay;
 use catalog::{View, query};
 use model::Tenant;
 use prost::Message;

@@ -6,9 +6,9 @@
 //! | an agent that sends no tokens | the same, as far as it has them | all but reading secrets, while agents are trusted |
 //! | a server, also of another datacenter | its certificate, or else its statement | everything |
 
-use super::wire::{Request, Statement, Tokens};
 use crate::authority::BACKDATED_SECONDS;
 use crate::duties::members::is_server;
+use crate::protocol::agents::{Request, Statement, Tokens};
 use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Exposure, NodeKey, Token, View};
 use model::acl::AgentRules;

@@ -6,7 +6,7 @@
 mod requests;
 mod server;
 
-use super::wire::{Operation, Statement, Tokens};
+use crate::protocol::agents::{Operation, Statement, Tokens};
 use catalog::{KvRowKey, View};
 use model::Tenant;
 use model::acl::{AgentRules, Kind, Object};

@@ -4,8 +4,9 @@
 //! lacks one names itself, and the holder connects to the address that the log has for that server.
 
 use super::keys::Keys;
-use crate::membership::all;
+use crate::log::all;
 use crate::network::{Handler, Kind, Messenger};
+use crate::protocol::servers::{DONE, FAILED, MISSING, RootKey};
 use bytes::Bytes;
 use consensus::{Consensus, Server};
 use futures_util::StreamExt;
@@ -19,23 +20,6 @@ use tracing::warn;
 
 /// How long another server may take to store a key, or to send one.
 const CALL_LIMIT: Duration = Duration::from_secs(4);
-
-/// The responses, each one byte: the key was stored or sent, the server does not have it, or it failed.
-const DONE: u8 = 1;
-const MISSING: u8 = 2;
-const FAILED: u8 = 3;
-
-/// A key to store, or else a request to send one to a server.
-#[derive(Clone, PartialEq, Message)]
-#[prost(skip_debug)]
-struct Request {
-    #[prost(string, tag = "1")]
-    key: String,
-    #[prost(string, tag = "2")]
-    wanted: String,
-    #[prost(uint64, tag = "3")]
-    by: u64,
-}
 
 /// Why a key did not arrive.
 pub(super) enum NotFetched {
@@ -54,7 +38,7 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    fn call(&self, to: &Server, request: &Request) -> impl Future<Output = u8> + use<> {
+    fn call(&self, to: &Server, request: &RootKey) -> impl Future<Output = u8> + use<> {
         let request = Bytes::from(request.encode_to_vec());
         let call = self.messenger.as_ref().map(|it| it.call(to.clone(), Kind::RootKey, request));
         async move {
@@ -75,7 +59,7 @@ impl Exchange {
     /// Stores a key here and on a majority of the voters, so that it survives whatever the log survives. The others
     /// fetch it when they apply its root.
     pub(super) async fn spread(&self, key: Key) -> Result<(), String> {
-        let request = Request { key: key.pem(), ..Request::default() };
+        let request = RootKey { key: key.pem(), ..RootKey::default() };
         self.store(key).await?;
         let status = self.consensus.status();
         let others = status.voters.iter().filter(|server| server.id != status.node_id);
@@ -100,7 +84,7 @@ impl Exchange {
         }
         let status = self.consensus.status();
         let request =
-            &Request { wanted: name.to_owned(), by: status.node_id, ..Request::default() };
+            &RootKey { wanted: name.to_owned(), by: status.node_id, ..RootKey::default() };
         let others = all(&status).filter(|server| server.id != status.node_id).cloned();
         let call = |to: Server| async move { (self.call(&to, request).await, to.address) };
         let mut calls: FuturesUnordered<_> = others.map(call).collect();
@@ -114,7 +98,7 @@ impl Exchange {
         Err(if unreached.is_empty() { NotFetched::Lost } else { NotFetched::Unreached(unreached) })
     }
 
-    async fn execute(&self, request: Request) -> u8 {
+    async fn execute(&self, request: RootKey) -> u8 {
         if request.wanted.is_empty() {
             let Ok(key) = Key::from_pem(request.key.as_bytes()) else { return FAILED };
             let stored =
@@ -124,7 +108,7 @@ impl Exchange {
         let Some(key) = self.keys.get(&request.wanted) else { return MISSING };
         let to = all(&self.consensus.status()).find(|server| server.id == request.by).cloned();
         match to {
-            Some(to) => self.call(&to, &Request { key, ..Request::default() }).await,
+            Some(to) => self.call(&to, &RootKey { key, ..RootKey::default() }).await,
             None => FAILED,
         }
     }
@@ -134,7 +118,7 @@ impl Handler for Exchange {
     fn answer(&self, _: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
         let this = self.clone();
         Box::pin(async move {
-            vec![this.execute(Request::decode(request).unwrap_or_default()).await].into()
+            vec![this.execute(RootKey::decode(request).unwrap_or_default()).await].into()
         })
     }
 }

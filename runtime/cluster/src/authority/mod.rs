@@ -8,7 +8,6 @@
 //! | what a certificate states, and which names are refused | `terms` |
 //! | the next list of roots | `rotation` |
 //! | the files of the keys, and how keys reach other servers | `keys`, `exchange` |
-//! | the requests of client agents | `wire` |
 //!
 //! Decision 0029.
 
@@ -18,8 +17,8 @@ mod meters;
 mod rotation;
 mod signer;
 mod terms;
-pub(crate) mod wire;
 
+use crate::protocol::authority::{Operation, Signed, Signing};
 use catalog::Watch;
 use model::acl::Secret;
 use model::authority::Authority;
@@ -35,7 +34,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tracing::warn;
-use wire::{Operation, Signed, Signing};
 
 pub(crate) use rotation::BACKDATED_SECONDS;
 pub(crate) use signer::Signer;

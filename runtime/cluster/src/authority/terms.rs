@@ -8,8 +8,8 @@
 //!
 //! Source: Consul, `agent/connect/uri_service.go`, `uri_agent.go` and `uri_server.go`.
 
-use super::wire::Signing;
 use super::{AuthoritySetup, refused};
+use crate::protocol::authority::Signing;
 use pki::Terms;
 use seams::CertificateError;
 use std::net::{IpAddr, Ipv4Addr};

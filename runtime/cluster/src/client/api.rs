@@ -2,8 +2,8 @@
 
 use super::Shared;
 use super::link::PAUSE;
-use crate::agents::wire::{Cause, Failure, Forwarded, Header, Operation, Response};
 use crate::forward::route::PATIENCE;
+use crate::protocol::agents::{Cause, Failure, Forwarded, Header, Operation, Response};
 use catalog::Token;
 use model::Index;
 use seams::{ApiRequest, ApiResponse, BoxFuture, Credential, ServerApi, WriteError};

@@ -1,12 +1,12 @@
 //! The certificate authority as a client agent reaches it: the roots are among its rows, and a server signs.
 
 use super::{Shared, follower, servers};
-use crate::agents::wire::Operation as AgentOperation;
-use crate::agents::wire::Tokens;
 use crate::authority::Server;
-use crate::authority::wire::{Operation, Request, Signed, Signing};
 use crate::forward::route::PATIENCE;
 use crate::kept::Kept;
+use crate::protocol::agents::Operation as AgentOperation;
+use crate::protocol::agents::Tokens;
+use crate::protocol::authority::{Operation, Request, Signed, Signing};
 use catalog::{Interest, Interests};
 use model::authority::Authority;
 use model::{Index, Row};

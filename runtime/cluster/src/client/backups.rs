@@ -2,9 +2,9 @@
 
 use super::Shared;
 use super::link::Reached;
-use crate::agents::wire::{Operation, Save};
 use crate::backups::restoring::Restorer;
 use crate::forward::route::PATIENCE;
+use crate::protocol::agents::{Operation, Save};
 use bytes::Bytes;
 use model::Index;
 use seams::{Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest};

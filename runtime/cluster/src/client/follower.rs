@@ -6,9 +6,9 @@
 
 use super::link::{Reached, Round};
 use super::{Shared, servers};
-use crate::agents::HEARTBEAT;
-use crate::agents::wire::{Cause, Failure, Follow, Operation, Response, encode_interests};
-use crate::sites::wire::millis;
+use crate::protocol::agents::HEARTBEAT;
+use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
+use crate::protocol::sites::millis;
 use catalog::{Interest, Interests, format};
 use gossip::Member;
 use model::Timestamp;

@@ -5,12 +5,10 @@
 //! them, which shows them again without a server. What is still hidden at the next sweep is released.
 
 use crate::machine::Published;
+use crate::protocol::agents::MOST_SHOWN;
 use bytes::Bytes;
 use catalog::{Acl, Changes, Interest, Interests, Replica, Touched};
 use std::sync::Arc;
-
-/// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
-pub(crate) const MOST_SHOWN: usize = 16_384;
 
 /// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
 const MANY: usize = 1024;

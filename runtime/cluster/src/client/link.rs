@@ -1,9 +1,9 @@
 //! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
 
 use super::tokens::Presenter;
-use crate::agents::wire::{Cause, Failure, Operation, Response, Server};
 use crate::forward::route::PATIENCE;
 use crate::network::Kind;
+use crate::protocol::agents::{Cause, Failure, Operation, Response, Server};
 use catalog::Interest;
 use model::Index;
 use net::peers::{Peers, Target};
@@ -191,7 +191,8 @@ impl Link {
         operation: Authorized,
         limit: Duration,
     ) -> Result<Response, Failure> {
-        let request = crate::agents::wire::encode(operation.0, self.tokens.statement(&operation.1));
+        let request =
+            crate::protocol::agents::encode(operation.0, self.tokens.statement(&operation.1));
         self.send_encoded(server, request, limit).await
     }
 
@@ -205,7 +206,7 @@ impl Link {
         let peers = match &self.route {
             Route::Direct(peers) => peers,
             Route::Through(home, datacenter) => {
-                use crate::sites::wire::{Operation::Relay as Relayed, Relay, Request};
+                use crate::protocol::sites::{Operation::Relay as Relayed, Relay, Request};
                 let own = home.link.contact.borrow().server.clone();
                 let own = own.ok_or_else(|| {
                     Failure::new(Cause::Unavailable, "no server of this datacenter responds")

@@ -1,9 +1,9 @@
 //! The servers of a log that this node follows, and an operator's requests about them.
 
 use super::Shared;
-use crate::agents::wire::{Operation, Response};
 use crate::forward::route::PATIENCE;
-use crate::membership::shown;
+use crate::protocol::agents::{Operation, Response};
+use crate::tags::shown;
 use crate::tags::{ServerTags, server_address};
 use catalog::format::decode_autopilot;
 use model::{Autopilot, Index};
@@ -93,7 +93,7 @@ impl Membership for LogServers {
     fn conditions(&self, credential: Credential) -> BoxFuture<'_, Vec<Condition>> {
         Box::pin(async move {
             let response = self.at_server(credential, Operation::ListConditions(())).await;
-            crate::conditions::decode(response.unwrap_or_default().bytes)
+            crate::protocol::conditions::decode(response.unwrap_or_default().bytes)
         })
     }
 

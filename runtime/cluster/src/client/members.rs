@@ -1,12 +1,12 @@
 //! The members of the datacenter as a client agent knows them.
 
 use super::Shared;
-use crate::agents::wire::Operation;
 use crate::following::to_remember;
 use crate::joining::SearchState;
 use crate::kept::Kept;
-use crate::membership::shown;
 use crate::network::OwnIdentity;
+use crate::protocol::agents::Operation;
+use crate::tags::shown;
 use gossip::{Affiliation, Gossip, JoinError};
 use model::{Autopilot, Index};
 use net::peers::Identity;

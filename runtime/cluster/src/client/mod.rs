@@ -36,14 +36,15 @@ mod writer;
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
 use crate::duties::own_node::{self, OwnNode};
+use crate::error::StartError;
 use crate::joining::{Pool, failure_of, join};
 use crate::kept::Kept;
 use crate::leases::Leases;
 use crate::machine::Published;
 use crate::network::OwnIdentity;
+use crate::network::secrets;
 use crate::options::ClientOptions;
 use crate::sites::learning::Learning;
-use crate::start::{StartError, secrets};
 use catalog::{Interest, Interests, NodeKey};
 use consensus::DirectoryLock;
 use follower::Follower;
@@ -61,9 +62,6 @@ use std::sync::Arc;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
-
-pub(crate) use holding::MOST_SHOWN;
-pub(crate) use tokens::MOST_TOKENS;
 
 /// A running client agent. Cloning shares it.
 #[derive(Clone)]

@@ -5,7 +5,7 @@
 
 use super::Shared;
 use super::holding::Holding;
-use crate::agents::wire::{decode_interests, encode_interests};
+use crate::protocol::agents::{decode_interests, encode_interests};
 use bytes::Bytes;
 use catalog::{Replica, format};
 use os::files::Draft;

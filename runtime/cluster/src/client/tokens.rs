@@ -3,16 +3,14 @@
 //! Their secrets are only in memory. A token of a client stays until it no longer exists or room is needed, so that it
 //! works through an outage.
 
-use crate::agents::wire::{Follow, Statement, Tokens};
+use crate::protocol::agents::MOST_TOKENS;
+use crate::protocol::agents::{Follow, Statement, Tokens};
 use catalog::{Token, View};
 use model::acl::{Kind, SecretDigest};
 use model::{Author, Tenant};
 use seams::{AgentTokens, Credential, TokenUse};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-/// The most tokens of clients. Beyond them, the half that was not used for longest is dropped.
-pub(crate) const MOST_TOKENS: usize = 65_536;
 
 /// Tokens that do not exist are dropped when there may be this many, except those of the last requests.
 const MANY_UNKNOWN: usize = 2048;

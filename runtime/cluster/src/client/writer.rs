@@ -3,10 +3,10 @@
 //! A write has a request key, so it is repeated at another server if the response is lost (invariant 6).
 
 use super::Shared;
-use crate::agents::wire::{Operation, Write};
 use crate::duties::members::is_member;
 use crate::forward::leading::priority;
 use crate::forward::route::PATIENCE;
+use crate::protocol::agents::{Operation, Write};
 use crate::writer::waiting::Waiting;
 use crate::writer::{committed, entry_of};
 use bytes::Bytes;

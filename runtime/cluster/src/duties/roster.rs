@@ -16,7 +16,7 @@ use super::members::{
     LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, is_server, liveness,
 };
 use crate::autopilot::Settings;
-use crate::membership::Members;
+use crate::members::Members;
 use crate::tags::{ServerTags, is_client};
 use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use consensus::Consensus;

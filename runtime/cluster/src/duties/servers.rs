@@ -15,6 +15,7 @@
 //! Source: openraft, "Dynamic membership"; Consul, "Autopilot", dead server cleanup.
 
 use super::roster::Roster;
+use crate::autopilot::has_majority_without;
 use crate::autopilot::{Settings, Stability};
 use crate::tags::{ServerTags, server_address};
 use consensus::{ChangeError, Consensus, Server};
@@ -268,19 +269,6 @@ impl LogServers {
             }
         }
     }
-}
-
-/// Whether the voters that are alive are a majority without this server, as well as with it.
-pub(crate) fn has_majority_without(voters: &[Server], id: u64, alive: &BTreeSet<u64>) -> bool {
-    let count = |voters: &mut dyn Iterator<Item = &Server>| {
-        let (mut all, mut responding) = (0, 0);
-        for voter in voters {
-            all += 1;
-            responding += usize::from(alive.contains(&voter.id));
-        }
-        responding > all / 2
-    };
-    count(&mut voters.iter()) && count(&mut voters.iter().filter(|voter| voter.id != id))
 }
 
 /// Whether a member with this ID in the log is alive and in no other cluster.

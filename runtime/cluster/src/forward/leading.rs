@@ -2,7 +2,6 @@
 //! the other servers.
 
 use super::rounds::Rounds;
-use super::wire::{self, Done, Failure};
 use crate::clock::COMPARISON_WAIT;
 use crate::duties::sessions::SessionTimers;
 use crate::formats::ClusterFormat;
@@ -10,6 +9,7 @@ use crate::in_flight::InFlight;
 use crate::log::Log;
 use crate::machine::Published;
 use crate::network::{Handler, Kind};
+use crate::protocol::leader::{self as wire, Done, Failure};
 use bytes::Bytes;
 use catalog::{Command, Entry, REQUEST_WINDOW, format};
 use consensus::planted::{self, Bug};

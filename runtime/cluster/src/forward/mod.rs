@@ -11,13 +11,11 @@
 //! | what the leader does | `leading` |
 //! | the reads that share a confirmation | `rounds` |
 //! | renewals of sessions | `renewals`; writes are in `writer`, reads in `reader` |
-//! | the messages | `wire` |
 
 pub(crate) mod leading;
 mod renewals;
 pub(crate) mod rounds;
 pub(crate) mod route;
-pub(crate) mod wire;
 
 use crate::duties::sessions::SessionTimers;
 use crate::in_flight::InFlight;

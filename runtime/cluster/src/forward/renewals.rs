@@ -3,8 +3,8 @@
 use super::leading::Leading;
 use super::rounds::read_error;
 use super::route::{Leader, Route};
-use super::wire::Done;
 use crate::network::Kind;
+use crate::protocol::leader::Done;
 use model::{Row, Session, SessionId, Tenant};
 use seams::{BoxFuture, Credential, ReadError, Sessions, WriteError};
 use std::sync::Arc;

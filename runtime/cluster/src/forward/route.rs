@@ -3,9 +3,9 @@
 //! The leader is looked up for each attempt, because it may change between two of them. While there is
 //! none, a request waits instead of failing, so that clients do not notice most elections.
 
-use super::wire::{self, Done, Failure};
 use crate::log::Log;
 use crate::network::{Kind, Messenger};
+use crate::protocol::leader::{self as wire, Done, Failure};
 use consensus::{Leadership, ProposeError, Server};
 use model::Timestamp;
 use seams::BoxFuture;

@@ -1,12 +1,12 @@
 //! The other datacenters on a client agent, which is not in their pool. Each response of its server says which version of
 //! the pool that has, and the agent requests the members when it changes.
 
-use super::wire::{Operation, Pool, Replicated};
 use super::{Sites, order};
 use crate::client::site::{Home, Way};
 use crate::coordinates::convert;
 use crate::kept::Kept;
-use crate::membership::shown;
+use crate::protocol::sites::{Operation, Pool, Replicated};
+use crate::tags::shown;
 use gossip::Status;
 use seams::{BoxFuture, MembershipError, Replication, Site, Wan, WanMember};
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ pub(crate) struct Learning {
 impl Learning {
     /// Begins with the datacenters of the last run.
     pub fn new(
-        options: super::SiteOptions,
+        options: crate::options::SiteOptions,
         node: &model::Node,
         home: Home,
         kept: Arc<Kept>,

@@ -13,16 +13,16 @@
 //! Decision 0031.
 
 pub(crate) mod learning;
-mod order;
+pub mod order;
 pub(crate) mod pool;
 mod replication;
 pub(crate) mod search;
-pub(crate) mod wire;
 
 use crate::client::site::{Followed, Way};
+use crate::options::SiteOptions;
 use gossip::Member;
 use model::Node;
-use seams::{Projection, Site};
+use seams::Site;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,22 +31,6 @@ use tracing::info;
 
 /// From this difference between the clocks of two datacenters on, it is reported.
 const CLOCKS_APART: Duration = Duration::from_secs(60);
-
-/// Makes the projection for the rows of the datacenter with this name.
-pub type SiteProjection = Arc<dyn Fn(&str) -> Arc<dyn Projection> + Send + Sync>;
-
-/// How a node follows other datacenters.
-#[derive(Clone, Default)]
-pub struct SiteOptions {
-    /// The name of the datacenter that has the ACLs, if that is another one.
-    pub primary: Option<String>,
-    /// The DNS domain, for the names in the certificates of their servers.
-    pub domain: String,
-    /// Rows are released when nobody has requested them for this time, or for up to twice as long.
-    pub idle_time: Duration,
-    /// What is derived from their rows.
-    pub projection: Option<SiteProjection>,
-}
 
 /// A datacenter, and the cluster that is taken for it.
 type Known = (Arc<Followed>, Option<u128>);

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const MOST: usize = 256;
 
 /// The name of a member's datacenter.
-pub(super) fn datacenter(member: &Member) -> &str {
+pub fn datacenter(member: &Member) -> &str {
     member.tags.get("dc").map_or("", String::as_str)
 }
 

@@ -2,17 +2,18 @@
 //!
 //! It joins the other servers of its own datacenter there by itself, so one `join -wan` connects two datacenters.
 
-use super::wire::{KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request};
 use super::{Sites, learning, lock, order, replication, search};
-use crate::agents::wire::{self as agents, Cause, Failure, Response};
 use crate::joining::{self, SearchState, join};
-use crate::membership::{Members, all};
+use crate::log::all;
+use crate::members::Members;
 use crate::network::Kind;
-use crate::options::Join;
+use crate::protocol::agents::{self, Cause, Failure, Response};
+use crate::protocol::sites::{KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request};
 use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
 use net::peers::Peer;
 use net::tls::Role;
 use prost::Message;
+use seams::Join;
 use seams::{BoxFuture, CatalogAccess, MembershipError, Replication, Site, Wan, WanMember};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -84,9 +85,11 @@ impl ServerWan {
             }),
         ];
         let primary = self.sites.options.primary.clone();
-        tasks.extend(
-            primary.map(|primary| tokio::spawn(replication::run(Arc::clone(self), primary))),
-        );
+        let wan = Arc::clone(self);
+        let run = |primary| async move {
+            replication::run(&wan.access, &wan.sites, &wan.replication, primary).await
+        };
+        tasks.extend(primary.map(run).map(tokio::spawn));
         tasks
     }
 

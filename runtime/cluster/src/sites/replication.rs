@@ -3,12 +3,13 @@
 //! Local tokens, auth methods and the tokens of their logins belong to each datacenter. While the primary is away, the
 //! copies stay as they are.
 
+use super::Sites;
 use super::lock;
-use super::pool::ServerWan;
 use catalog::acl::Change;
 use catalog::{Command, Held, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
+use seams::{CatalogAccess, Replication};
 use seams::{Consistency, Proposal, Site};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -34,23 +35,28 @@ const PERIOD: Duration = Duration::from_secs(10);
 const FETCH_LIMIT: Duration = Duration::from_secs(30);
 
 /// Replicates for ever.
-pub(super) async fn run(wan: Arc<ServerWan>, primary: String) {
-    let (here, mut failure) = (&wan.access.reader, None);
+pub(super) async fn run(
+    access: &CatalogAccess,
+    sites: &Sites,
+    state: &std::sync::Mutex<Replication>,
+    primary: String,
+) {
+    let (here, mut failure) = (&access.reader, None);
     let own_changes = here.subscribe(&[Watch::Acl(TENANT)]);
     loop {
         if !here.leadership().is_leader || here.view().acl_settings().is_none() {
             sleep(RETRY).await;
             continue;
         }
-        let site = wan.sites.get(&primary).map(|it| Arc::clone(&it.site));
+        let site = sites.get(&primary).map(|it| Arc::clone(&it.site));
         let changes = site.as_ref().map(|site| site.access.reader.subscribe(&[Watch::Acl(TENANT)]));
         let result = match &site {
-            Some(site) => round(&wan, site).await,
+            Some(site) => round(access, site).await,
             None => Err("no server of it is known; run `rutter join -wan`".to_owned()),
         };
         match (result, changes) {
             (Ok(index), Some(changes)) => {
-                lock(&wan.replication).success = Some((index, SystemTime::now()));
+                lock(state).success = Some((index, SystemTime::now()));
                 failure.take().inspect(|_| info!(primary, "ACLs are replicated again"));
                 sleep(GATHERING).await;
                 let either = async {
@@ -67,7 +73,7 @@ pub(super) async fn run(wan: Arc<ServerWan>, primary: String) {
                         "ACLs are not replicated from the primary datacenter; the last copy applies"
                     );
                 }
-                lock(&wan.replication).error = Some((error, SystemTime::now()));
+                lock(state).error = Some((error, SystemTime::now()));
                 sleep(RETRY).await;
             }
         }
@@ -75,21 +81,21 @@ pub(super) async fn run(wan: Arc<ServerWan>, primary: String) {
 }
 
 /// Makes the copies equal. Returns the primary's index.
-async fn round(wan: &ServerWan, primary: &Site) -> Result<Index, String> {
+async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> {
     let there = &*primary.access.reader;
     let view = there
         .current(Consistency::Default)
         .await
         .map_err(|_| "it does not respond, or has no leader")?;
     let own =
-        wan.access.reader.current(Consistency::Default).await.map_err(|error| error.to_string())?;
+        access.reader.current(Consistency::Default).await.map_err(|error| error.to_string())?;
     // Without this, a primary that is being set up would take all tokens away.
     if view.acl(TENANT).bootstrapped() == Index(0) {
         return Err(
             "it has no ACLs yet; enable them there, and run `rutter acl bootstrap`".to_owned()
         );
     }
-    let now = own.time().max(wan.access.reader.now());
+    let now = own.time().max(access.reader.now());
     let compare = |view: &View| Ok((differences(view, &own, now)?, view.acl(TENANT).index()));
     let (changes, index) = seams::evaluate(there, view, FETCH_LIMIT, compare)
         .await
@@ -108,7 +114,7 @@ async fn round(wan: &ServerWan, primary: &Site) -> Result<Index, String> {
             }
             commands.push(Command::Acl(Box::new(change)));
         }
-        is_whole &= write(wan, commands).await?;
+        is_whole &= write(access, commands).await?;
     }
     if is_whole {
         Ok(index)
@@ -118,11 +124,11 @@ async fn round(wan: &ServerWan, primary: &Site) -> Result<Index, String> {
 }
 
 /// Returns whether all changes were made.
-async fn write(wan: &ServerWan, commands: Vec<Command>) -> Result<bool, String> {
+async fn write(access: &CatalogAccess, commands: Vec<Command>) -> Result<bool, String> {
     let author =
         Author { actor: "replication".into(), origin: Origin::Leader, ..Author::default() };
     let proposal = Proposal::reconcile(author, Owner::leader(), commands);
-    match wan.access.writer.propose(proposal).await.map_err(|error| error.to_string())?.outcome {
+    match access.writer.propose(proposal).await.map_err(|error| error.to_string())?.outcome {
         Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
         Outcome::Refused(refusal) => Err(refusal.to_string()),
     }

@@ -2,9 +2,10 @@
 //! reached.
 
 use super::order::datacenter;
+use crate::joining::expect_known;
 use crate::joining::{Attempt, FIRST_PAUSE, SearchState};
-use crate::options::Join;
-use gossip::{Expected, Gossip, Member, Status};
+use gossip::{Gossip, Member, Status};
+use seams::Join;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use tokio::time::sleep;
@@ -52,15 +53,6 @@ pub(super) async fn run(
         tokio::select! {
             () = sleep(pause), if has_work => pause = crate::joining::next_pause(&configured, pause),
             is_running = loses_more => if is_running { pause = FIRST_PAUSE } else { return },
-        }
-    }
-}
-
-/// At the configured address of a failed server, expects its datacenter: an unrelated one may have the address now.
-pub(crate) fn expect_known(attempt: &mut Attempt, wan: &Gossip) {
-    for member in wan.members().borrow().iter().filter(|it| it.status == Status::Failed) {
-        if let Some(expected) = attempt.targets.get_mut(&member.address) {
-            *expected = Expected::NameEnding(format!(".{}", datacenter(member)));
         }
     }
 }

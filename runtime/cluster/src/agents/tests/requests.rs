@@ -1,8 +1,7 @@
 //! Random requests of an agent.
 
 use super::server::{OWN_NODE, TEAMS, id, rows};
-use crate::agents::wire::{Follow, Operation, Tokens, Write, encode_interests};
-use crate::{authority, sites};
+use crate::protocol::agents::{Follow, Operation, Tokens, Write, encode_interests};
 use catalog::acl::Change;
 use catalog::{
     Claim, Command, Entry, HistoryLimits, Interest, KvRowKey, NodeKey, RowName, Selection,
@@ -132,9 +131,10 @@ fn transaction(dice: &mut Rng) -> Command {
 }
 
 fn of_operator(dice: &mut Rng) -> Operation {
-    use authority::wire::{Operation as OfAuthority, Signing};
-    let of_authority = |it| Operation::Authority(authority::wire::Request { operation: Some(it) });
-    let of_sites = |it| Operation::Sites(sites::wire::Request { operation: Some(it) });
+    use crate::protocol::authority::{Operation as OfAuthority, Signing};
+    let of_authority =
+        |it| Operation::Authority(crate::protocol::authority::Request { operation: Some(it) });
+    let of_sites = |it| Operation::Sites(crate::protocol::sites::Request { operation: Some(it) });
     let all = [
         Operation::Save(Default::default()),
         Operation::AdmitBackup(Default::default()),
@@ -150,8 +150,8 @@ fn of_operator(dice: &mut Rng) -> Operation {
             digest: vec![0; 32],
             ..Signing::default()
         })),
-        of_sites(sites::wire::Operation::Keys(Default::default())),
-        of_sites(sites::wire::Operation::Fire(Vec::new())),
+        of_sites(crate::protocol::sites::Operation::Keys(Default::default())),
+        of_sites(crate::protocol::sites::Operation::Fire(Vec::new())),
     ];
     dice.choice(all).unwrap()
 }

@@ -1,7 +1,7 @@
 //! A server with ACLs and the rows of three teams, and the connection of an agent to it.
 
-use crate::agents::wire::{Operation, Request, Response, Statement};
 use crate::network::Kind;
+use crate::protocol::agents::{Operation, Request, Response, Statement};
 use crate::{Cluster, Expect, Network, Options, ServerRow};
 use catalog::acl::{Change, digest};
 use catalog::{Acl, Command, KvCondition, KvWrite, Outcome, View};

@@ -1,17 +1,22 @@
 //! The messages between a client agent and a server, as protobuf: fields that the receiver does not know are skipped.
 
 use bytes::Bytes;
-use catalog::{Interest, Position, Token, format};
+use catalog::{Interest, Position, format};
 use model::{Index, Timestamp};
 use prost::{Message, Oneof};
 use seams::{DiskSpace, LogServer, ServerHealth, ServerRef};
 use std::time::{Duration, UNIX_EPOCH};
 
-mod failure;
-mod forwarded;
+pub(crate) use super::failure::{Cause, Failure};
+pub(crate) use super::forwarded::{Forwarded, Header};
+pub(crate) use super::values::{Tokens, millis};
 
-pub(crate) use failure::{Cause, Failure};
-pub(crate) use forwarded::{Forwarded, Header};
+/// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
+pub(crate) const MOST_SHOWN: usize = 16_384;
+/// The most tokens of clients. Beyond them, the half that was not used for longest is dropped.
+pub(crate) const MOST_TOKENS: usize = 65_536;
+/// After this time without a change, an agent gets the present position.
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// The bytes of a request.
 pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
@@ -51,30 +56,6 @@ pub(crate) struct Statement {
     /// With the agent's own permissions: `acl.tokens.agent` and `acl.tokens.default`, which may be empty.
     #[prost(message, optional, tag = "4")]
     pub own: Option<Tokens>,
-}
-
-/// The secrets of tokens.
-#[derive(Clone, PartialEq, Message)]
-#[prost(skip_debug)]
-pub(crate) struct Tokens {
-    #[prost(string, repeated, tag = "1")]
-    pub secrets: Vec<String>,
-}
-
-impl Tokens {
-    pub fn of<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> Tokens {
-        Tokens { secrets: tokens.into_iter().map(|token| token.secret().0.to_string()).collect() }
-    }
-
-    pub fn read(&self) -> impl Iterator<Item = Token> {
-        self.secrets.iter().map(|secret| Token::new(secret))
-    }
-}
-
-impl std::fmt::Debug for Tokens {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "{} tokens", self.secrets.len())
-    }
 }
 
 /// The prepared queries that an agent executes here in a failover: the token and the service of each.
@@ -119,9 +100,9 @@ pub(crate) enum Operation {
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
     #[prost(message, tag = "40")]
-    Authority(crate::authority::wire::Request),
+    Authority(crate::protocol::authority::Request),
     #[prost(message, tag = "50")]
-    Sites(crate::sites::wire::Request),
+    Sites(crate::protocol::sites::Request),
     #[prost(message, tag = "30")]
     Save(Save),
     /// The next piece of the backup or the response with this number.
@@ -321,11 +302,6 @@ pub(crate) struct Server {
     pub disk_reserve: u64,
 }
 
-/// A duration in milliseconds.
-pub(crate) fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
-
 impl From<ServerHealth> for Server {
     fn from(health: ServerHealth) -> Server {
         let ServerHealth { server, last_index, last_term, last_contact, stable_since, disk } =
@@ -353,7 +329,7 @@ impl From<Server> for ServerHealth {
     fn from(server: Server) -> ServerHealth {
         let Server { address, has_vote, id, name, is_leader, last_index, last_term, .. } = server;
         let last_contact = server.last_contact_ms.map(Duration::from_millis);
-        let stable_since = server.stable_since_ms.and_then(crate::health::after_epoch);
+        let stable_since = server.stable_since_ms.and_then(super::values::after_epoch);
         let disk = server.disk_free.map(|free| DiskSpace { free, reserve: server.disk_reserve });
         let server = LogServer { id, name, address, is_leader, has_vote };
         ServerHealth { server, last_index, last_term, last_contact, stable_since, disk }

@@ -1,6 +1,6 @@
 //! The messages about other datacenters: between a client agent and its server, and between two datacenters.
 
-use crate::membership::shown;
+use crate::tags::shown;
 use bytes::Bytes;
 use gossip::{Coordinate, Member, Status};
 use model::Index;
@@ -170,7 +170,7 @@ pub(crate) struct Replicated {
 
 /// A time in milliseconds since 1970.
 pub(crate) fn millis(time: SystemTime) -> u64 {
-    crate::agents::wire::millis(time.duration_since(UNIX_EPOCH).unwrap_or_default())
+    super::values::millis(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 impl From<Replication> for Replicated {

@@ -1,6 +1,6 @@
 //! The requests of a node to a server that signs. None of the responses has a private key.
 
-use crate::agents::wire::{Cause, Failure};
+use super::failure::{Cause, Failure};
 use catalog::format::{decode_authority_settings, encode_authority_settings};
 use model::Index;
 use model::acl::Secret;
@@ -42,7 +42,7 @@ pub(crate) struct Signing {
     #[prost(bytes = "vec", tag = "6")]
     pub digest: Vec<u8>,
     #[prost(message, optional, tag = "7")]
-    pub secret: Option<crate::agents::wire::Tokens>,
+    pub secret: Option<super::values::Tokens>,
 }
 
 /// An [`AuthorityChange`].

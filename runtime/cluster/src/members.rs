@@ -1,0 +1,301 @@
+//! The members of the datacenter and the servers of the log, for operators.
+//!
+//! Changes of the log's servers are sent to the leader, as lines of text:
+//!
+//! | request | the leader |
+//! |---|---|
+//! | `remove ID` | removes the server; one that is alive is first notified with `removed` |
+//! | `leave ID` | removes the server, which sends this itself |
+//! | `transfer [ID]` | makes another server the leader |
+//!
+//! Each begins with the cluster's ID. The response is `ok` or an error (`encode`).
+
+use crate::autopilot::Settings;
+use crate::autopilot::has_majority_without;
+use crate::clock::Clock;
+use crate::clones::Clones;
+use crate::joining::SearchState;
+use crate::kept::Kept;
+use crate::log::all;
+use crate::network::{Kind, Messenger, OwnIdentity};
+use crate::port::Port;
+use crate::protocol::operator::{Request, decode};
+use crate::tags::ServerTags;
+use consensus::{ChangeError, Consensus, Server, Status};
+use gossip::{Affiliation, Gossip};
+use net::peers::Identity;
+use seams::{LogServer, MembershipError, ServerRef};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
+
+/// The message of a server that an operator has removed.
+pub(crate) const REMOVED: &str = "an operator removed this server from its cluster; to add it again, stop it, move \
+                                  its data directory away and start it";
+
+/// How long a change may take, with the election of a new leader.
+const CHANGE_LIMIT: Duration = Duration::from_secs(10);
+
+/// How long the leader waits until the members know that a server was removed.
+const NOTICE_LIMIT: Duration = Duration::from_secs(2);
+
+/// The time between two attempts of a change.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The members as this server knows them.
+pub(crate) struct Members {
+    pub consensus: Consensus,
+    /// `None` if this server is always alone.
+    pub gossip: Option<Gossip>,
+    /// Its gossip with the servers of all datacenters.
+    pub wan: Option<Gossip>,
+    pub messenger: Option<Arc<dyn Messenger>>,
+    /// This node.
+    pub own: gossip::Member,
+    /// What this node published last.
+    pub published: Mutex<ServerTags>,
+    pub identity: OwnIdentity,
+    pub clock: Arc<Clock>,
+    /// `None` if this server is always alone.
+    pub clones: Option<Arc<Clones>>,
+    pub search: SearchState,
+    pub kept: Kept,
+    pub port: Port,
+    /// What this server has found about its agents.
+    pub agents: crate::agents::findings::Findings,
+    /// Executes the requests that they pass on, once the HTTP API runs.
+    pub api: std::sync::OnceLock<Arc<dyn seams::ServerApi>>,
+    pub autopilot: Arc<Settings>,
+    /// Held during a change of the log's servers, also by the leader's duty.
+    pub changing: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Members {
+    /// Publishes the cluster of this server and whether it was removed, if that has changed.
+    pub fn publish(&self) {
+        let status = self.consensus.status();
+        let mut published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = ServerTags {
+            cluster: status.cluster_id.filter(|_| status.last_log_index > 0),
+            is_removed: self.kept.is_removed(),
+            ..published.clone()
+        };
+        let identity = Identity { cluster: new.cluster, ..Identity::clone(&self.identity.load()) };
+        for gossip in self.gossip.iter().chain(&self.wan) {
+            let (former, server_address) = (status.former_cluster, identity.address.clone());
+            gossip.set_affiliation(Affiliation { cluster: new.cluster, former, server_address });
+        }
+        self.identity.store(Arc::new(identity));
+        let Some(gossip) = self.gossip.as_ref().filter(|_| *published != new) else { return };
+        let mut tags = self.own.tags.clone();
+        new.add_to(&mut tags);
+        match gossip.set_tags(tags) {
+            Ok(()) => *published = new,
+            Err(error) => error!(%error, "this server cannot publish what others must know of it"),
+        }
+    }
+
+    /// All members and their changes; none if this server is always alone.
+    pub fn watch(&self) -> watch::Receiver<Arc<Vec<gossip::Member>>> {
+        self.gossip.as_ref().map_or_else(|| watch::channel(Arc::default()).1, Gossip::members)
+    }
+
+    /// Ends gossip and the connections of others.
+    pub async fn shutdown(&self) {
+        self.port.shutdown().await;
+        if let Some(gossip) = &self.gossip {
+            gossip.shutdown().await;
+        }
+    }
+
+    /// The members now, with this one.
+    pub fn now(&self) -> Arc<Vec<gossip::Member>> {
+        match &self.gossip {
+            Some(gossip) => Arc::clone(&gossip.members().borrow()),
+            None => Arc::new(vec![self.own.clone()]),
+        }
+    }
+
+    /// Executes a change at the leader, and repeats it while there is none.
+    pub async fn at_leader(&self, request: &Request) -> Result<(), MembershipError> {
+        let attempts = async {
+            loop {
+                match self.try_at_leader(request).await {
+                    Err(MembershipError::NoLeader) => sleep(PAUSE).await,
+                    done => return done,
+                }
+            }
+        };
+        timeout(CHANGE_LIMIT, attempts).await.unwrap_or(Err(MembershipError::NoLeader))
+    }
+
+    async fn try_at_leader(&self, request: &Request) -> Result<(), MembershipError> {
+        let now = self.consensus.leadership().borrow().clone();
+        if now.is_leader {
+            return self.carry_out(request).await;
+        }
+        let (Some(leader), Some(messenger)) = (now.leader, &self.messenger) else {
+            return Err(MembershipError::NoLeader);
+        };
+        self.send(&**messenger, leader, request).await
+    }
+
+    async fn send(
+        &self,
+        messenger: &dyn Messenger,
+        to: Server,
+        request: &Request,
+    ) -> Result<(), MembershipError> {
+        let Some(cluster) = self.consensus.status().cluster_id else {
+            return Err(MembershipError::NoLeader);
+        };
+        match messenger.call(to, Kind::Operate, request.encode(cluster)).await {
+            Ok(response) => decode(&response),
+            Err(error) if error.kind() == std::io::ErrorKind::NotConnected => {
+                Err(MembershipError::NoLeader)
+            }
+            Err(error) => Err(MembershipError::Unknown(error.to_string())),
+        }
+    }
+
+    pub async fn carry_out(&self, request: &Request) -> Result<(), MembershipError> {
+        match request {
+            Request::Remove(id) => self.remove(*id, false).await,
+            Request::Leave(id) => self.remove(*id, true).await,
+            Request::Transfer(to) => self.transfer(*to).await,
+            Request::Removed => {
+                let kept = self.kept.set_removed();
+                error!("{REMOVED}");
+                self.publish();
+                kept.map_err(|error| MembershipError::Refused(error.to_string()))
+            }
+        }
+    }
+
+    async fn remove(&self, id: u64, is_leaving: bool) -> Result<(), MembershipError> {
+        let _changing = self.changing.lock().await;
+        let status = self.consensus.status();
+        let Some(server) = all(&status).find(|server| server.id == id).cloned() else {
+            // The leader's duty may have removed it already.
+            return Ok(());
+        };
+        let mut alive = self.alive();
+        alive.extend([status.node_id]);
+        if is_leaving {
+            alive.insert(id);
+        }
+        if !has_majority_without(&status.voters, id, &alive) {
+            return Err(MembershipError::Refused(format!(
+                "without {}, the servers that are alive would not be a majority, and the cluster would stop",
+                server.address
+            )));
+        }
+        if id == status.node_id {
+            // The new leader does it.
+            self.transfer(None).await?;
+            return Err(MembershipError::NoLeader);
+        }
+        if !is_leaving && alive.contains(&id) {
+            self.notify_removed(server.clone()).await;
+        }
+        info!(
+            address = all(&status).find(|server| server.id == id).map(|one| one.address.as_str()),
+            "server removed"
+        );
+        self.consensus.remove_server(id).await.map_err(change_error)
+    }
+
+    /// Makes sure that a removed server that is alive is not added again at once.
+    async fn notify_removed(&self, server: Server) {
+        let (Some(gossip), Some(messenger)) = (&self.gossip, &self.messenger) else { return };
+        let id = server.id;
+        let noticed = async {
+            let sent = self.send(&**messenger, server, &Request::Removed).await;
+            let is_removed = |member: &gossip::Member| {
+                ServerTags::of(member).is_some_and(|tags| tags.log == id && tags.is_removed)
+            };
+            let mut members = gossip.members();
+            // An error means that gossip has ended.
+            let _ = members.wait_for(|members| members.iter().any(is_removed)).await;
+            sent
+        };
+        if !matches!(timeout(NOTICE_LIMIT, noticed).await, Ok(Ok(()))) {
+            warn!("the removed server was not notified; it joins again when it is reachable");
+        }
+    }
+
+    async fn transfer(&self, to: Option<u64>) -> Result<(), MembershipError> {
+        let changed = match to {
+            Some(id) if id == self.consensus.status().node_id => return Ok(()),
+            Some(id) => self.consensus.transfer_leadership(id).await,
+            None => self.consensus.hand_over().await,
+        };
+        changed.map_err(change_error)
+    }
+
+    /// The IDs in the log of the members that are alive.
+    pub fn alive(&self) -> BTreeSet<u64> {
+        let members = self.now();
+        let alive = members.iter().filter(|member| member.status == gossip::Status::Alive);
+        alive.filter_map(|member| Some(ServerTags::of(member)?.log)).collect()
+    }
+
+    pub fn find(&self, server: &ServerRef) -> Result<u64, MembershipError> {
+        let (wanted, is_id) = match server {
+            ServerRef::Id(id) => (id, true),
+            ServerRef::Address(address) => (address, false),
+        };
+        let status = self.consensus.status();
+        let found = all(&status).find(|server| {
+            let shown = self.shown(server, None, false);
+            (if is_id { &shown.id } else { &shown.address }) == wanted
+                || is_id && *wanted == format!("{:016x}", server.id)
+        });
+        found.map(|server| server.id).ok_or_else(|| {
+            let what = if is_id { "ID" } else { "address" };
+            MembershipError::NotFound(format!("a server with the {what} {wanted:?}"))
+        })
+    }
+
+    /// The servers of the log as operators see them, first those with a vote.
+    pub fn list(&self, status: &Status) -> Vec<LogServer> {
+        let leader = self.consensus.leadership().borrow().leader.as_ref().map(|server| server.id);
+        let voters = status.voters.iter().map(|server| self.shown(server, leader, true));
+        let learners = status.learners.iter().map(|server| self.shown(server, leader, false));
+        voters.chain(learners).collect()
+    }
+
+    /// A server of the log as operators see it.
+    fn shown(&self, server: &Server, leader: Option<u64>, has_vote: bool) -> LogServer {
+        let members = self.now();
+        let member = members.iter().find_map(|member| {
+            let tags = ServerTags::of(member)?;
+            (tags.log == server.id).then_some((member, tags))
+        });
+        LogServer {
+            id: member
+                .as_ref()
+                .map_or(format!("{:016x}", server.id), |(_, tags)| tags.node_id.clone()),
+            name: member.map(|(member, _)| member.name.clone()),
+            address: server.address.clone(),
+            is_leader: leader == Some(server.id),
+            has_vote,
+        }
+    }
+}
+
+pub(crate) fn alone() -> MembershipError {
+    MembershipError::Refused("this server runs without gossip, and so without others".to_owned())
+}
+
+fn change_error(error: ChangeError) -> MembershipError {
+    match error {
+        ChangeError::NoLeader | ChangeError::Stopped => MembershipError::NoLeader,
+        ChangeError::Refused(reason) => MembershipError::Refused(reason),
+        ChangeError::Unconfirmed => MembershipError::Unknown(error.to_string()),
+        ChangeError::CatchingUp => MembershipError::Refused(error.to_string()),
+    }
+}

@@ -1,0 +1,58 @@
+//! All messages between nodes, which servers and client agents both use. `docs/protocols/nodes.md` describes them.
+//!
+//! Nothing here sends or handles a message. Numbers of kinds and fields never change, and are not used again.
+
+pub mod agents;
+pub mod authority;
+pub mod conditions;
+mod failure;
+mod forwarded;
+pub mod leader;
+pub mod operator;
+pub mod servers;
+pub mod sites;
+mod values;
+
+/// The kinds of requests. Their numbers are part of the protocol between servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A message of consensus.
+    Log = 1,
+    /// A write for the leader.
+    Write = 2,
+    /// A request for the index that a consistent read must wait for.
+    Read = 3,
+    /// The renewal of a session.
+    Renew = 4,
+    /// A change of the cluster's servers.
+    Operate = 5,
+    /// A request of a client agent.
+    Agent = 6,
+    /// The key of a root of the certificate authority, or a request to send it.
+    RootKey = 12,
+    /// A request for the time.
+    Clock = 13,
+    /// The claim of a server that has the receiver's identity.
+    Claim = 14,
+    /// A request for the faults that the receiver sees.
+    Conditions = 15,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 10] = [
+        Kind::Clock,
+        Kind::Claim,
+        Kind::Conditions,
+        Kind::RootKey,
+        Kind::Log,
+        Kind::Write,
+        Kind::Read,
+        Kind::Renew,
+        Kind::Operate,
+        Kind::Agent,
+    ];
+
+    pub fn from_number(number: u8) -> Option<Kind> {
+        Kind::ALL.into_iter().find(|kind| *kind as u8 == number)
+    }
+}

@@ -494,6 +494,7 @@ mod tests {
 
     #[test]
     fn mesos_dns_needs_a_domain_and_a_port_of_its_own() {
+        integration::install(bundle::ALL);
         for (text, expected) in [
             ("mesos_dns {}", Ok(vec![])),
             (

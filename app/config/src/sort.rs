@@ -11,8 +11,8 @@ use super::keys::{
 use super::kind;
 use super::own;
 use super::protection::is_off_or_empty;
+use algorithms::spelling;
 use lang::settings::{Complaint, Kind, members, unknown};
-use lang::spelling;
 use lang::tree::{Member, Place, Tree, Value};
 use serde_json::{Map, Value as Json};
 

@@ -3,12 +3,13 @@
 //! The watches of all files add up. Source: Consul, "Watches".
 
 use super::blocks::Typed;
+use algorithms::spelling;
 use client::watch::{Plan, Subject};
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method};
+use lang::duration;
 use lang::settings::{members, unknown};
 use lang::tree::{Member, Place, Tree, Value};
-use lang::{duration, spelling};
 use std::time::Duration;
 use url::Url;
 

@@ -3,6 +3,7 @@
 //! Versions of Consul differ in whether they return an empty field or omit it. So an empty field equals a missing one,
 //! except in maps whose keys users choose.
 
+use algorithms::hash::{FNV_START, fnv1a};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -264,16 +265,12 @@ pub struct Digest(u64);
 impl Digest {
     /// The digest of nothing.
     pub fn new() -> Digest {
-        Digest(0xcbf2_9ce4_8422_2325)
+        Digest(FNV_START)
     }
 
     /// Adds bytes, and a separator that UTF-8 does not contain.
     pub fn bytes(self, bytes: &[u8]) -> Digest {
-        let mut state = self.0;
-        for byte in bytes {
-            state = (state ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
-        }
-        Digest((state ^ 0xff).wrapping_mul(0x100_0000_01b3))
+        Digest(fnv1a(fnv1a(self.0, bytes), &[0xff]))
     }
 
     /// The result, which is never 0.

@@ -10,10 +10,10 @@ use model::{
     Author, Check, CheckDefinition, CheckDetails, CheckId, Instance, InstanceId, Nanos,
     Registration, ServiceName,
 };
+use net::client::connection::exchange_over;
 use seams::{ExistingChecks, Registrar};
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
@@ -134,14 +134,13 @@ pub fn program() -> String {
 }
 
 async fn found_by_http(http: SocketAddr) -> Option<bool> {
-    let mut stream = TcpStream::connect(http).await.ok()?;
-    let request = format!(
-        "GET /v1/health/service/{NAME}?passing HTTP/1.1\r\nHost: {http}\r\nConnection: close\r\n\r\n"
-    );
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.ok()?;
-    Some(answer.contains(&format!("\"{NAME}\"")))
+    let url = format!("http://{http}/v1/health/service/{NAME}?passing").parse().ok()?;
+    let stream = Box::new(TcpStream::connect(http).await.ok()?);
+    let mut response = exchange_over(stream, &net::client::Request::get(url), None).await.ok()?;
+    Some(
+        String::from_utf8_lossy(&response.body.next().await.ok()??)
+            .contains(&format!("\"{NAME}\"")),
+    )
 }
 
 async fn found_by_dns(dns: SocketAddr) -> Option<bool> {

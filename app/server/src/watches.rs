@@ -6,6 +6,7 @@
 mod http;
 mod script;
 
+use algorithms::Backoff;
 use client::Response;
 use client::watch::Follower;
 use config::watches::{Handler, Watch, Watches};
@@ -18,8 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
 /// The time before a failed query is repeated; it doubles up to [`LONGEST_PAUSE`].
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 
 /// How much of a handler's output is logged, in bytes; as in Consul.
 const OUTPUT_MAX: usize = 4096;
@@ -123,13 +123,13 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken) {
 
 /// Waits for a new result, and returns its index and its JSON.
 async fn next(api: &Local, watch: &Watch, follower: &mut Follower) -> (String, String) {
-    let (mut pause, mut logged) = (FIRST_PAUSE, None);
+    let (mut pause, mut logged) = (PAUSES, None);
     loop {
         let response = query(api, watch, follower).await;
         let error = match response.and_then(|it| follower.accept(&it).map_err(|e| e.to_string())) {
             Ok(Some((index, result))) => return (index, format!("{result}\n")),
             Ok(None) => {
-                (pause, logged) = (FIRST_PAUSE, None);
+                (pause, logged) = (PAUSES, None);
                 // A response may come without any waiting.
                 tokio::task::yield_now().await;
                 continue;
@@ -140,8 +140,7 @@ async fn next(api: &Local, watch: &Watch, follower: &mut Follower) -> (String, S
             warn!(watch = watch.name, error, "the query of a watch failed, trying again");
             logged = Some(error);
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        tokio::time::sleep(pause.step()).await;
     }
 }
 

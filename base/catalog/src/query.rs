@@ -256,13 +256,11 @@ fn unselected<'a>(wanted: &'a ServiceQuery, of: Offer<'a>) -> impl Iterator<Item
         .map(|text| Cause::Unselected(text.into()))
 }
 
-/// Fisher-Yates, with the numbers of SplitMix64.
+/// Fisher-Yates.
 fn shuffle<T>(rows: &mut [T], mut state: u64) {
     for last in (1..rows.len()).rev() {
-        state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mixed = (state ^ state >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-        rows.swap(last, ((mixed ^ mixed >> 31) % (last as u64 + 1)) as usize);
+        state = algorithms::hash::mix(state);
+        rows.swap(last, (state % (last as u64 + 1)) as usize);
     }
 }
 

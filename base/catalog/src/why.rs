@@ -22,15 +22,14 @@
 mod absence;
 mod cause;
 mod judge;
-mod nearest;
 mod nearness;
 mod remedy;
 mod traces;
 
 pub use absence::Absence;
+pub use algorithms::spelling::names::nearest;
 pub use cause::{Cause, Family};
 pub use judge::{Causes, Judge, MOST_CAUSES, MOST_EXPLAINED};
-pub use nearest::nearest;
 pub use nearness::{FAR_PRIORITY, Nearness, Preference};
 pub use remedy::Remedy;
 pub use traces::{Gone, Trace};

@@ -67,8 +67,8 @@ pub use prober::Prober;
 pub use projection::Projection;
 pub use reader::Following;
 pub use reader::{
-    Consistency, Leadership, LogPosition, MOST_FETCHES, ReadError, Reader, evaluate, introduce,
-    next_fetch, with_tokens,
+    Consistency, Leadership, LogPosition, ReadError, Reader, evaluate, evaluate_async, introduce,
+    with_tokens,
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, RegisterError, Registrar};

@@ -149,32 +149,36 @@ pub trait Reader: Send + Sync {
 }
 
 /// How many times a reader fetches rows for one result, and how often of these only the rows that it lacks.
-pub const MOST_FETCHES: usize = 12;
+const MOST_FETCHES: usize = 12;
 const NARROW_FETCHES: usize = 4;
-
-/// What to fetch after this many fetches for the same result; an error if it is too many. A reader that needs one node
-/// or service after the other gets all of them.
-pub fn next_fetch(NotHeld(interest): NotHeld, fetches: usize) -> Result<Interest, ReadError> {
-    match fetches {
-        ..NARROW_FETCHES => Ok(interest),
-        NARROW_FETCHES..MOST_FETCHES => Ok(interest.widened()),
-        _ => Err(ReadError::NotHeld(interest)),
-    }
-}
 
 /// Evaluates a function of a view, and again with each view that has the rows it lacked.
 pub async fn evaluate<T>(
     reader: &dyn Reader,
-    mut view: Arc<View>,
+    view: Arc<View>,
     limit: Duration,
     mut function: impl FnMut(&View) -> Held<T>,
 ) -> Result<T, ReadError> {
-    let mut fetches = 0;
+    evaluate_async(reader, view, (limit, 0), |view| std::future::ready(function(&view))).await
+}
+
+/// The same for a function that waits, and that may need `more` single rows than others. A reader that needs one node or
+/// service after the other gets all of them.
+pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
+    reader: &dyn Reader,
+    mut view: Arc<View>,
+    (limit, more): (Duration, usize),
+    mut function: impl FnMut(Arc<View>) -> F,
+) -> Result<T, ReadError> {
+    let mut fetches = 0_usize;
     loop {
-        match function(&view) {
-            Ok(value) => return Ok(value),
-            Err(missing) => view = reader.hold(next_fetch(missing, fetches)?, limit).await?,
-        }
+        let interest = match (function(view).await, fetches.saturating_sub(more)) {
+            (Ok(value), _) => return Ok(value),
+            (Err(NotHeld(rows)), ..NARROW_FETCHES) => rows,
+            (Err(NotHeld(rows)), NARROW_FETCHES..MOST_FETCHES) => rows.widened(),
+            (Err(NotHeld(rows)), _) => return Err(ReadError::NotHeld(rows)),
+        };
+        view = reader.hold(interest, limit).await?;
         fetches += 1;
     }
 }

@@ -17,7 +17,6 @@ pub mod json;
 pub mod number;
 mod quote;
 pub mod settings;
-pub mod spelling;
 pub mod template;
 pub mod text;
 pub mod tree;

@@ -23,8 +23,8 @@ pub use kind::Kind;
 
 use crate::hcl::quote;
 use crate::json::Json;
-use crate::spelling;
 use crate::tree::{Member, Place, Tree, Value};
+use algorithms::spelling;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

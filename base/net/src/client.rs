@@ -5,7 +5,7 @@
 //! settings in the environment are ignored.
 
 mod body;
-pub(crate) mod connection;
+pub mod connection;
 mod servers;
 
 pub use body::Body;

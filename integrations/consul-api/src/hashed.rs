@@ -5,6 +5,7 @@
 
 use super::shapes::AgentService;
 use super::{local_rows, params, rights};
+use algorithms::hash::{FNV_START, fnv1a};
 use catalog::Watch;
 use http::header::{HeaderName, HeaderValue};
 use httpapi::answer::{Answer, json};
@@ -88,7 +89,6 @@ fn answer(call: &Call, instance: &Instance, hash: &str) -> Answer {
 /// A short hash of the response: FNV-1a. It need not be resistant to forgery, because a client could only
 /// deceive itself.
 fn hash_of(call: &Call, instance: &Instance) -> String {
-    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
     let shown = json(&shape(call, instance, None));
-    format!("{:016x}", shown.iter().fold(0xcbf2_9ce4_8422_2325, step))
+    format!("{:016x}", fnv1a(FNV_START, &shown))
 }

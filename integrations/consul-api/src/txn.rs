@@ -15,8 +15,7 @@ use super::shapes::{BareCheck, BareService, KvPair, NodeShape};
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use catalog::{
-    AnyRow, Authorizer, Command, Failure, Held, NotHeld, Operation, Outcome, Refusal, Reply, Shown,
-    View,
+    AnyRow, Authorizer, Command, Failure, Held, Operation, Outcome, Refusal, Reply, Shown, View,
 };
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
@@ -196,7 +195,7 @@ fn shown(replies: Vec<Reply>) -> Vec<Shown> {
 async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<Answer, Problem> {
     let mut options = ReadOptions { cached: false, ..read_options(call)? };
     let access = call.access()?;
-    let mut view = options.view(&*access.reader).await?;
+    let view = options.view(&*access.reader).await?;
     let auth = view.authorizer(&call.token);
     if let Err(errors) = prepare(&mut ops, &view, &auth) {
         let meta = Meta::default();
@@ -208,19 +207,12 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
     let renderer = Renderer { ops: &ops, auth: &auth, datacenter, meta: Some(&meta) };
     let limit = call.context.settings.hold_limit;
     // Each operation may name two rows, and each may have to be obtained.
-    let mut holds = seams::MOST_FETCHES.max(2 * operations.len());
-    loop {
-        let seen = renderer
-            .evaluate(call, fingerprint, || view.evaluate(auth.tenant(), &operations))
-            .await;
-        match seen {
-            Err(Stop::NotHeld(NotHeld(interest))) if holds > 0 => {
-                holds -= 1;
-                view = access.reader.hold(interest, limit).await?;
-            }
-            seen => return Ok(meta.headers(seen.map_err(Stop::into_problem)?)),
-        }
-    }
+    let limits = (limit, 2 * operations.len());
+    let (renderer, operations, tenant) = (&renderer, &operations, auth.tenant());
+    let attempt = |view: Arc<View>| async move {
+        Stop::held(renderer.evaluate(call, fingerprint, || view.evaluate(tenant, operations)).await)
+    };
+    Ok(meta.headers(seams::evaluate_async(&*access.reader, view, limits, attempt).await??))
 }
 
 /// What is needed to render an outcome.

@@ -11,7 +11,7 @@ pub use values::host_doubt;
 
 use super::route::Route;
 use super::templates;
-use lang::spelling;
+use algorithms::spelling;
 use model::{HAPROXY_PREFIX as PREFIX, Text, TextMap, is_haproxy_label};
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -16,7 +16,7 @@ pub use table::{Scope, TEMPLATES, Template};
 pub use value::{Placeholder, Value, Values, Words};
 
 use super::settings::Options;
-use lang::spelling;
+use algorithms::spelling;
 use seams::Complaint;
 use std::collections::BTreeMap;
 

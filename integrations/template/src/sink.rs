@@ -7,6 +7,7 @@ use super::reading::{self, MOST_FETCHES, Reading, Reads, Stamp};
 use super::settings::Options;
 use super::shared::blocking;
 use super::source::{self, Rendered, Source};
+use algorithms::Backoff;
 use catalog::{Interest, View, Watch};
 use lang::settings::Settings;
 use seams::{Applied, BoxFuture, Complaint, Sink, SinkAccess};
@@ -28,7 +29,7 @@ const FILE_POLL: Duration = Duration::from_secs(2);
 const FILE_SETTLING: Duration = Duration::from_millis(200);
 
 /// The time before a failure is retried. It doubles up to the second value.
-const RETRY: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 
 struct TemplateSink {
     name: Arc<str>,
@@ -51,7 +52,7 @@ struct TemplateSink {
     /// Whether the next apply renders without a quiet period.
     is_due: bool,
     installed_at: Option<Instant>,
-    retry: Duration,
+    retry: Backoff,
     complaints: Vec<Complaint>,
 }
 
@@ -79,7 +80,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         due: None,
         is_due: true,
         installed_at: None,
-        retry: RETRY.0,
+        retry: RETRY,
         complaints: Vec::new(),
     })
 }
@@ -241,12 +242,11 @@ impl TemplateSink {
         let mut status = lock(&self.pages.status);
         match done {
             Ok(false) => return,
-            Ok(true) => (status.failure, self.retry) = (None, RETRY.0),
+            Ok(true) => (status.failure, self.retry) = (None, RETRY),
             Err(complaint) => {
                 // Only a change of what it has read helps a template.
                 if ![source::FAILED, source::WAITS].contains(&complaint.cause) {
-                    self.due = Some(Instant::now() + self.retry);
-                    self.retry = (self.retry * 2).min(RETRY.1);
+                    self.due = Some(Instant::now() + self.retry.step());
                 }
                 status.failure = Some(complaint);
             }

@@ -17,7 +17,8 @@ use crate::local::{Local, Operation};
 use crate::probe::Observation;
 use crate::store::{Done, Store};
 use crate::sync::{self, CatalogTags, Failure, LONGEST_RETRY, Report, Syncer, is_wanted};
-use crate::time::{Jitter, Moment};
+use crate::time::Moment;
+use algorithms::backoff::Jitter;
 use aliases::{Round, TargetRows};
 use catalog::Conflict;
 use model::{Author, CheckId, Folded, Status};
@@ -183,7 +184,7 @@ impl EventLoop {
             store,
             publish,
             meters,
-            jitter: Jitter::new(uuid::Uuid::new_v4().as_u128() as u64),
+            jitter: Jitter::default(),
             started: Instant::now(),
             tickets: 0,
             storing: VecDeque::new(),

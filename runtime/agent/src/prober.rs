@@ -7,7 +7,8 @@
 use crate::checks::{Checks, Input, Kind, Output, Spec, cut_output};
 use crate::handle::{Config, Scripts};
 use crate::probe::{self, Observation};
-use crate::time::{Jitter, Moment};
+use crate::time::Moment;
+use algorithms::backoff::Jitter;
 use imbl::OrdMap;
 use model::{Check, CheckDefinition, Folded, Owner, Status, Text};
 use seams::BoxFuture;
@@ -54,7 +55,7 @@ pub fn start(config: &Config) -> Prober {
         running: JoinSet::new(),
         runs: HashMap::new(),
         publish,
-        jitter: Jitter::new(uuid::Uuid::new_v4().as_u128() as u64),
+        jitter: Jitter::default(),
         started: Instant::now(),
     };
     tokio::spawn(runner.run(requests));

@@ -13,7 +13,8 @@ pub use pass::{Failure, Report, run};
 pub use plan::{CatalogTags, Scope, is_wanted};
 
 use crate::local::Touched;
-use crate::time::{Jitter, Moment};
+use crate::time::Moment;
+use algorithms::backoff::{Backoff, Jitter};
 use model::{Author, Folded, Origin};
 use seams::Surroundings;
 use std::collections::{BTreeMap, BTreeSet};
@@ -188,9 +189,8 @@ impl Syncer {
 
     /// Ends a failed pass. Its registrations are in the next one, after a delay of at most `longest`.
     pub fn failed(&mut self, now: Moment, jitter: &mut Jitter, longest: Duration) {
-        let doublings = self.failures.min(16);
+        let wait = Backoff::new(FIRST_RETRY, longest).peek(self.failures);
         self.failures += 1;
-        let wait = FIRST_RETRY.saturating_mul(1 << doublings).min(longest);
         self.retry_at = Some(now + wait / 2 + jitter.below(wait / 2));
         if let Some(running) = self.running.take() {
             self.pending.instances.extend(running.scope.instances);

@@ -49,41 +49,9 @@ impl Add<Duration> for WallTime {
     }
 }
 
-/// Random delays, so that timers that started together spread out.
-#[derive(Debug)]
-pub struct Jitter(u64);
-
-impl Jitter {
-    /// Any seed is valid.
-    pub fn new(seed: u64) -> Jitter {
-        Jitter(seed | 1)
-    }
-
-    /// A random delay in `0..limit`.
-    pub fn below(&mut self, limit: Duration) -> Duration {
-        // xorshift64*: sufficient to spread timers, and reproducible in tests.
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        let fraction =
-            (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 11) as f64 / (1u64 << 53) as f64;
-        limit.mul_f64(fraction)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn random_delays_stay_below_their_limit_and_differ() {
-        let mut jitter = Jitter::new(7);
-        let limit = Duration::from_secs(10);
-        let delays: Vec<Duration> = (0..1000).map(|_| jitter.below(limit)).collect();
-        assert!(delays.iter().all(|delay| *delay < limit));
-        assert!(delays.iter().filter(|delay| **delay < limit / 2).count() > 400);
-        assert_eq!(jitter.below(Duration::ZERO), Duration::ZERO);
-    }
 
     #[test]
     fn the_time_until_a_past_moment_is_none() {

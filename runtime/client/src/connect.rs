@@ -2,12 +2,11 @@
 
 use super::tls;
 use super::transport::Transport;
+use net::client::connection;
 use net::dial;
 use socket2::{SockRef, TcpKeepalive};
-use std::error::Error;
 use std::io;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 /// The idle time before the first TCP keepalive probe, and the interval between probes.
@@ -16,13 +15,8 @@ const KEEPALIVE: Duration = Duration::from_secs(15);
 /// The number of unanswered keepalive probes after which the connection counts as lost.
 const KEEPALIVE_PROBES: u32 = 3;
 
-/// A bidirectional byte stream.
-pub trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Duplex for T {}
-
 /// A TCP, TLS or Unix connection.
-pub type Stream = Box<dyn Duplex>;
+pub type Stream = Box<dyn connection::Stream>;
 
 /// Opens a connection; the error is worded as in Go.
 pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<Stream, String> {
@@ -32,10 +26,7 @@ pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<St
         return Ok(Box::new(stream));
     }
     let (host, port) = transport.host_and_port();
-    let found = dial::lookup("tcp", host, port).await?;
-    let stream = dial::first_of(&found, None).await?;
-    // A request is a single write, so Nagle's algorithm would only delay it.
-    let _ = stream.set_nodelay(true);
+    let stream = connection::open_tcp(host, port, None).await?;
     keep_alive(&stream);
     Ok(match tls {
         Some(tls) => Box::new(tls.open(stream, host).await?),
@@ -62,12 +53,5 @@ pub fn go_message(error: &hyper::Error) -> String {
     if error.is_parse() {
         return format!("net/http: HTTP/1.x transport connection broken: {error}");
     }
-    let mut cause: &dyn Error = error;
-    while let Some(next) = cause.source() {
-        if let Some(io) = next.downcast_ref::<io::Error>() {
-            return dial::call_text("read", io);
-        }
-        cause = next;
-    }
-    cause.to_string()
+    connection::cause(error, |_| None)
 }

@@ -34,15 +34,12 @@ use failure::Failure;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use idle::{Connection, Idle};
 use redirect::{MAX_REDIRECTS, Target};
 use serde_json::Value;
 use std::sync::Once;
 use std::time::Duration;
 use tokio::time::timeout;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The timeout for opening a connection.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -280,9 +277,8 @@ impl Client {
         let stream = timeout(DIAL_TIMEOUT, connect::open(&to.transport, config));
         let stream =
             stream.await.map_err(|_| format!("{}: i/o timeout", to.transport.dial_text()))??;
-        let opened = http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
-        let (sender, connection) = opened.await.map_err(|error| connect::go_message(&error))?;
-        let task = AbortOnDropHandle::new(tokio::spawn(connection));
+        let opened = net::client::connection::handshake(stream, true).await;
+        let (sender, task) = opened.map_err(|error| connect::go_message(&error))?;
         Ok(Connection { to: to.transport.clone(), sender, task })
     }
 

@@ -5,7 +5,7 @@
 
 use crate::addresses::Addresses;
 use crate::founding::{Candidate, Step, next_step};
-use crate::joining::{Attempt, FIRST_PAUSE};
+use crate::joining::{Attempt, FIRST_PAUSE, pauses};
 use crate::members::Members;
 use crate::tags::{ServerTags, server_address, servers};
 use gossip::{Gossip, Member, Status};
@@ -79,7 +79,7 @@ pub(crate) async fn search(
     let (mut leadership, mut members) = (this.consensus.leadership(), gossip.members());
     let has_addresses = !(remembered.is_empty() && configured.addresses.is_empty());
     // At the start, the configured nodes are being joined anyway.
-    let (mut pause, mut is_first) = (FIRST_PAUSE, true);
+    let (mut pause, mut is_first) = (pauses(&configured), true);
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         let has_leader = leadership.borrow_and_update().leader.is_some();
@@ -89,8 +89,8 @@ pub(crate) async fn search(
                 return;
             }
             // Most elections are over by then.
-            (pause, is_first) = (FIRST_PAUSE, false);
-            sleep(pause).await;
+            (pause, is_first) = (pauses(&configured), false);
+            sleep(FIRST_PAUSE).await;
             continue;
         }
         let mut attempt = Attempt::default();
@@ -106,10 +106,9 @@ pub(crate) async fn search(
         attempt.run(&gossip).await;
         this.search.record(&attempt);
         let changed = leadership.wait_for(|now| now.leader.is_some() != has_leader);
-        if matches!(timeout(pause, changed).await, Ok(Err(_))) {
+        if matches!(timeout(pause.step(), changed).await, Ok(Err(_))) {
             return;
         }
-        pause = crate::joining::next_pause(&configured, pause);
     }
 }
 

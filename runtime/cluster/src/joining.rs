@@ -14,6 +14,7 @@
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
 use crate::sites::order::datacenter;
+use algorithms::Backoff;
 use futures_util::future::join_all;
 use gossip::{Expected, Gossip, JoinError, Member};
 use seams::Join;
@@ -152,9 +153,9 @@ impl SearchState {
     }
 }
 
-/// The pause of a search after this one.
-pub(crate) fn next_pause(join: &Join, pause: Duration) -> Duration {
-    (pause * 2).min(join.interval).clamp(FIRST_PAUSE, MAX_PAUSE)
+/// The pauses of a search.
+pub(crate) fn pauses(join: &Join) -> Backoff {
+    Backoff::new(FIRST_PAUSE, join.interval.clamp(FIRST_PAUSE, MAX_PAUSE))
 }
 
 /// The most common of some clusters, and how often it occurs.
@@ -166,7 +167,8 @@ pub(crate) fn most_common(clusters: impl Iterator<Item = u128> + Clone) -> Optio
 /// Joins the configured nodes after the start, until one has responded; returns an error for the operator if all
 /// attempts failed.
 pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), String> {
-    let (mut attempts, mut counts_at, mut pause) = (0, Instant::now(), FIRST_PAUSE);
+    let (mut attempts, mut counts_at, mut pause) =
+        (0, Instant::now(), Backoff::new(FIRST_PAUSE, join.interval));
     while !join.addresses.is_empty() {
         let mut attempt = Attempt::default();
         attempt.add_configured(join).await;
@@ -193,8 +195,7 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
             }
             warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
         }
-        sleep_until(counts_at.min(Instant::now() + pause)).await;
-        pause = (pause * 2).min(join.interval);
+        sleep_until(counts_at.min(Instant::now() + pause.step())).await;
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! Both wait while a leader is being elected, with growing delays and a time limit.
 
+use algorithms::Backoff;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -22,8 +23,7 @@ use crate::queue::{Priority, Ticket};
 use crate::types::Proposal;
 
 /// The first and the longest delay between attempts to find a leader.
-const FIRST_PAUSE: Duration = Duration::from_millis(2);
-const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 
 /// The shortest time between two attempts of a server with a full disk to make another one the leader.
 const YIELD_EVERY: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ impl<H: Host> Running<H> {
             }
             admitted => admitted?,
         };
-        let mut backoff = Backoff::new(self);
+        let mut backoff = Attempts::new(self);
         loop {
             let proposal = Proposal { bytes: command.clone(), ticket: Some(ticket.clone()) };
             match self.batcher.propose(priority, proposal).await {
@@ -144,7 +144,7 @@ impl<H: Host> Running<H> {
     }
 
     async fn confirmed(&self) -> Result<u64, ReadError> {
-        let mut backoff = Backoff::new(self);
+        let mut backoff = Attempts::new(self);
         loop {
             if self.is_stopped() {
                 return Err(ReadError::Stopped);
@@ -176,16 +176,16 @@ impl<H: Host> Running<H> {
 }
 
 /// Growing, randomised delays until the time limit for finding a leader.
-struct Backoff<'a, H: Host> {
+struct Attempts<'a, H: Host> {
     running: &'a Running<H>,
     until: Duration,
-    pause: Duration,
+    pause: Backoff,
 }
 
-impl<'a, H: Host> Backoff<'a, H> {
+impl<'a, H: Host> Attempts<'a, H> {
     fn new(running: &'a Running<H>) -> Self {
         let until = running.started.elapsed() + running.limits.leader_wait;
-        Backoff { running, until, pause: FIRST_PAUSE }
+        Attempts { running, until, pause: PAUSES }
     }
 
     /// Waits; returns false if the time limit is reached.
@@ -193,18 +193,7 @@ impl<'a, H: Host> Backoff<'a, H> {
         if self.running.started.elapsed() >= self.until {
             return false;
         }
-        let roll = mix(self.running.jitter.fetch_add(1, Relaxed)) % 1024;
-        let jittered = self.pause / 2 + self.pause * roll as u32 / 1024;
-        H::Runtime::sleep(jittered).await;
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        H::Runtime::sleep(self.pause.seeded_wait(self.running.jitter.fetch_add(1, Relaxed))).await;
         true
     }
-}
-
-/// Distributes a counter over all bits (the finalizer of SplitMix64).
-fn mix(number: u64) -> u64 {
-    let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }

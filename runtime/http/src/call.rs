@@ -191,24 +191,19 @@ impl Call {
     /// waits for the permit, `find_made` may find the result of another request.
     pub async fn search(
         &self,
-        mut view: Arc<View>,
+        view: Arc<View>,
         find_made: impl Fn() -> Option<ReadOutput>,
         function: impl Fn(&View) -> Result<ReadOutput, Stop>,
     ) -> Result<ReadOutput, Problem> {
         let work =
             Work { request_info: self.request_info(), auth: None, is_list: false, is_search: true };
-        let mut fetches = 0;
-        loop {
-            let found =
-                self.scheduler.evaluate(work, OnOverload::Reject, &find_made, |_| function(&view));
-            let missing = match found.await {
-                Ok(found) => return Ok(found),
-                Err(Stop::Problem(problem)) => return Err(problem),
-                Err(Stop::NotHeld(missing)) => seams::next_fetch(missing, fetches)?,
-            };
-            view = self.here().reader.hold(missing, self.context.settings.hold_limit).await?;
-            fetches += 1;
-        }
+        let (find_made, function) = (&find_made, &function);
+        let attempt = |view: Arc<View>| async move {
+            let make = |_| function(&view);
+            Stop::held(self.scheduler.evaluate(work, OnOverload::Reject, find_made, make).await)
+        };
+        let limits = (self.context.settings.hold_limit, 0);
+        seams::evaluate_async(&*self.here().reader, view, limits, attempt).await?
     }
 
     /// The whole body, up to the server's limit.

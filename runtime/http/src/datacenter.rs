@@ -26,11 +26,7 @@ impl Call {
         view: Arc<View>,
         mut function: impl FnMut(&View) -> Result<T, Stop>,
     ) -> Result<T, Problem> {
-        let held = |view: &View| match function(view) {
-            Ok(value) => Ok(Ok(value)),
-            Err(Stop::Problem(problem)) => Ok(Err(problem)),
-            Err(Stop::NotHeld(missing)) => Err(missing),
-        };
+        let held = |view: &View| Stop::held(function(view));
         seams::evaluate(&*self.here().reader, view, self.context.settings.hold_limit, held).await?
     }
 

@@ -13,6 +13,7 @@ use crate::problem::Problem;
 use crate::read;
 use crate::routes::{Endpoint, Handler, Verb};
 use crate::scheduler::{self, OnOverload, RequestInfo, Scheduler, Work, can_finish_inline};
+use algorithms::hash::mix;
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method, StatusCode};
 use jiff::Timestamp;
@@ -464,14 +465,6 @@ impl Ids {
         }
         HeaderValue::from_bytes(&text).expect("digits are valid in a header")
     }
-}
-
-/// Mixes the bits of a number. Different numbers have different results (SplitMix64's finalizer).
-fn mix(number: u64) -> u64 {
-    let z = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 /// Handles a request whose token this node does not know, if the leader does.

@@ -169,6 +169,15 @@ impl Problem {
 }
 
 impl Stop {
+    /// Separates missing rows from the other results, for [`seams::evaluate`].
+    pub fn held<T>(result: Result<T, Stop>) -> catalog::Held<Result<T, Problem>> {
+        match result {
+            Ok(value) => Ok(Ok(value)),
+            Err(Stop::Problem(problem)) => Ok(Err(problem)),
+            Err(Stop::NotHeld(missing)) => Err(missing),
+        }
+    }
+
     /// The error for a caller that obtains no more data.
     pub fn into_problem(self) -> Problem {
         match self {

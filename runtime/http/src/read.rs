@@ -244,7 +244,7 @@ impl<'d> ReadRequest<'d> {
     /// `since` is the number of views that had been published before `view` was loaded.
     async fn evaluate_at(
         &self,
-        mut view: Arc<View>,
+        view: Arc<View>,
         since: u64,
         reader: &dyn Reader,
     ) -> Result<(ReadOutput, Index), Problem> {
@@ -255,21 +255,15 @@ impl<'d> ReadRequest<'d> {
         }
         let limit = self.call.context.settings.hold_limit;
         let scheduler = &self.call.scheduler;
-        let mut fetches = 0;
-        loop {
+        let attempt = |view: Arc<View>| async move {
             let find_made = || self.cached(&view, reader, ResponseCache::peek);
             let make = |execution| self.make(execution, &view, since, reader);
             let auth = view.authorizer(&self.call.token);
             let evaluation =
                 scheduler.evaluate(self.work(&auth), self.on_overload, find_made, make);
-            let missing = match evaluation.await {
-                Ok(found) => return Ok((found, view.index())),
-                Err(Stop::Problem(problem)) => return Err(problem),
-                Err(Stop::NotHeld(missing)) => missing,
-            };
-            view = reader.hold(seams::next_fetch(missing, fetches)?, limit).await?;
-            fetches += 1;
-        }
+            Stop::held(evaluation.await.map(|found| (found, view.index())))
+        };
+        seams::evaluate_async(reader, view, (limit, 0), attempt).await?
     }
 
     /// Makes and caches the result, or uses that of a concurrent request for the same read.

@@ -13,6 +13,7 @@ use crate::cloud_map::Joined;
 use crate::place::{Places, ThisNode};
 use crate::wanted::wanted;
 use crate::{cloud_map, tokens};
+use algorithms::Backoff;
 use catalog::guard::{Guard, Read};
 use catalog::{
     Command, Difference, Held, InstanceKey, NodeKey, TableIndexes, View, Wanted, reconcile,
@@ -78,7 +79,7 @@ pub struct Follower {
     compared: (u64, Instant),
     /// When the next full pass is due in any case, and the wait after one that fails.
     due: Instant,
-    retry: Duration,
+    retry: Backoff,
     /// The definitions of the checks that the prober was given last.
     probed: Option<Vec<Check>>,
     /// Those of them that it does not run.
@@ -143,7 +144,7 @@ impl Follower {
             kept: BTreeSet::new(),
             compared: (0, Instant::now()),
             due: Instant::now(),
-            retry: FIRST_RETRY,
+            retry: Backoff::new(FIRST_RETRY, FULL_PASS),
             probed: None,
             not_run: Vec::new(),
             began: Instant::now(),
@@ -218,8 +219,10 @@ impl Follower {
             }
         };
         self.compared = (reads, began + began.elapsed() * REST);
-        self.due = Instant::now() + if is_settled { FULL_PASS } else { self.retry };
-        self.retry = if is_settled { FIRST_RETRY } else { (self.retry * 2).min(FULL_PASS) };
+        self.due = Instant::now() + if is_settled { FULL_PASS } else { self.retry.step() };
+        if is_settled {
+            self.retry.reset();
+        }
         ControlFlow::Continue(())
     }
 

@@ -3,11 +3,10 @@
 //! A request goes to the server that answered last. If that fails, the others are tried in the order of the
 //! configuration. Credentials are read from their files at each login, so that they can be replaced at any time.
 
-mod backoff;
 mod dcos;
 mod login;
 
-pub use backoff::Backoff;
+pub use algorithms::Backoff;
 pub use login::Account;
 
 use crate::deadline::Deadline;

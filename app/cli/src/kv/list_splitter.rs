@@ -1,7 +1,5 @@
 //! Splits a JSON array into its objects while it is received, so that only one object is in memory at a time.
 
-use memchr::memchr2;
-
 /// The maximum length of an object. Values are far shorter unless a server is configured to accept long ones.
 const OBJECT_LIMIT: usize = 256 << 20;
 
@@ -11,9 +9,7 @@ pub struct ListSplitter {
     state: State,
     /// The beginning of an object that is not complete.
     object: Vec<u8>,
-    depth: u32,
-    in_string: bool,
-    is_escaped: bool,
+    scanner: algorithms::json::Scanner,
     count: u64,
 }
 
@@ -93,12 +89,12 @@ impl ListSplitter {
         chunk: &'p [u8],
         on_object: &mut dyn FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<&'p [u8], String> {
-        let end = self.find_end(chunk);
-        let (more, rest) = chunk.split_at(end.unwrap_or(chunk.len()));
+        let (end, is_whole) = self.scanner.end(chunk);
+        let (more, rest) = chunk.split_at(end);
         if self.object.len() + more.len() > OBJECT_LIMIT {
             return Err(format!("entry {} is longer than {OBJECT_LIMIT} bytes", self.count + 1));
         }
-        if end.is_none() {
+        if !is_whole {
             self.object.extend_from_slice(more);
             return Ok(rest);
         }
@@ -112,35 +108,6 @@ impl ListSplitter {
             self.object.clear();
         }
         Ok(rest)
-    }
-
-    /// The end of the object in this chunk, if it ends there.
-    fn find_end(&mut self, chunk: &[u8]) -> Option<usize> {
-        let mut at = 0;
-        while at < chunk.len() {
-            if self.is_escaped {
-                self.is_escaped = false;
-            } else if self.in_string {
-                // Fast path: values are long strings without escapes.
-                at += memchr2(b'"', b'\\', &chunk[at..])?;
-                match chunk[at] {
-                    b'"' => self.in_string = false,
-                    _ => self.is_escaped = true,
-                }
-            } else {
-                match chunk[at] {
-                    b'"' => self.in_string = true,
-                    b'{' | b'[' => self.depth += 1,
-                    b'}' | b']' => self.depth -= 1,
-                    _ => {}
-                }
-                if self.depth == 0 {
-                    return Some(at + 1);
-                }
-            }
-            at += 1;
-        }
-        None
     }
 }
 

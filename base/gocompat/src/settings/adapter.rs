@@ -1,8 +1,8 @@
 //! Blocks with two labels, each of which configures an adapter: `source "KIND" "NAME" { … }`.
 
 use super::{Complaint, Key, Settings};
-use crate::spelling;
 use crate::tree::{Place, Tree};
+use algorithms::spelling;
 
 /// A kind of adapter, such as a kind of source.
 pub trait Adapter: 'static {

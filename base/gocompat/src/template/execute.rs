@@ -6,7 +6,7 @@ use super::print::{self, Buffer};
 use super::value::{ELEMENT_BYTES, MAX_DEPTH, Map};
 use super::{Dialect, Function, Key, Template, TemplateError, Value};
 use crate::filter::Groups;
-use crate::spelling;
+use algorithms::spelling;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;

@@ -9,7 +9,7 @@ mod text;
 
 use super::value::Map;
 use super::{Execution, Key, Value};
-use crate::spelling;
+use algorithms::spelling;
 use std::rc::Rc;
 
 /// The program that a template was written for.

@@ -11,7 +11,6 @@ use hyper::body::Incoming;
 use std::io::{self, Write};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
-use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
 /// How much compressed data is decompressed at once. gzip compresses to a thousandth at best, so a part has at most
@@ -25,7 +24,7 @@ pub struct Body {
     deadline: Option<Instant>,
     frames: Option<Incoming>,
     gzip: Option<Gzip>,
-    _connection: AbortOnDropHandle<()>,
+    _connection: super::connection::Task,
 }
 
 struct Gzip {
@@ -41,7 +40,7 @@ impl Body {
         url: &Url,
         limits: Limits,
         deadline: Option<Instant>,
-        connection: AbortOnDropHandle<()>,
+        connection: super::connection::Task,
     ) -> Body {
         let url = url.clone();
         Body { url, limits, deadline, frames: None, gzip: None, _connection: connection }

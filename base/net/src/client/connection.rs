@@ -1,4 +1,4 @@
-//! One request over a new connection.
+//! One request over a new connection, and the steps that the clients of commands and of checks share with it.
 
 use super::{Body, ClientError, Request, Response};
 use crate::{dial, tls};
@@ -45,10 +45,8 @@ pub async fn exchange_over(
 ) -> Result<Response, ClientError> {
     let Request { method, url, headers, body, limits } = request;
     let failed = |why: String| ClientError::failed(url, why);
-    let opened = http1::handshake(TokioIo::new(stream)).await;
+    let opened = handshake(stream, false).await;
     let (mut sender, connection) = opened.map_err(|error| failed(explain(&error)))?;
-    // An error of the connection is also returned by the request.
-    let connection = AbortOnDropHandle::new(tokio::spawn(async { drop(connection.await) }));
     let target = &url[Position::BeforePath..Position::AfterQuery];
     let message = http::Request::builder().method(method).uri(target);
     let mut message =
@@ -78,10 +76,7 @@ async fn connect(
         Some(host) => host.to_string(),
         None => return Err("the URL has no host".to_owned()),
     };
-    let found = dial::lookup("tcp", &host, port).await?;
-    let stream = dial::first_of(&found, Some(deadline)).await?;
-    // A request is a single write, so Nagle's algorithm would only delay it.
-    let _ = stream.set_nodelay(true);
+    let stream = open_tcp(&host, port, Some(deadline)).await?;
     match url.scheme() {
         "http" => Ok(Box::new(stream)),
         "https" => {
@@ -98,13 +93,41 @@ pub fn explain(error: &hyper::Error) -> String {
     if error.is_incomplete_message() {
         return ended.to_owned();
     }
+    cause(error, |io| (io.kind() == io::ErrorKind::UnexpectedEof).then(|| ended.to_owned()))
+}
+
+/// The innermost cause of an error as Go words it, unless `special` has a text for it.
+pub fn cause(error: &hyper::Error, special: impl Fn(&io::Error) -> Option<String>) -> String {
     let mut cause: &dyn Error = error;
     while let Some(next) = cause.source() {
         if let Some(io) = next.downcast_ref::<io::Error>() {
-            let is_end = io.kind() == io::ErrorKind::UnexpectedEof;
-            return if is_end { ended.to_owned() } else { dial::call_text("read", io) };
+            return special(io).unwrap_or_else(|| dial::call_text("read", io));
         }
         cause = next;
     }
     cause.to_string()
+}
+
+/// Connects to the first address of a host that accepts.
+pub async fn open_tcp(
+    host: &str,
+    port: u16,
+    deadline: Option<Instant>,
+) -> Result<tokio::net::TcpStream, String> {
+    let stream = dial::first_of(&dial::lookup("tcp", host, port).await?, deadline).await?;
+    // A request is a single write, so Nagle's algorithm would only delay it.
+    let _ = stream.set_nodelay(true);
+    Ok(stream)
+}
+
+/// Runs a connection until it is dropped.
+pub type Task = AbortOnDropHandle<hyper::Result<()>>;
+
+/// Begins HTTP/1, with the names of headers as Go writes them or in lower case.
+pub async fn handshake(
+    stream: impl Stream + 'static,
+    as_go: bool,
+) -> hyper::Result<(http1::SendRequest<Full<bytes::Bytes>>, Task)> {
+    let opened = http1::Builder::new().title_case_headers(as_go).handshake(TokioIo::new(stream));
+    opened.await.map(|(sender, it)| (sender, AbortOnDropHandle::new(tokio::spawn(it))))
 }

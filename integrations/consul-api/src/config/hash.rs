@@ -5,26 +5,27 @@
 //! Source: `mitchellh/hashstructure`, version 1, with FNV-1; story 35.
 
 use super::schema::Type;
+use algorithms::hash::fnv1;
 use serde_json::Value;
 
 /// The hash of a value in the form that `decode` returns.
 pub fn hash(value: &Value, of: Type) -> u64 {
     let text = value.as_str().unwrap_or_default();
     match (of, value) {
-        (Type::Pointer(_) | Type::Any, Value::Null) => fnv(&[0; 8]),
+        (Type::Pointer(_) | Type::Any, Value::Null) => fnv1(&[0; 8]),
         (Type::Pointer(of) | Type::Always(of), _) => hash(value, *of),
-        (Type::Text, _) | (Type::Any, Value::String(_)) => fnv(text.as_bytes()),
-        (Type::Bool, _) | (Type::Any, Value::Bool(_)) => fnv(&[u8::from(*value == true)]),
+        (Type::Text, _) | (Type::Any, Value::String(_)) => fnv1(text.as_bytes()),
+        (Type::Bool, _) | (Type::Any, Value::Bool(_)) => fnv1(&[u8::from(*value == true)]),
         (Type::Int | Type::Uint | Type::Nanos, _) => {
-            fnv(&value.as_i64().unwrap_or_default().to_le_bytes())
+            fnv1(&value.as_i64().unwrap_or_default().to_le_bytes())
         }
-        (Type::Uint32, _) => fnv(&value.as_u64().unwrap_or_default().to_le_bytes()[..4]),
-        (Type::Percent, _) => fnv(&(value.as_f64().unwrap_or_default() as f32).to_le_bytes()),
+        (Type::Uint32, _) => fnv1(&value.as_u64().unwrap_or_default().to_le_bytes()[..4]),
+        (Type::Percent, _) => fnv1(&(value.as_f64().unwrap_or_default() as f32).to_le_bytes()),
         (Type::DurationText, _) => {
-            fnv(&lang::duration::parse(text).unwrap_or_default().to_le_bytes())
+            fnv1(&lang::duration::parse(text).unwrap_or_default().to_le_bytes())
         }
         (Type::Any, Value::Number(number)) => {
-            fnv(&number.as_f64().unwrap_or_default().to_le_bytes())
+            fnv1(&number.as_f64().unwrap_or_default().to_le_bytes())
         }
         (Type::Any, Value::Array(_)) => hash(value, Type::List(&Type::Any)),
         (Type::Any, Value::Object(_)) => hash(value, Type::Map(&Type::Any)),
@@ -33,7 +34,7 @@ pub fn hash(value: &Value, of: Type) -> u64 {
         }
         (Type::Map(of), _) => (value.as_object().into_iter().flatten())
             .fold(0, |all, (key, value)| all ^ member(key, hash(value, *of))),
-        (Type::Embedded, _) => fnv(b"EnterpriseMeta"),
+        (Type::Embedded, _) => fnv1(b"EnterpriseMeta"),
         (Type::Struct(name, fields), _) => structure(value, name, fields),
     }
 }
@@ -47,18 +48,13 @@ fn structure(value: &Value, name: &str, fields: &[(&str, Type)]) -> u64 {
     let protocol =
         (name == "ProxyConfigEntry").then(|| hash(&value["Config"]["protocol"], Type::Text));
     let protocol = protocol.map(|protocol| member("Protocol", protocol));
-    fields.chain(protocol).fold(fnv(name.as_bytes()), |all, field| all ^ field)
+    fields.chain(protocol).fold(fnv1(name.as_bytes()), |all, field| all ^ field)
 }
 
 fn member(key: &str, value: u64) -> u64 {
-    pair(fnv(key.as_bytes()), value)
+    pair(fnv1(key.as_bytes()), value)
 }
 
 fn pair(first: u64, second: u64) -> u64 {
-    fnv([first.to_le_bytes(), second.to_le_bytes()].as_flattened())
-}
-
-fn fnv(bytes: &[u8]) -> u64 {
-    let step = |hash: u64, byte: &u8| hash.wrapping_mul(0x100_0000_01b3) ^ u64::from(*byte);
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, step)
+    fnv1([first.to_le_bytes(), second.to_le_bytes()].as_flattened())
 }

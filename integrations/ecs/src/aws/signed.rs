@@ -158,16 +158,13 @@ impl Aws {
     }
 
     async fn attempts(&self, call: &Call) -> Result<Bytes, AwsError> {
-        let mut longest = FIRST_BACKOFF;
+        let mut backoff = algorithms::Backoff::new(FIRST_BACKOFF, super::LONGEST_BACKOFF);
         for _ in 1..ATTEMPTS {
             match self.attempt(call).await {
                 Err(error) if error.is_transient() => {}
                 other => return other,
             }
-            // Without random numbers, the wait is the longest.
-            let share = f64::from(getrandom::u32().unwrap_or(u32::MAX)) / f64::from(u32::MAX);
-            tokio::time::sleep(longest.mul_f64(share)).await;
-            longest *= 2;
+            tokio::time::sleep(backoff.next_wait()).await;
         }
         self.attempt(call).await
     }

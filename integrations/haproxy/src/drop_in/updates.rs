@@ -113,8 +113,7 @@ impl Shared {
                 wait = FIRST_WAIT;
             }
             // So that the routers of a cluster do not all return at once.
-            let share = f64::from(getrandom::u32().unwrap_or(u32::MAX)) / f64::from(u32::MAX);
-            let pause = wait.min(longest).mul_f64(share);
+            let pause = algorithms::backoff::Jitter::default().below(wait.min(longest));
             warn!(error = %why, wait_s = pause.as_secs(), "events cannot be received");
             sleep(pause).await;
             wait = wait.mul_f64(GROWTH).min(longest);

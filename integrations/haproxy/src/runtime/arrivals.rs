@@ -4,6 +4,7 @@
 //! still starting would get requests that fail.
 
 use super::plan::Arrival;
+use algorithms::Backoff;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -14,7 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
 /// The time between two attempts: first, longest.
-const DELAYS: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+const DELAYS: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
 /// The most connections that are attempted at once.
 const MAX_CONNECTING: usize = 256;
@@ -33,7 +34,7 @@ pub struct Arrivals {
 struct Attempts {
     since: Instant,
     state: State,
-    delay: Duration,
+    delay: Backoff,
     error: String,
 }
 
@@ -56,7 +57,7 @@ impl Arrivals {
             self.waiting.entry(arrival).or_insert_with(|| Attempts {
                 since: now,
                 state: State::Due(now),
-                delay: DELAYS.0,
+                delay: DELAYS,
                 error: String::new(),
             });
         }
@@ -88,8 +89,7 @@ impl Arrivals {
         match result {
             Ok(()) => attempts.state = State::Accepted,
             Err(error) => {
-                attempts.state = State::Due(Instant::now() + attempts.delay);
-                attempts.delay = (attempts.delay * 2).min(DELAYS.1);
+                attempts.state = State::Due(Instant::now() + attempts.delay.step());
                 attempts.error = error;
             }
         }

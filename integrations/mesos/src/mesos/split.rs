@@ -4,6 +4,7 @@
 //! tasks, which are most of the state of a busy cluster. What is left over is small and is parsed at the end.
 //! Delivered and skipped values are replaced by `null`.
 
+use algorithms::json::Scanner;
 use std::mem;
 
 /// The largest value that is delivered alone.
@@ -57,7 +58,7 @@ pub struct Splitter<K: 'static> {
     /// The objects and arrays around the present position that have plans.
     levels: Vec<Level<K>>,
     state: State<K>,
-    value: Value,
+    value: Scanner,
     /// The part of a value that earlier chunks had, or of a key.
     held: Vec<u8>,
     rest: Vec<u8>,
@@ -100,23 +101,13 @@ enum Way<K> {
     Out(K),
 }
 
-/// How far a value has been read.
-#[derive(Debug, Clone, Copy, Default)]
-struct Value {
-    depth: u32,
-    in_text: bool,
-    is_escaped: bool,
-    /// Whether it is a number, `true`, `false` or `null`, which ends before the next delimiter.
-    is_bare: bool,
-}
-
 impl<K: Copy> Splitter<K> {
     /// Begins a document that has this plan.
     pub fn new(plan: &'static Plan<K>) -> Splitter<K> {
         Splitter {
             levels: Vec::new(),
             state: State::Before { plan, may_end: false },
-            value: Value::default(),
+            value: Scanner::default(),
             held: Vec::new(),
             rest: Vec::new(),
             read: 0,
@@ -198,12 +189,7 @@ impl<K: Copy> Splitter<K> {
                 self.state = State::Before { plan: each, may_end: true };
             }
             _ => {
-                let is_bare = match byte {
-                    b'{' | b'[' | b'"' => false,
-                    b'-' | b'0'..=b'9' | b't' | b'f' | b'n' => true,
-                    _ => return None,
-                };
-                self.value = Value { is_bare, ..Value::default() };
+                self.value = Scanner::of(byte)?;
                 self.state = State::In(match plan {
                     Plan::Skip => Way::Nowhere,
                     Plan::Deliver(kind) => Way::Out(*kind),
@@ -284,83 +270,6 @@ impl<K: Copy> Splitter<K> {
         });
         positions.nth(1).unwrap_or_default()
     }
-}
-
-impl Value {
-    /// Reads on in a value; returns how many bytes belong to it, and whether it ends there.
-    fn end(&mut self, part: &[u8]) -> (usize, bool) {
-        if self.is_bare {
-            let is_end =
-                |byte: &u8| matches!(byte, b',' | b'}' | b']') || byte.is_ascii_whitespace();
-            let end = part.iter().position(is_end);
-            return (end.unwrap_or(part.len()), end.is_some());
-        }
-        let mut at = 0;
-        while at < part.len() {
-            if self.in_text {
-                let (used, is_whole) = self.end_of_text(&part[at..]);
-                at += used;
-                self.in_text = !is_whole;
-                if is_whole && self.depth == 0 {
-                    return (at, true);
-                }
-                continue;
-            }
-            let byte = part[at];
-            at += 1;
-            match byte {
-                b'"' => self.in_text = true,
-                b'{' | b'[' => self.depth += 1,
-                b'}' | b']' => {
-                    self.depth -= 1;
-                    if self.depth == 0 {
-                        return (at, true);
-                    }
-                }
-                _ => {}
-            }
-        }
-        (at, false)
-    }
-
-    /// Reads on in a string after its first quote; returns how many bytes belong to it, and whether it ends there.
-    fn end_of_text(&mut self, part: &[u8]) -> (usize, bool) {
-        let mut at = 0;
-        if mem::take(&mut self.is_escaped) && !part.is_empty() {
-            at = 1;
-        }
-        while let Some(found) = quote_or_backslash(&part[at..]) {
-            at += found + 1;
-            if part[at - 1] == b'"' {
-                return (at, true);
-            }
-            if at == part.len() {
-                self.is_escaped = true;
-                return (at, false);
-            }
-            at += 1;
-        }
-        (part.len(), false)
-    }
-}
-
-/// Finds the first quote or backslash. Most strings are short, so that the call of a function for long ones would cost
-/// more than it saves.
-#[inline]
-fn quote_or_backslash(part: &[u8]) -> Option<usize> {
-    const EACH: u64 = u64::from_ne_bytes([1; 8]);
-    let (words, rest) = part.as_chunks::<8>();
-    for (number, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        // The highest bit of a byte is set if the byte is zero; only later bytes may be set wrongly.
-        let zero = |word: u64| word.wrapping_sub(EACH) & !word & (EACH << 7);
-        let found = zero(word ^ (EACH * u64::from(b'"'))) | zero(word ^ (EACH * u64::from(b'\\')));
-        if found != 0 {
-            return Some(number * 8 + found.trailing_zeros() as usize / 8);
-        }
-    }
-    let found = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
-    Some(words.len() * 8 + found)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 
 use super::Target;
 use crate::time::Moment;
+use algorithms::Backoff;
 use model::{Folded, NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -122,7 +123,7 @@ impl Aliases {
         catalog.failures = if failed { catalog.failures.saturating_add(1) } else { 0 };
         let pause = match catalog.failures {
             0 => SPACING,
-            failures => FIRST_RETRY.saturating_mul(1 << (failures - 1).min(8)).min(REFRESH),
+            failures => Backoff::new(FIRST_RETRY, REFRESH).peek(failures - 1),
         };
         catalog.earliest = now + pause;
         let next = if failed { now + pause } else { now + REFRESH };

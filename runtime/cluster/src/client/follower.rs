@@ -9,6 +9,7 @@ use super::{Shared, servers};
 use crate::protocol::agents::HEARTBEAT;
 use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
 use crate::protocol::sites::millis;
+use algorithms::backoff::jittered;
 use catalog::{Interest, Interests, format};
 use gossip::Member;
 use model::Timestamp;
@@ -72,11 +73,6 @@ pub(super) struct Follower {
 pub(super) fn random() -> u64 {
     let (high, low) = Uuid::new_v4().as_u64_pair();
     high ^ low
-}
-
-/// A random duration between half of `time` and all of it.
-pub(super) fn jittered(time: Duration) -> Duration {
-    time / 2 + time / 2 * (random() % 1024) as u32 / 1024
 }
 
 impl Follower {

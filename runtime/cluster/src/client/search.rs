@@ -3,11 +3,11 @@
 //! It moves only if no server of its own is alive, and only to a cluster that responds at an address that an operator has
 //! given: that is a cluster that was rebuilt or restored. Decision 0037.
 
-use super::follower::jittered;
 use super::members::ClientMembers;
 use super::servers::has_living;
-use crate::joining::{Attempt, FIRST_PAUSE, most_common};
+use crate::joining::{Attempt, FIRST_PAUSE, most_common, pauses};
 use crate::tags::servers;
+use algorithms::backoff::jittered;
 use gossip::{Expected, JoinError, Status};
 use seams::Join;
 use std::net::SocketAddr;
@@ -33,7 +33,8 @@ impl ClientMembers {
     pub async fn search(self: Arc<Self>, configured: Join, remembered: Vec<SocketAddr>) {
         let mut contact = self.shared.link.contact.subscribe();
         let (mut changes, mut own) = (self.gossip.members(), self.shared.own.subscribe());
-        let (mut pause, mut lost_at, mut warned_at) = (FIRST_PAUSE, Instant::now(), Instant::now());
+        let (mut pause, mut lost_at, mut warned_at) =
+            (pauses(&configured), Instant::now(), Instant::now());
         // At the start, the configured nodes are being joined anyway.
         let mut given = None;
         loop {
@@ -45,24 +46,24 @@ impl ClientMembers {
                     _ = own.changed() => {}
                     _ = contact.changed() => {}
                 }
-                (pause, lost_at, warned_at) = (FIRST_PAUSE, Instant::now(), Instant::now());
+                (pause, lost_at, warned_at) = (pauses(&configured), Instant::now(), Instant::now());
                 // Not all agents join at once.
                 sleep(jittered(FIRST_PAUSE)).await;
                 continue;
             }
             if self.search_once(given.replace(&configured), &remembered, lost_at).await {
-                pause = FIRST_PAUSE;
+                pause.reset();
             }
             if !is_known && warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
                 warn!("the leader does not register this node; its log says why");
             }
-            pause = crate::joining::next_pause(&configured, pause);
+            pause.step();
             tokio::select! {
-                () = sleep(jittered(pause)) => {}
+                () = sleep(jittered(pause.peek(0))) => {}
                 // A server that responds again is joined soon, but not by all agents at once.
                 _ = contact.changed() => {
-                    pause = FIRST_PAUSE;
+                    pause.reset();
                     sleep(jittered(FIRST_PAUSE)).await;
                 }
             }

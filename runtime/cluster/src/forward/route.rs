@@ -6,6 +6,7 @@
 use crate::log::Log;
 use crate::network::{Kind, Messenger};
 use crate::protocol::leader::{self as wire, Done, Failure};
+use algorithms::Backoff;
 use consensus::{Leadership, ProposeError, Server};
 use model::Timestamp;
 use seams::BoxFuture;
@@ -21,8 +22,7 @@ use tokio::sync::watch;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The first and the longest delay between two attempts.
-const FIRST_PAUSE: Duration = Duration::from_millis(2);
-const LONGEST_PAUSE: Duration = Duration::from_millis(250);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(250));
 
 /// The way of one server to the leader.
 pub(crate) struct Route {
@@ -113,7 +113,7 @@ impl Route {
     pub fn attempts(&self) -> Attempts<'_> {
         let (end, tried) =
             (Some(self.log.sleep(PATIENCE)), leader_in_term(&self.leadership.borrow()));
-        Attempts { route: self, end, tried, pause: FIRST_PAUSE }
+        Attempts { route: self, end, tried, pause: PAUSES }
     }
 }
 
@@ -124,7 +124,7 @@ pub(crate) struct Attempts<'r> {
     end: Option<BoxFuture<'static, ()>>,
     /// The leader of the last attempt.
     tried: Option<(u64, u64)>,
-    pause: Duration,
+    pause: Backoff,
 }
 
 /// The term and the ID of a leader.
@@ -148,10 +148,9 @@ impl Attempts<'_> {
     /// Waits before the next attempt: for another leader or, if the last one stays, for a growing time.
     /// Returns false if the time is over first, or if this server stops.
     pub async fn pause(&mut self) -> bool {
-        let (route, tried, pause) = (self.route, self.tried, self.pause);
-        self.pause = (pause * 2).min(LONGEST_PAUSE);
-        let roll = mix(route.jitter.fetch_add(1, Ordering::Relaxed)) % 1024;
-        let pause = route.log.sleep(pause / 2 + pause * roll as u32 / 1024);
+        let (route, tried) = (self.route, self.tried);
+        let seed = route.jitter.fetch_add(1, Ordering::Relaxed);
+        let pause = route.log.sleep(self.pause.seeded_wait(seed));
         let mut leadership = route.leadership.clone();
         let mut others = route.leadership.clone();
         let is_other = |now: &Leadership| now.leader.is_some() && leader_in_term(now) != tried;
@@ -168,12 +167,4 @@ impl Attempts<'_> {
         self.tried = leader_in_term(&route.leadership.borrow());
         may_repeat
     }
-}
-
-/// Distributes a counter over all bits (the finalizer of SplitMix64).
-fn mix(number: u64) -> u64 {
-    let z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }

@@ -3,7 +3,7 @@
 
 use super::order::datacenter;
 use crate::joining::expect_known;
-use crate::joining::{Attempt, FIRST_PAUSE, SearchState};
+use crate::joining::{Attempt, SearchState, pauses};
 use gossip::{Gossip, Member, Status};
 use seams::Join;
 use std::collections::BTreeSet;
@@ -20,7 +20,8 @@ pub(super) async fn run(
     (configured, remembered): (Join, Vec<SocketAddr>),
     state: &SearchState,
 ) {
-    let (mut changes, mut reached, mut pause) = (wan.members(), BTreeSet::new(), FIRST_PAUSE);
+    let (mut changes, mut reached, mut pause) =
+        (wan.members(), BTreeSet::new(), pauses(&configured));
     // At the start, the configured servers are being joined anyway.
     let mut given = None;
     loop {
@@ -51,8 +52,8 @@ pub(super) async fn run(
             changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
         };
         tokio::select! {
-            () = sleep(pause), if has_work => pause = crate::joining::next_pause(&configured, pause),
-            is_running = loses_more => if is_running { pause = FIRST_PAUSE } else { return },
+            () = sleep(pause.peek(0)), if has_work => { pause.step(); }
+            is_running = loses_more => if is_running { pause.reset() } else { return },
         }
     }
 }

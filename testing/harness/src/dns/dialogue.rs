@@ -84,7 +84,7 @@ fn set(config: &mut Config, setting: &str, schemes: Schemes) {
         "prefer" => config.prefer = dns::Prefer::AvailabilityZone,
         "enough" => config.prefer_min_instances = value.parse().expect("a positive number"),
         "node_ttl" => config.node_ttl = seconds(),
-        "schemes" => config.schemes = schemes(value),
+        "schemes" => config.schemes.extend(schemes(value)),
         "domain" => config.domain = value.to_owned(),
         "alt_domain" => config.alt_domain = Some(value.to_owned()),
         "datacenter" => config.datacenter = value.to_owned(),

@@ -9,13 +9,12 @@ use http::header::{CONNECTION, HOST, HeaderValue};
 use http::{Uri, Version, response};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
+use hyper::client::conn::http2;
 use hyper::ext::ReasonPhrase;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use model::CheckDefinition;
-use std::error::Error;
+use net::client::connection::{Stream, Task, cause, handshake};
 use std::io;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use url::Position;
@@ -26,7 +25,7 @@ pub struct Response {
     pub head: response::Parts,
     /// The body, which is not read yet.
     pub body: Incoming,
-    _connection: AbortOnDropHandle<()>,
+    _connection: Task,
 }
 
 impl Response {
@@ -62,15 +61,9 @@ pub async fn send(
     over_http1(stream, request).await
 }
 
-async fn over_http1<S>(stream: S, request: &Request) -> Result<Response, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let stream = TokioIo::new(Normalized::new(stream));
-    let opened = http1::Builder::new().title_case_headers(true).handshake(stream);
+async fn over_http1(stream: impl Stream + 'static, request: &Request) -> Result<Response, String> {
+    let opened = handshake(Normalized::new(stream), true);
     let (mut sender, connection) = opened.await.map_err(|error| explain(&error))?;
-    // An error of the connection is also returned by the request.
-    let connection = AbortOnDropHandle::new(tokio::spawn(async { drop(connection.await) }));
     let mut message = message(request, &request.url[Position::BeforePath..Position::AfterQuery])?;
     let host = match &request.host {
         Some(host) => host.clone(),
@@ -83,13 +76,10 @@ where
     Ok(Response { head, body, _connection: connection })
 }
 
-async fn over_http2<S>(stream: S, request: &Request) -> Result<Response, String>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+async fn over_http2(stream: impl Stream + 'static, request: &Request) -> Result<Response, String> {
     let opened = http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
     let (mut sender, connection) = opened.await.map_err(|error| explain(&error))?;
-    let connection = AbortOnDropHandle::new(tokio::spawn(async { drop(connection.await) }));
+    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
     let authority = match &request.host {
         Some(host) => String::from_utf8_lossy(host.as_bytes()).into_owned(),
         None => request.url[Position::BeforeHost..Position::AfterPort].to_owned(),
@@ -117,15 +107,6 @@ fn explain(error: &hyper::Error) -> String {
     if error.is_incomplete_message() {
         return "EOF".to_owned();
     }
-    let mut cause: &dyn Error = error;
-    while let Some(next) = cause.source() {
-        if let Some(io) = next.downcast_ref::<io::Error>() {
-            if io.kind() == io::ErrorKind::InvalidData {
-                return format!("net/http: HTTP/1.x transport connection broken: {io}");
-            }
-            return net::dial::call_text("read", io);
-        }
-        cause = next;
-    }
-    cause.to_string()
+    let broken = |io: &io::Error| format!("net/http: HTTP/1.x transport connection broken: {io}");
+    cause(error, |io| (io.kind() == io::ErrorKind::InvalidData).then(|| broken(io)))
 }

@@ -54,7 +54,6 @@ struct Pattern {
     /// Names with a larger edit distance are ignored. Smaller than the distance of the best name so far.
     max_distance: usize,
     other: Vec<char>,
-    rows: [Vec<usize>; 3],
 }
 
 /// The number of buckets for character counts.
@@ -64,9 +63,6 @@ fn bucket(character: char) -> usize {
     character as usize % BUCKETS
 }
 
-/// Larger than any edit distance.
-const INFINITE: usize = usize::MAX / 2;
-
 impl Pattern {
     fn new(name: &str) -> Pattern {
         let mut chars = Vec::new();
@@ -75,7 +71,7 @@ impl Pattern {
         chars.iter().for_each(|character| counts[bucket(*character)] += 1);
         let max_distance = (chars.len() / 3).clamp(1, MAX_DISTANCE);
         let other = Vec::with_capacity(MAX_LENGTH);
-        Pattern { chars, counts, max_distance, other, rows: [const { Vec::new() }; 3] }
+        Pattern { chars, counts, max_distance, other }
     }
 
     /// Whether a name can be similar, judging by its length and by the characters that it contains.
@@ -102,40 +98,12 @@ impl Pattern {
         surplus.max(own_length + surplus - other_length) <= self.max_distance
     }
 
-    /// The edit distance to the stored name; `None` if it is larger than `max_distance`. This is
-    /// the optimal string alignment distance, computed only for the diagonals within
-    /// `max_distance`.
-    fn distance(&mut self) -> Option<usize> {
-        let Pattern { chars, other, max_distance, rows, .. } = self;
-        let max = *max_distance;
-        for row in rows.iter_mut() {
-            row.clear();
-            row.resize(other.len() + 2, INFINITE);
-        }
-        let [before, last, row] = rows;
-        last.iter_mut().take(max + 1).enumerate().for_each(|(at, distance)| *distance = at);
-        for (i, character) in chars.iter().enumerate() {
-            let (from, to) = (i.saturating_sub(max), (i + max + 1).min(other.len()));
-            row.fill(INFINITE);
-            row[0] = i + 1;
-            let mut least = row[from];
-            for j in from..to {
-                let swapped =
-                    i > 0 && j > 0 && *character == other[j - 1] && chars[i - 1] == other[j];
-                row[j + 1] = (last[j] + usize::from(*character != other[j]))
-                    .min(last[j + 1] + 1)
-                    .min(row[j] + 1)
-                    .min(if swapped { before[j - 1] + 1 } else { INFINITE });
-                least = least.min(row[j + 1]);
-            }
-            let least_before = last.iter().min().copied().unwrap_or(INFINITE);
-            if least > max && least_before >= max {
-                return None;
-            }
-            std::mem::swap(before, last);
-            std::mem::swap(last, row);
-        }
-        Some(last[other.len()]).filter(|distance| *distance <= max)
+    /// The edit distance to the stored name; `None` if it is larger than `max_distance`.
+    fn distance(&self) -> Option<usize> {
+        // Long names mostly share their beginning, which costs no edits.
+        let same = self.chars.iter().zip(&self.other).take_while(|(a, b)| a == b).count();
+        let [own, other] = [&self.chars, &self.other].map(|it| String::from_iter(&it[same..]));
+        Some(strsim::osa_distance(&own, &other)).filter(|it| *it <= self.max_distance)
     }
 }
 

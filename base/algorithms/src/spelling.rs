@@ -1,5 +1,7 @@
 //! Suggests the known word that was probably intended by an unknown one.
 
+pub mod names;
+
 /// Longer words are not compared, because no key is as long.
 const LONGEST_COMPARED: usize = 64;
 
@@ -12,24 +14,9 @@ pub fn nearest<'k>(typed: &str, known: impl Iterator<Item = &'k str>) -> Option<
         return None;
     }
     let is_beginning = |name: &str| typed.len() >= SHORTEST_BEGINNING && name.starts_with(typed);
-    let far = |name: &str| if is_beginning(name) { 1 } else { distance(typed, name) };
+    let far = |name: &str| if is_beginning(name) { 1 } else { strsim::levenshtein(typed, name) };
     let nearest = known.map(|name| (far(name), name)).min_by_key(|(far, _)| *far);
     nearest.filter(|(far, _)| *far <= typed.len() / 3 + 1).map(|(_, name)| name)
-}
-
-/// The Levenshtein distance of two words.
-fn distance(a: &str, b: &str) -> usize {
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.bytes().enumerate() {
-        let mut corner = i;
-        row[0] = i + 1;
-        for (j, y) in b.bytes().enumerate() {
-            let change = corner + usize::from(x != y);
-            corner = row[j + 1];
-            row[j + 1] = change.min(corner + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
 }
 
 #[cfg(test)]

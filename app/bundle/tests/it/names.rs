@@ -21,3 +21,8 @@ pub fn cloud_map() -> Vec<Arc<dyn Scheme>> {
     };
     settings.schemes().expect("valid names").into()
 }
+
+#[test]
+fn no_namespace_takes_a_name_from_another_zone() {
+    harness::dns::dialogue::run("zones", |_| [vec![mesos("true")], cloud_map()].concat());
+}

@@ -20,8 +20,8 @@ mod rule;
 mod share;
 
 pub use damper::{Action, Change, Damper, MOST_TRACKED, Plan, Release};
-pub(crate) use mark::summary;
 pub use mark::{CHECK_NAME, is_damping};
+pub(crate) use mark::{PREFIX, summary};
 
 use model::Instance;
 use std::time::Duration;

@@ -34,7 +34,7 @@ pub struct Check {
 }
 
 /// The fields that few checks set, and that do not change with each result.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Eq)]
 pub struct CheckDetails {
     /// Notes for people.
     pub notes: Text,
@@ -46,6 +46,17 @@ pub struct CheckDetails {
     pub timeout: Text,
     /// The port on which a sidecar exposes it; 0 for none.
     pub exposed_port: i64,
+    /// The state of flap damping, in the leader's check for it.
+    pub damping: Option<Box<crate::damping::Mark>>,
+}
+
+/// The notes show all of `damping`. So a client's copy of such a check equals itself after it was stored.
+impl PartialEq for CheckDetails {
+    fn eq(&self, to: &CheckDetails) -> bool {
+        let CheckDetails { notes, kind, interval, timeout, exposed_port, damping: _ } = self;
+        (notes, kind, interval, timeout, exposed_port)
+            == (&to.notes, &to.kind, &to.interval, &to.timeout, &to.exposed_port)
+    }
 }
 
 impl Fields for CheckDetails {
@@ -55,6 +66,7 @@ impl Fields for CheckDetails {
         interval: Text::EMPTY,
         timeout: Text::EMPTY,
         exposed_port: 0,
+        damping: None,
     };
 }
 

@@ -19,6 +19,7 @@ mod check;
 pub mod cloud_map;
 mod config_entry;
 mod coordinate;
+pub mod damping;
 mod haproxy;
 mod in_path;
 mod instance;

@@ -4,13 +4,14 @@
 //! continues where the last one ended, and a write that fails is planned again at the next step.
 
 use super::events::{self, Condition, Observed};
-use super::mark::{self, Mark, is_damping};
-use super::rule::{Event, Flaps, Suppression, after};
+use super::mark::{self, is_damping};
+use super::rule::{Event, Flaps, after};
 use super::{Settings, share};
 use crate::{
     Command, Condition as Is, Expectation, InstanceKey, NodeKey, Operation, RowName, ServiceKey,
     View,
 };
+use model::damping::{Mark, Suppression};
 use model::{Check, Index, Instance, Row, Tenant, Timestamp};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -114,7 +115,7 @@ impl Damper {
         for check in view.state().checks.of(Tenant::DEFAULT).filter(|check| is_damping(check)) {
             let key = NodeKey::new(Tenant::DEFAULT, &check.node).instance(&check.instance);
             let Some(row) = view.state().instance(&key) else { continue };
-            let mark = Mark::of(check);
+            let mark = check.damping.as_deref().copied();
             let flaps = Flaps::suppressed(mark.map(|mark| mark.suppression));
             let known = mark.map_or(Index(0), |mark| mark.index);
             tracked.insert(key, Tracked { flaps, known, is_marked: true, ..Tracked::new(row) });
@@ -251,10 +252,14 @@ impl Tracked {
         let Flapping { row, check, suppression, .. } = *one;
         plan.withheld += 1;
         (self.is_marked, self.is_spared) = (true, false);
-        let mark = Mark { suppression, end: suppression.end(settings), index };
+        let mark = Mark { suppression, end: settings.end(&suppression), index };
         let is_current = |check: &Check| {
             check.service_tags == row.tags
-                && Mark::of(check).is_some_and(|old| Mark { index, ..old } == mark)
+                && check
+                    .damping
+                    .as_deref()
+                    .copied()
+                    .is_some_and(|old| Mark { index, ..old } == mark)
         };
         let action = match check {
             None => Action::Withhold(suppression.failures),
@@ -263,7 +268,7 @@ impl Tracked {
             Some(_) => Action::Update,
         };
         self.next_update = after(now, UPDATE_PAUSE);
-        let new = mark.check(row, settings);
+        let new = mark::check(mark, row, settings);
         // Without the conditions, an operator's release or a new registration in between would be overridden.
         let instance = RowName::Instance(row.node.clone(), row.id.clone());
         let old = RowName::Check(new.node.clone(), new.id.clone());

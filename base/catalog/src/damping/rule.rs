@@ -11,6 +11,7 @@
 
 use super::Settings;
 use model::Timestamp;
+use model::damping::Suppression;
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -37,29 +38,16 @@ pub(super) struct Flaps {
     pub suppression: Option<Suppression>,
 }
 
-/// A period in which an instance is to be withheld.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Suppression {
-    /// The failures since `first`.
-    pub failures: u32,
-    /// The first of the failures that began it.
-    pub first: Timestamp,
-    /// The last of them.
-    pub began: Timestamp,
-    /// Since when the instance is up; `None` while it is down.
-    pub up_since: Option<Timestamp>,
-}
-
-impl Suppression {
+impl Settings {
     /// When it ends unless the instance changes.
-    pub fn end(&self, settings: &Settings) -> Timestamp {
-        let latest = self.latest(settings);
-        self.up_since.map_or(latest, |since| after(since, settings.stable_time).min(latest))
+    pub(super) fn end(&self, of: &Suppression) -> Timestamp {
+        let latest = self.latest(of);
+        of.up_since.map_or(latest, |since| after(since, self.stable_time).min(latest))
     }
 
     /// When it ends in any case.
-    pub fn latest(&self, settings: &Settings) -> Timestamp {
-        after(self.began, settings.max_time)
+    pub(super) fn latest(&self, of: &Suppression) -> Timestamp {
+        after(of.began, self.max_time)
     }
 }
 
@@ -99,13 +87,13 @@ impl Flaps {
     /// Forgets the failures that no longer count, and a suppression that has ended.
     pub fn expire(&mut self, now: Timestamp, settings: &Settings) {
         self.recent.retain(|time| now < after(*time, settings.window));
-        self.suppression.take_if(|suppression| suppression.end(settings) <= now);
+        self.suppression.take_if(|suppression| settings.end(&suppression) <= now);
     }
 
     /// When nothing is left of them unless the instance changes; `None` if nothing is left now.
     pub fn end(&self, settings: &Settings) -> Option<Timestamp> {
         let counted = self.recent.back().map(|last| after(*last, settings.window));
-        self.suppression.map(|suppression| suppression.end(settings)).or(counted)
+        self.suppression.map(|suppression| settings.end(&suppression)).or(counted)
     }
 }
 
@@ -127,7 +115,7 @@ mod tests {
             flaps.observe(*event, Timestamp(second * 1_000), &settings);
         }
         flaps.expire(Timestamp(now * 1_000), &settings);
-        let found = flaps.suppression.map(|it| (it.failures, it.end(&settings).0 / 1_000));
+        let found = flaps.suppression.map(|it| (it.failures, settings.end(&it).0 / 1_000));
         assert_eq!(found, expected);
     }
 

@@ -267,6 +267,7 @@ impl From<&Check> for wire::Check {
 
 impl From<wire::Check> for Check {
     fn from(check: wire::Check) -> Self {
+        let damping = super::damping::decode(&check.id, &check.notes);
         Check {
             node: NodeName::new(check.node),
             id: CheckId::new(check.id),
@@ -278,6 +279,7 @@ impl From<wire::Check> for Check {
             service_tags: shared_tags(check.service_tags),
             definition: check.definition.map(|definition| Box::new((*definition).into())),
             details: CheckDetails {
+                damping,
                 notes: check.notes.into(),
                 kind: check.kind.into(),
                 interval: check.interval.into(),

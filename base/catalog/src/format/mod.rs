@@ -11,6 +11,7 @@ mod acl;
 mod backup;
 mod claims;
 mod cloud_map;
+pub(crate) mod damping;
 mod digest;
 mod entry;
 mod error;

@@ -199,6 +199,7 @@ fn check() -> impl Strategy<Value = (Check, bool)> {
                     interval: text(),
                     timeout: text(),
                     exposed_port,
+                    damping: None,
                 }
                 .into(),
                 ..Check::default()

@@ -233,6 +233,7 @@ pub fn check() -> Check {
             interval: Text::new("10s"),
             timeout: Text::new("2s"),
             exposed_port: 21500,
+            damping: None,
         }
         .into(),
     }

@@ -98,7 +98,7 @@ pub enum Command {
     SetHistoryLimits(HistoryLimits),
     /// Apply all operations of a transaction or none, and report each that fails.
     Transact(Vec<Operation>),
-    /// Hold an instance that its source no longer lists; [`crate::guard`] decides which.
+    /// Hold an instance that its source no longer lists; `reconcile::guard` decides which.
     HoldInstance(NodeName, InstanceId),
     /// Remove the instances that have been held since this time or longer; a duty of the leader.
     EndHolds(Timestamp),

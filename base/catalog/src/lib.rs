@@ -10,10 +10,9 @@
 //! Begin with `apply`; `tables/` has a file for each table, `keys` their keys, and `view` the read access.
 //! `transaction` applies several operations atomically, or evaluates them on a view; its `weight` is part of the
 //! format. `format` encodes log entries and snapshots, with golden files in its tests. `watch` lists the keys that a
-//! change touched; `reconcile` compares the catalog with the rows that an owner wants; `guard` holds instances that a
-//! source suddenly no longer lists; `same_task` finds the two rows of a task that Marathon and Mesos both list, of
+//! change touched; `same_task` finds the two rows of a task that Marathon and Mesos both list, of
 //! which clients get one; `acl` has rules and the rights of a token (decision 0028); `past` restores past states from
-//! `tables/history`, `timeline` lists their changes, and `doctor` finds wrong rows. `cloud_map` has the changes and
+//! `tables/history`, and `timeline` lists their changes. `cloud_map` has the changes and
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike.
 //!
@@ -23,18 +22,15 @@ pub mod acl;
 mod apply;
 pub mod cloud_map;
 pub mod damping;
-pub mod doctor;
 pub mod drain;
 mod entry;
 pub mod format;
-pub mod guard;
 mod interest;
 mod key_rights;
 mod keys;
 pub mod mesh;
 mod past;
 pub mod query;
-mod reconcile;
 mod refusal;
 mod replica;
 mod restore;
@@ -56,10 +52,6 @@ pub use entry::{
 pub use interest::{Held, Holdings, Interest, Interests, NotHeld};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};
-pub use reconcile::{
-    Batch, Batches, Conflict, Contested, Difference, Split, Wanted, WantedNode, additions,
-    reconcile,
-};
 pub use refusal::{REFUSAL_TEXT, Refusal};
 pub use replica::{Changes, Exposure, Position, Replica, Visibility};
 pub use restore::{LARGEST_RESTORE_BYTES, Protection, Restore, RestoreStep};

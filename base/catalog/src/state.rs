@@ -133,8 +133,18 @@ pub(crate) struct Tx<'a> {
 
 impl State {
     /// An instance.
-    pub(crate) fn instance(&self, key: &InstanceKey) -> Option<&Arc<Row<Instance>>> {
+    pub fn instance(&self, key: &InstanceKey) -> Option<&Arc<Row<Instance>>> {
         self.instances.get(key.tenant, key.sort_key())
+    }
+
+    /// Since when each instance is held by the loss guard.
+    pub fn holds(&self) -> &OrdMap<InstanceKey, Timestamp> {
+        &self.holds
+    }
+
+    /// The indexes of all services.
+    pub fn services(&self) -> &OrdMap<ServiceKey, ServiceMark> {
+        &self.services
     }
 
     /// A check.

@@ -19,14 +19,12 @@
 //!
 //! The first four are evaluated when a row changes, the others for each request.
 
-mod absence;
 mod cause;
 mod judge;
 mod nearness;
 mod remedy;
 mod traces;
 
-pub use absence::Absence;
 pub use algorithms::spelling::names::nearest;
 pub use cause::{Cause, Family};
 pub use judge::{Causes, Judge, MOST_CAUSES, MOST_EXPLAINED};

@@ -8,6 +8,7 @@
 //!
 //! `Waiters` wakes only the requests whose keys changed; `Marks` shows whether a cached result is still valid.
 
+mod absence;
 mod backups;
 mod balanced;
 mod certificates;
@@ -40,6 +41,7 @@ mod vips;
 mod waiters;
 mod writer;
 
+pub use absence::Absence;
 pub use backups::{Backup, BackupError, Backups, RestoreRequest, Restores};
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};

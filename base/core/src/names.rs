@@ -3,8 +3,9 @@
 //! The DNS face implements this with the code that answers queries, so that an explanation cannot
 //! differ from the response.
 
+use crate::Absence;
 use crate::BoxFuture;
-use catalog::why::{Absence, Causes, Preference};
+use catalog::why::{Causes, Preference};
 use catalog::{InstanceKey, View};
 use model::{InstanceId, NodeName};
 use std::net::IpAddr;

@@ -1,10 +1,11 @@
 //! Proposes the commands of a reconciler in as few log entries as possible.
 
 use crate::{Committed, Credential, Denied, Proposal, WriteError, Writer};
-use catalog::{Batch, Batches, Claim, Command, Outcome, Refusal, Split, Token};
+use catalog::{Claim, Command, Outcome, Refusal, Token};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use model::{Author, Index, Owner, Tenant};
+use reconcile::{Batch, Batches, Split};
 
 /// The maximum number of entries that are proposed at once. Each has at most a few hundred commands.
 const MOST_PROPOSED: usize = 8;
@@ -40,7 +41,7 @@ pub struct Reconciled {
 }
 
 impl Reconciler {
-    /// Proposes commands in the order of [`catalog::reconcile`], and calls `done` with each
+    /// Proposes commands in the order of [`reconcile::reconcile`], and calls `done` with each
     /// applied one.
     ///
     /// If an entry is rejected, the others are still proposed. With `finds_refused`, a rejected

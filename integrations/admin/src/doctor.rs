@@ -1,15 +1,15 @@
 //! `GET /v1/rutter/doctor`: registrations, clocks and connections between nodes that are wrong, before a client meets them.
 //!
-//! The rules about rows are in `catalog::doctor`. Those about DNS query the code that answers packets.
+//! The rules about rows are in `reconcile::doctor`. Those about DNS query the code that answers packets.
 
 use super::health::{self, Kind, Report};
-use catalog::doctor::{Finding, Severity, examine};
 use catalog::{Authorizer, Held, View};
 use consul_api::{blocking::with_meta, params};
 use httpapi::answer::{Answer, json};
 use httpapi::call::Call;
 use httpapi::problem::{Problem, Stop};
 use httpapi::read::{Body, ReadOutput};
+use reconcile::doctor::{Finding, Severity, examine};
 use seams::{ConditionKind, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

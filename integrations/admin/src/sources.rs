@@ -1,11 +1,11 @@
 //! `GET /v1/rutter/sources`: the sources that write to the catalog through this agent, with their state.
 
 use super::response::seconds;
-use catalog::doctor::Finding;
 use httpapi::answer::Answer;
 use httpapi::call::Call;
 use httpapi::complaints::{ComplaintShape, by_cause};
 use httpapi::problem::Problem;
+use reconcile::doctor::Finding;
 use seams::SourceReport;
 use serde::Serialize;
 use std::time::Duration;

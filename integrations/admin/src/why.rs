@@ -16,7 +16,7 @@ mod subject;
 mod warnings;
 
 use super::response::of_view;
-use catalog::why::{Absence, Causes, Judge, nearest};
+use catalog::why::{Causes, Judge, nearest};
 use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
 use consul_api::catalog::{datacenter, may_read};
 use consul_api::params;
@@ -27,6 +27,7 @@ use options::{Options, Protocol};
 use outcome::{
     DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, preferred_zone, render_instances,
 };
+use seams::Absence;
 use seams::{NameAnswer, NameQuestion};
 use shapes::{
     CauseShape, ElsewhereShape, Explanation, GoneShape, InstanceShape, ProtocolShape, TraceShape,

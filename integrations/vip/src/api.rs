@@ -1,7 +1,9 @@
 //! `/v1/rutter/vips`: the virtual IPs with their endpoints, and what this node does with them; `/v1/vips` is the
 //! list as dcos-net has it.
 
-use catalog::vip::{Endpoint, Range, Standing, Table};
+use crate::endpoints::{Endpoint, Standing};
+use crate::table::Table;
+use catalog::vip::Range;
 use catalog::why::nearest;
 use catalog::{Authorizer, Interest, View};
 use httpapi::act;

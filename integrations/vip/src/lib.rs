@@ -3,6 +3,8 @@
 //! | file | job |
 //! |---|---|
 //! | `settings` | the keys of the block |
+//! | `table`, `endpoints` | pure: the virtual IPs of a view, with their endpoints |
+//! | `naming`, `api` | their names in DNS, and the endpoints of HTTP |
 //! | `planner` | pure: makes a `plan` from the catalog's table of virtual IPs |
 //! | `sink` | follows the catalog, and adds this node's ranges to it |
 //! | `datapaths` | divides a plan between the two datapaths, and reads their counts |
@@ -15,6 +17,7 @@
 mod api;
 mod cli;
 mod datapaths;
+mod endpoints;
 mod kernel;
 mod naming;
 mod plan;
@@ -22,6 +25,7 @@ mod planner;
 mod routes;
 mod settings;
 mod sink;
+mod table;
 mod user;
 
 use integration::{Command, Integration};

@@ -12,7 +12,7 @@
 //! Source: dcos-net, `dcos_dns_mesos` and `dcos_l4lb_lashup_vip_listener`.
 
 use catalog::View;
-use catalog::vip::{self, Range};
+use catalog::vip::Range;
 use catalog::why::{Cause, Family};
 use dns::Soa;
 use dns::{Apex, BadDomain};
@@ -131,7 +131,7 @@ fn vip_rows(ranges: &[Range], node: &model::Node, instance: &Instance, rows: &mu
         let Host::Name(name) = key.host else { continue };
         let is_absent = matches!(instance.phase, Phase::Staging | Phase::Unreachable);
         rows.put(Folded::new(&name), |input| {
-            let endpoints = vip::addresses(node, instance, port);
+            let endpoints = crate::endpoints::addresses(node, instance, port);
             let is_used =
                 |range: &&Range| endpoints.iter().any(|at| at.is_ipv4() == range.first().is_ipv4());
             let address = |range: &Range| input.view.vip_address(Tenant::DEFAULT, *range, &name);

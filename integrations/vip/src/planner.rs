@@ -2,7 +2,8 @@
 
 use super::plan::{Front, MOST_WEIGHT, Plan, Protocol, Target};
 use super::settings::{Options, Prefer};
-use catalog::vip::{Endpoint, Standing, Table};
+use crate::endpoints::{Endpoint, Standing};
+use crate::table::Table;
 use catalog::{NodeKey, View};
 use model::vip::{Host, Key};
 use model::{NodeName, Tenant, Text};

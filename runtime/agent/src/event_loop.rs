@@ -20,8 +20,8 @@ use crate::sync::{self, CatalogTags, Failure, LONGEST_RETRY, Report, Syncer, is_
 use crate::time::Moment;
 use algorithms::backoff::Jitter;
 use aliases::{Round, TargetRows};
-use catalog::Conflict;
 use model::{Author, CheckId, Folded, Status};
+use reconcile::Conflict;
 use seams::{CatalogAccess, RegisterError, Restores, Surroundings};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;

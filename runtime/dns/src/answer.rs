@@ -34,8 +34,8 @@ use crate::options::Options;
 use crate::pick::Scratch;
 use crate::recurse::Hosts;
 use crate::zone::{Apex, Viewer, Zone, ZoneMatch};
-use catalog::why::Absence;
 use dnswire::{Edns, Head, Mark, Name, Owner, Question, Section, Verdict, Writer, rcode, rtype};
+use seams::Absence;
 use std::net::IpAddr;
 
 /// The transport of a query, which limits the size of the response.

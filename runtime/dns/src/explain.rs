@@ -12,10 +12,11 @@ use crate::options::Options;
 use crate::pick::{Scratch, Want};
 use crate::recurse::Hosts;
 use crate::zone::{Viewer, ZoneMatch};
-use catalog::why::{Absence, Cause, Causes, Family};
+use catalog::why::{Cause, Causes, Family};
 use catalog::{InstanceKey, Offer, View};
 use dnswire::{Name, Question, rtype};
 use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
+use seams::Absence;
 use seams::{
     BoxFuture, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names, Presence,
     ZoneRecord,

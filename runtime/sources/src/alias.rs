@@ -2,8 +2,8 @@
 //!
 //! The agent runs alias checks only for its own services, so these get their status here. Pure.
 
-use catalog::WantedNode;
 use model::{Check, CheckDefinition, Folded, Status, Text};
+use reconcile::WantedNode;
 use std::collections::BTreeMap;
 
 /// The instance that a check follows, if it is an alias of one on the same node and nothing else.

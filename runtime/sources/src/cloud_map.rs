@@ -4,9 +4,10 @@
 //! records first, or update it later. It deletes only services that it has created, which it finds by their description.
 
 use catalog::cloud_map::{Change, Directory};
-use catalog::{Command, Held, NodeKey, View, WantedNode};
+use catalog::{Command, Held, NodeKey, View};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
 use model::{Check, CheckId, Instance, Owner, Phase, Status, Tenant, Text};
+use reconcile::WantedNode;
 use seams::{
     CloudMapInstance, CloudMapSet, Complaint, Item, NamedService, ServiceInstances, ServiceRef,
 };

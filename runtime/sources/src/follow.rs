@@ -14,13 +14,12 @@ use crate::place::{Places, ThisNode};
 use crate::wanted::wanted;
 use crate::{cloud_map, tokens};
 use algorithms::Backoff;
-use catalog::guard::{Guard, Read};
-use catalog::{
-    Command, Difference, Held, InstanceKey, NodeKey, TableIndexes, View, Wanted, reconcile,
-};
+use catalog::{Command, Held, InstanceKey, NodeKey, TableIndexes, View};
 use complaints::{complaints, subject};
 use handover::Handover;
 use model::{Author, Check, Folded, InstanceId, NodeName, Origin, Owner, Tenant};
+use reconcile::guard::{Guard, Read};
+use reconcile::{Difference, Wanted, reconcile};
 use seams::{
     CatalogAccess, CloudMapSet, Complaint, Consistency, Item, LoggedComplaints, Prober, Published,
     ReadError, Reconciler, Set, WriteError, evaluate,

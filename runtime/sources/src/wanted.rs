@@ -1,8 +1,8 @@
 //! From the set that a source publishes to the rows that its owner wants: pure.
 
 use crate::place::{Place, Places};
-use catalog::{Wanted, WantedNode};
 use model::{Folded, Mesos, Registration, Text};
+use reconcile::{Wanted, WantedNode};
 use seams::{Complaint, Listed};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};

@@ -4,6 +4,8 @@
 //! responds, as a server does. It can also start without any rows, as an agent does, so that a test
 //! shows whether a face requests the rows that it needs.
 
+pub mod rig;
+
 use catalog::{
     Acl, Command, Entry, Holdings, Interest, Interests, KvCondition, KvWrite, Outcome, Touched,
     View, Watch, apply,

@@ -7,8 +7,7 @@ use super::Settings;
 use crate::View;
 use model::damping::{Mark, Suppression};
 use model::{
-    Check, CheckDetails, CheckId, Index, Instance, InstanceId, Owner, Row, Status, Tenant, Text,
-    Timestamp,
+    Check, CheckDetails, CheckId, Instance, InstanceId, Owner, Row, Status, Tenant, Text, Timestamp,
 };
 use std::sync::Arc;
 

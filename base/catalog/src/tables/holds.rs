@@ -1,6 +1,6 @@
 //! Held instances: their source no longer lists them, but they are still served.
 //!
-//! [`guard`](crate::guard) decides which instances are held. This table has the start of each hold in
+//! `reconcile::guard` decides which instances are held. This table has the start of each hold in
 //! log time. A hold ends when its instance is removed or written again, so a held instance always
 //! belongs to the source that lost it.
 

@@ -1,7 +1,7 @@
 //! Addresses and endpoints as instances come and go.
 
 use super::*;
-use crate::tables::rig::{HELD, Rig, put_check, put_node};
+use crate::tables::rig::{Rig, put_check, put_node};
 use crate::{Command, Interest, Interests, Position, Replica};
 use model::{Instance, Nanos, Tenant, Text};
 use std::net::IpAddr;
@@ -82,27 +82,4 @@ fn an_agent_that_holds_the_registry_has_the_addresses() {
         assigned(&replica.view(crate::Acl::Off, replica.interests().clone()), ["a", "b"]),
         [Some(1), Some(2)]
     );
-}
-
-#[test]
-fn a_table_that_follows_changes_equals_one_that_is_read_anew() {
-    let (mut rig, mut table) = (rig(), Table::new(false));
-    let mut check = |command, expected: &[(u16, Standing)], causes: &[&str]| {
-        rig.does(command);
-        assert!(table.follow(&rig.view, TENANT).expect(HELD));
-        let mut new = Table::new(false);
-        new.follow(&rig.view, TENANT).expect(HELD);
-        assert_eq!(table.vips(), new.vips());
-        let endpoints = table.vips().values().flat_map(|all| all.iter());
-        let found: Vec<_> = endpoints.map(|one| (one.address.port(), one.standing)).collect();
-        assert_eq!(found, expected);
-        assert_eq!(table.findings().map(|one| one.cause).collect::<Vec<_>>(), causes);
-    };
-    let (ready, unhealthy) = (Standing::Ready, Standing::Unhealthy);
-    check(put("a", 1, "/x:80"), &[(1, ready)], &[]);
-    check(put("b", 2, "x:80"), &[(1, ready), (2, ready)], &["VIP is shared"]);
-    check(put_check("n1", "c", "1", "critical"), &[(1, unhealthy), (2, ready)], &["VIP is shared"]);
-    check(put("b", 2, "x"), &[(1, unhealthy)], &["label is ignored"]);
-    check(remove(1), &[], &["label is ignored"]);
-    check(remove(2), &[], &[]);
 }

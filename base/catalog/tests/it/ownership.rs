@@ -3,13 +3,13 @@
 use crate::bytes::{edited, load, save};
 use crate::logs::{Dice, NODES, Writer};
 use catalog::{
-    Applied, CheckKey, Claim, Command, Conflict, Difference, Entry, InstanceKey, NodeKey, Outcome,
-    Refusal, View, Wanted, WantedNode, apply, reconcile,
+    Applied, CheckKey, Claim, Command, Entry, InstanceKey, NodeKey, Outcome, Refusal, View, apply,
 };
 use model::{
     Check, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner, ServiceName, Status,
     Tenant, Text, Timestamp,
 };
+use reconcile::{Conflict, Difference, Wanted, WantedNode, reconcile};
 
 const AGENT: &str = "agent/n1";
 const SOURCE: &str = "source/marathon/main";

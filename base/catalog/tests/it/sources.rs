@@ -1,11 +1,9 @@
 //! Tests the rows of sources: finding them by owner, and the nodes that sources create and share.
 
 use crate::logs::Writer;
-use catalog::{
-    Claim, Command, Conflict, Contested, Difference, Entry, NodeKey, Outcome, Owned, View, Wanted,
-    WantedNode, apply, reconcile,
-};
+use catalog::{Claim, Command, Entry, NodeKey, Outcome, Owned, View, apply};
 use model::{Instance, Node, Owner, Tenant, Timestamp};
+use reconcile::{Conflict, Contested, Difference, Wanted, WantedNode, reconcile};
 use std::collections::BTreeMap;
 
 const ADDRESS: &str = "10.0.0.9";

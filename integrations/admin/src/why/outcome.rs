@@ -5,9 +5,10 @@
 
 use super::shapes::{CauseShape, InstanceShape, NOT_IN_DNS, Verdict};
 use catalog::Offer;
-use catalog::why::{Absence, Causes, MOST_EXPLAINED};
+use catalog::why::{Causes, MOST_EXPLAINED};
 use httpapi::read::ReadInput;
 use model::{Folded, Text};
+use seams::Absence;
 use seams::NameAnswer;
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;

@@ -3,10 +3,11 @@
 use super::remedy;
 use super::requests::{RequestShape, request};
 use crate::response::shortened;
-use catalog::why::{Absence, Cause, Causes, Gone, Nearness, Preference, Trace};
+use catalog::why::{Cause, Causes, Gone, Nearness, Preference, Trace};
 use catalog::{HistoryEntry, Hold, NodeKey, Offer};
 use httpapi::read::{ReadInput, time_text};
 use model::{Check, Index, Instance, NamedPort, Origin, Owner, Row, Status};
+use seams::Absence;
 use seams::NameAnswer;
 use serde::Serialize;
 use serde_json::value::RawValue;

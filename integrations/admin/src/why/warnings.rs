@@ -11,7 +11,7 @@ const MOST: usize = 10;
 /// The warnings for a service with these instances.
 pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]) -> Vec<String> {
     let mut findings =
-        catalog::doctor::of_imported(&Vec::from_iter(judged.iter().map(|it| it.offer)));
+        reconcile::doctor::of_imported(&Vec::from_iter(judged.iter().map(|it| it.offer)));
     if !input.view.is_past() {
         findings.extend(
             sources::findings(input.call)

@@ -2,9 +2,10 @@
 //! remedies are applied.
 
 use crate::support::{Face, start, start_with};
-use catalog::why::{Absence, Cause, Causes};
+use catalog::why::{Cause, Causes};
 use catalog::{Acl, Claim, Command, View};
 use model::{Author, Check, Folded, Instance, Node, Owner, Phase, Status, Tenant, Text};
+use seams::Absence;
 use seams::{Meaning, NameAnswer, NameQuestion, Names, Proposal, ZoneRecord};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

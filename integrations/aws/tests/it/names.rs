@@ -1,13 +1,13 @@
 //! Cloud Map's names: random selection, sockets, explanations. `tests/golden/cloud-map*.txt` have dialogues.
 
 use aws::CloudMapDns;
-use catalog::why::Absence;
 use catalog::{NodeKey, Touched};
 use dns::{Channel, Config, Live, Outcome, Responder, Scheme};
 use harness::dns::dialogue::run;
 use harness::dns::server::{LIMIT, framed, own, serve, take};
 use harness::dns::world::World;
 use model::Tenant;
+use seams::Absence;
 use seams::{HostedQuestion, NameQuestion, NameServers, Names, Projection, Reader};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

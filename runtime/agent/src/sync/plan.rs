@@ -1,11 +1,9 @@
 //! Computes the commands that make the catalog match the registrations on this node. Pure.
 
 use crate::local::{Local, LocalCheck};
-use catalog::{
-    CheckKey, Command, Conflict, Contested, Held, InstanceKey, NodeKey, View, Wanted, WantedNode,
-    additions, reconcile,
-};
+use catalog::{CheckKey, Command, Held, InstanceKey, NodeKey, View};
 use model::{Check, CheckDefinition, Folded, Instance, Owner, Tenant, Text};
+use reconcile::{Conflict, Contested, Wanted, WantedNode, additions, reconcile};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -3,12 +3,13 @@
 use super::plan::{is_wanted, plan};
 use super::*;
 use crate::local::{Local, Operation};
-use catalog::{Claim, Command, Conflict, Contested, Entry, NodeKey, Outcome, View, apply};
+use catalog::{Claim, Command, Entry, NodeKey, Outcome, View, apply};
 use model::{
     Check, CheckDefinition, Index, Instance, Nanos, Node, Owner, Registration, Status, Tenant,
     Timestamp,
 };
 use proptest::prelude::*;
+use reconcile::{Conflict, Contested};
 use seams::ExistingChecks;
 
 fn mine() -> Owner {

@@ -17,8 +17,9 @@
 //! Source: Consul, `ensureNodeTxn`: the same id under another name renames the node. Decision 0000.
 
 use super::members::{LIVENESS, SERVERS, ServerRow};
-use catalog::{Command, Held, NodeKey, ServiceKey, View, Wanted, reconcile};
+use catalog::{Command, Held, NodeKey, ServiceKey, View};
 use model::{CheckId, InstanceId, Node, NodeName, Owner, Row, ServiceName, Tenant};
+use reconcile::{Wanted, reconcile};
 
 /// A node name that a server no longer has, because it was renamed or has left.
 #[derive(Debug, Clone, PartialEq, Eq)]

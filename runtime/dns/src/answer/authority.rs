@@ -5,8 +5,8 @@ use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, NodeFacts, ServiceRow};
 use crate::pick::Want;
 use crate::zone::{MOST_NAME_SERVERS, NameServer};
-use catalog::why::Absence;
 use dnswire::{Owner, Section, rcode, rtype};
+use seams::Absence;
 use std::net::IpAddr;
 
 /// The service whose instances are the servers themselves.

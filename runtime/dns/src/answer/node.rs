@@ -3,8 +3,8 @@
 use super::reason::Cut;
 use super::{Answer, Detour, Reply};
 use crate::encoded::NodeFacts;
-use catalog::why::Absence;
 use dnswire::{Owner, Section, rcode, rtype};
+use seams::Absence;
 use std::net::IpAddr;
 
 impl<'a> Answer<'a, '_, '_> {

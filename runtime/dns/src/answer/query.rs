@@ -2,8 +2,8 @@
 
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, QUERY_KEY};
-use catalog::why::Absence;
 use dnswire::rcode;
+use seams::Absence;
 
 impl Answer<'_, '_, '_> {
     /// Answers for the prepared query with this name or id.

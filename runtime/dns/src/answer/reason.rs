@@ -16,8 +16,9 @@
 use super::Answer;
 use crate::encoded::{Chunk, ServiceRow};
 use crate::pick::Want;
-use catalog::why::{Absence, LONGEST_SENTENCE};
+use catalog::why::LONGEST_SENTENCE;
 use dnswire::{ExtendedError, Mark, Section, rcode, rtype};
+use seams::Absence;
 use std::fmt;
 
 /// Why a response is empty or incomplete.

@@ -5,8 +5,8 @@ use super::{Answer, Context, Detour, Reply};
 use crate::encoded::Pointer;
 use crate::naming::reverse;
 use crate::zone::ZoneMatch;
-use catalog::why::Absence;
 use dnswire::{Owner, Section, rcode, rtype};
+use seams::Absence;
 use std::net::IpAddr;
 
 impl<'a> Answer<'a, '_, '_> {

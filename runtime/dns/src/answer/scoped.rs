@@ -16,8 +16,8 @@ use crate::encoded::{Row, ServiceRow};
 use crate::naming::Lookup;
 use crate::pick::Want;
 use crate::zone::Zone;
-use catalog::why::Absence;
 use dnswire::{Name, Owner, Section, rcode, rtype};
+use seams::Absence;
 use std::net::IpAddr;
 
 /// The most aliases and CNAMEs in a chain whose targets are looked up.

@@ -6,8 +6,8 @@ use super::reason::{Cut, Why};
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, Row, ServiceRow, Target, above, port_of};
 use crate::pick::{Accepted, Selected, Want};
-use catalog::why::Absence;
 use dnswire::{Mark, Owner, Section, rcode, rtype};
+use seams::Absence;
 use std::net::IpAddr;
 
 /// A number that identifies an address.

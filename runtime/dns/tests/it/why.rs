@@ -1,10 +1,11 @@
 //! Explanations match responses: explains queries to random catalogs, then removes the causes that were found.
 
 use catalog::Command;
-use catalog::why::{Absence, Cause, Family};
+use catalog::why::{Cause, Family};
 use dns::{Channel, Config, Live, Outcome, Responder};
 use harness::dns::world::{World, check};
 use model::{Check, Instance, NamedPort, Node, Phase, Status, Text};
+use seams::Absence;
 use seams::{Meaning, NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,8 +11,9 @@
 
 use super::{Failure, Follower, HOLD_LIMIT, removed_id, removed_instances};
 use crate::cloud_map::{self, Joined};
-use catalog::{Command, Held, NodeKey, View, Wanted, additions};
+use catalog::{Command, Held, NodeKey, View};
 use model::Tenant;
+use reconcile::{Wanted, additions};
 use seams::{CloudMapSet, Consistency, Item, Listed, Set, evaluate};
 use std::collections::BTreeSet;
 use std::sync::Arc;

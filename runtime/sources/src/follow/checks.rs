@@ -2,8 +2,9 @@
 
 use super::Follower;
 use crate::alias;
-use catalog::{Command, Held, InstanceKey, NodeKey, View, Wanted};
+use catalog::{Command, Held, InstanceKey, NodeKey, View};
 use model::{Check, Tenant};
+use reconcile::Wanted;
 use seams::Complaint;
 use std::collections::BTreeSet;
 

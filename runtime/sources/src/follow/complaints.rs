@@ -1,7 +1,9 @@
 //! What the loop reports about the rows of a source.
 
 use crate::cloud_map;
-use catalog::{Command, Conflict, Wanted, doctor};
+use catalog::Command;
+use reconcile::doctor;
+use reconcile::{Conflict, Wanted};
 use seams::{Complaint, Item, Reconciled, Set};
 
 /// The rows that could not be written, with the reason.

@@ -1,8 +1,8 @@
 //! The endpoints that the instances of a service bring to virtual IPs and to service ports.
 
-use super::Finding;
-use crate::why::is_maintenance;
-use crate::{Health, Offer, View, drain};
+use crate::table::Finding;
+use catalog::why::is_maintenance;
+use catalog::{Health, Offer, View, drain};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
 use model::{
     AddressSource, Instance, Mesos, MesosTask, Node, Phase, PortPlace, Row, Status, Tenant, Text,

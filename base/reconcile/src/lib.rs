@@ -2,13 +2,17 @@
 //!
 //! All reconcilers use this: the anti-entropy of agents, and every source. It reads all rows of the
 //! owner, on any node, and those with the wanted keys. It never removes rows of other owners.
+//!
+//! `guard` holds instances that a source suddenly no longer lists, and `doctor` finds rows that are wrong.
 
 mod batches;
+pub mod doctor;
+pub mod guard;
 mod marked;
 
-use crate::entry::Command;
-use crate::keys::{CheckKey, InstanceKey, NodeKey};
-use crate::{Held, View};
+use catalog::Command;
+use catalog::{CheckKey, InstanceKey, NodeKey};
+use catalog::{Held, View};
 use marked::Marked;
 use model::{Check, Folded, Instance, Node, NodeName, Owner, Row, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -209,7 +213,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         let is_up_to_date =
             existing.is_some_and(|row| row.claim == *wanted && row.owner == *self.owner);
         // Writing a held instance again ends the hold.
-        let holds = &self.view.state().holds;
+        let holds = self.view.state().holds();
         let is_held = !holds.is_empty() && holds.contains_key(&node.instance(&wanted.id));
         if !is_up_to_date || is_held {
             self.difference.writes.push(Command::PutInstance(Box::new(wanted.clone())));

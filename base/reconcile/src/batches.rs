@@ -3,7 +3,7 @@
 //! An instance and its checks are in the same entry, so that no reader sees it without them. They are
 //! only split if the log rejects the entry.
 
-use crate::entry::Command;
+use catalog::Command;
 use model::{Folded, InstanceId, NodeName};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -11,17 +11,17 @@
 //! | fewer than [`MIN_LOST`] or less than [`MIN_PERCENT`] percent were lost within [`WINDOW`] | is removed |
 //! | more were lost | is held until one of these: |
 //! | … two later reads do not list it either, the last of them at least [`WINDOW`] after the loss | is removed |
-//! | … it was held for [`LONGEST_HOLD`](crate::LONGEST_HOLD); the leader removes it | is removed |
+//! | … it was held for [`LONGEST_HOLD`](catalog::LONGEST_HOLD); the leader removes it | is removed |
 //! | … the source lists it again | stays |
 //!
 //! Instances that a client deregisters are always removed at once.
 //!
 //! Decision 0015.
 
-use crate::entry::Command;
-use crate::keys::{InstanceKey, NodeKey};
-use crate::reconcile::Difference;
-use crate::{Held, View};
+use crate::Difference;
+use catalog::Command;
+use catalog::{Held, View};
+use catalog::{InstanceKey, NodeKey};
 use model::{Folded, InstanceId, Owner, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -92,7 +92,7 @@ impl Guard {
     }
 
     /// Decides which instances a pass may remove. Call it with the result of
-    /// [`reconcile`](crate::reconcile()) before any of its commands is proposed; then propose the
+    /// [`reconcile`](crate::reconcile) before any of its commands is proposed; then propose the
     /// commands that are left in `found`.
     ///
     /// In `found.removals`, the removal of an instance that must be held is replaced by
@@ -175,7 +175,7 @@ impl Guard {
         owned: usize,
         read: Read<'_>,
     ) {
-        let (mut new, holds) = (Vec::new(), &view.state().holds);
+        let (mut new, holds) = (Vec::new(), view.state().holds());
         for key in missing.keys() {
             let loss = |decision| Loss { read: read.number, at: read.now, decision };
             if moved.contains(key) || read.is_withdrawal {
@@ -210,7 +210,7 @@ impl Guard {
                     return true;
                 }
                 held += 1;
-                let is_new = !view.state().holds.contains_key(&key);
+                let is_new = !view.state().holds().contains_key(&key);
                 nodes.insert(key.node);
                 *command = Command::HoldInstance(node.clone(), id.clone());
                 is_new

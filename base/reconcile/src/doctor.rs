@@ -7,8 +7,8 @@ mod merges;
 
 pub use merges::merges;
 
-use crate::timeline::{Subject, Version};
-use crate::{Authorizer, Held, Interest, Offer, View};
+use catalog::timeline::{Subject, Version};
+use catalog::{Authorizer, Held, Interest, Offer, View};
 use model::{Check, Folded, Index, Instance, Nanos, Owner, Row, Status, Tenant, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -265,8 +265,8 @@ fn is_without_result(check: &Row<Check>) -> bool {
 
 fn is_new(view: &View, check: &Row<Check>, now: Timestamp) -> bool {
     let interval = lang::duration::parse(&check.interval).unwrap_or(0);
-    let entry = view.state().history.entries.get(&check.created);
-    entry.is_some_and(|entry| now.0 < entry.time.after(Nanos(interval)).0 + FIRST_RESULT_MS)
+    let catalog::why::Trace::Known(_, entry) = view.trace(check.created) else { return false };
+    now.0 < entry.time.after(Nanos(interval)).0 + FIRST_RESULT_MS
 }
 
 /// For the checks whose registration is in the history: whether they have been critical ever since.

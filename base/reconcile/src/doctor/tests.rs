@@ -1,9 +1,9 @@
 //! Each rule with registrations that it reports and similar ones that it does not.
 
 use super::*;
-use crate::Token;
-use crate::entry::Command;
-use crate::tables::rig::{Rig, put_node};
+use catalog::Command;
+use catalog::Token;
+use doubles::rig::{Rig, put_node};
 use model::{CheckDefinition, CheckId};
 
 fn instance(node: &str, id: &str, address: &str, port: i64) -> Command {
@@ -18,7 +18,7 @@ fn check_of(id: &str, status: &str, output: &str) -> Check {
 }
 
 fn rig(address: &str) -> Rig {
-    let mut rig = Rig::new();
+    let mut rig = Rig::default();
     rig.does(put_node("n1", 0, address));
     rig
 }

@@ -1,9 +1,9 @@
 //! Tests the guard with repeated reads of a source, whose changes are applied to a catalog.
 
 use super::*;
-use crate::entry::{Claim, Entry, Outcome};
-use crate::reconcile::{Wanted, WantedNode, reconcile};
-use crate::{LONGEST_HOLD, apply};
+use crate::{Wanted, WantedNode, reconcile};
+use catalog::{Claim, Entry, Outcome};
+use catalog::{LONGEST_HOLD, apply};
 use model::{Index, Instance, NodeName, Timestamp};
 
 const HELD: &str = "a server holds everything";

@@ -1,7 +1,7 @@
 //! All virtual IPs with their endpoints. Following a new view costs as much as the services that changed.
 
-use super::{Endpoint, Service};
-use crate::{Held, Interest, ServiceKey, ServiceMark, View};
+use crate::endpoints::{Endpoint, Service};
+use catalog::{Held, Interest, ServiceKey, ServiceMark, View};
 use model::vip::Key;
 use model::{Folded, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,7 +82,7 @@ impl Table {
         let mut changed = Vec::new();
         let mut known = std::mem::take(&mut self.marks).into_iter().peekable();
         self.marks.reserve(known.len());
-        for (key, mark) in view.state().services.iter().filter(|(key, _)| key.tenant == tenant) {
+        for (key, mark) in view.state().services().iter().filter(|(key, _)| key.tenant == tenant) {
             while let Some((gone, _)) = known.next_if(|(old, _)| old < key) {
                 changed.push(gone);
             }
@@ -117,5 +117,67 @@ impl Table {
         endpoints.sort_by_key(|one| (one.address, one.standing));
         endpoints.dedup_by_key(|one| one.address);
         self.vips.insert(key, endpoints.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::endpoints::Standing;
+    use catalog::Command;
+    use doubles::rig::{Rig, put_node};
+    use model::{Check, Instance, Status, Text};
+
+    const TENANT: Tenant = Tenant::DEFAULT;
+    const HELD: &str = "a server holds everything";
+
+    fn rig() -> Rig {
+        let mut rig = Rig::default();
+        rig.does(put_node("n1", 0, "10.0.0.1"));
+        rig
+    }
+
+    fn put(service: &str, port: i64, label: &str) -> Command {
+        Command::PutInstance(Box::new(Instance {
+            node: "n1".into(),
+            id: port.to_string().as_str().into(),
+            service: service.into(),
+            port,
+            meta: Some([(Text::new("VIP_0"), Text::new(label))].into_iter().collect()),
+            ..Instance::default()
+        }))
+    }
+
+    fn remove(port: i64) -> Command {
+        Command::RemoveInstance("n1".into(), port.to_string().as_str().into())
+    }
+
+    #[test]
+    fn a_table_that_follows_changes_equals_one_that_is_read_anew() {
+        let (mut rig, mut table) = (rig(), Table::new(false));
+        let mut check = |command, expected: &[(u16, Standing)], causes: &[&str]| {
+            rig.does(command);
+            assert!(table.follow(&rig.view, TENANT).expect(HELD));
+            let mut new = Table::new(false);
+            new.follow(&rig.view, TENANT).expect(HELD);
+            assert_eq!(table.vips(), new.vips());
+            let endpoints = table.vips().values().flat_map(|all| all.iter());
+            let found: Vec<_> = endpoints.map(|one| (one.address.port(), one.standing)).collect();
+            assert_eq!(found, expected);
+            assert_eq!(table.findings().map(|one| one.cause).collect::<Vec<_>>(), causes);
+        };
+        let (ready, unhealthy) = (Standing::Ready, Standing::Unhealthy);
+        check(put("a", 1, "/x:80"), &[(1, ready)], &[]);
+        check(put("b", 2, "x:80"), &[(1, ready), (2, ready)], &["VIP is shared"]);
+        let (node, id, instance) = ("n1".into(), "c".into(), "1".into());
+        let critical = Check { node, id, instance, status: Status::Critical, ..Check::default() };
+        check(
+            Command::PutCheck(Box::new(critical)),
+            &[(1, unhealthy), (2, ready)],
+            &["VIP is shared"],
+        );
+        check(put("b", 2, "x"), &[(1, unhealthy)], &["label is ignored"]);
+        check(remove(1), &[], &["label is ignored"]);
+        check(remove(2), &[], &[]);
     }
 }

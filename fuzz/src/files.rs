@@ -1,7 +1,7 @@
 //! Configuration files in HCL and JSON, up to the validation of their keys.
 
-use lang::tree::{Place, SyntaxError, Tree, Value};
-use lang::{hcl, json as requests};
+use gocompat::tree::{Place, SyntaxError, Tree, Value};
+use gocompat::{hcl, json as requests};
 
 /// The longest text that is written and parsed again: longer ones take time and find nothing new.
 const WRITTEN: usize = 4096;

@@ -1,7 +1,7 @@
 //! Filter expressions on rows with a field of each type.
 
-use lang::filter::{Fields, Filter, Kind, List, Map, Schema, Unsupervised, Value, parse};
-use lang::json::{self, Json};
+use gocompat::filter::{Fields, Filter, Kind, List, Map, Schema, Unsupervised, Value, parse};
+use gocompat::json::{self, Json};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -135,7 +135,7 @@ pub fn filter(bytes: &[u8]) {
     match parse(text) {
         Ok(expression) => {
             let written = expression.to_string();
-            if written.len() <= lang::filter::MAX_LENGTH {
+            if written.len() <= gocompat::filter::MAX_LENGTH {
                 assert_eq!(parse(&written), Ok(expression), "{text} is written as {written}");
             }
         }

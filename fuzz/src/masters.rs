@@ -9,7 +9,7 @@ use mesos::mesos::loose;
 use mesos::mesos::masters::Masters;
 use mesos::mesos::records::{Received, Records};
 use mesos::mesos::state::{Reader, STATE, Snapshot};
-use seams::Set;
+use rutter_core::Set;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use net::peers::frames::{Frame, Incoming, LARGEST_MESSAGE_BYTES, Outgoing, Violation};
+use net::peers::frames::{Frame, Incoming, MAX_MESSAGE_BYTES, Outgoing, Violation};
 
 /// Received bytes, which may be cut anywhere.
 pub fn received(bytes: &[u8]) {
@@ -30,7 +30,7 @@ fn read(parts: &[&[u8]]) -> (Vec<Frame>, Option<Violation>) {
     for part in parts {
         incoming.bytes.extend_from_slice(part);
         loop {
-            match incoming.next(LARGEST_MESSAGE_BYTES) {
+            match incoming.next(MAX_MESSAGE_BYTES) {
                 Ok(Some(frame)) => frames.push(frame),
                 Ok(None) => break,
                 Err(violation) => return (frames, Some(violation)),

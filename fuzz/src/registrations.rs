@@ -6,7 +6,7 @@ use consul_api::bodies;
 use dns::{Channel, Config, Responder};
 use domain::base::Message;
 use doubles::entry;
-use lang::json;
+use gocompat::json;
 use model::{Author, Registration};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -23,7 +23,7 @@ pub fn registration(bytes: &[u8]) {
         _ => accepted(bodies::transaction(body, &VIEW)).map(|command| vec![command]),
     };
     if let Some(commands) = read {
-        carry_out(commands);
+        execute(commands);
     }
 }
 
@@ -53,7 +53,7 @@ fn check(json: &json::Json) -> Option<Vec<Command>> {
     Some(vec![Command::PutCheck(Box::new(check))])
 }
 
-fn carry_out(commands: Vec<Command>) {
+fn execute(commands: Vec<Command>) {
     let names: Vec<String> = commands.iter().filter_map(name_of).collect();
     let repeatable = is_repeatable(&commands);
     let entry = catalog::Entry { author: Author::default(), ..entry(commands) };

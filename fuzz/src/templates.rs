@@ -1,6 +1,6 @@
 //! Go's templates, which are parsed and executed.
 
-use lang::template::{Arguments, Dialect, Host, Limits, Options, Template, Value};
+use gocompat::template::{Arguments, Dialect, Host, Limits, Options, Template, Value};
 
 const LIMITS: Limits = Limits { steps: 20_000, text_bytes: 16 << 10, made_bytes: 1 << 20 };
 

@@ -6,7 +6,7 @@ use doubles::entry;
 use model::{
     Check, Index, Instance, InstanceDetails, Node, ServiceAddress, Status, Text, TextMap, Weights,
 };
-use seams::Projection;
+use rutter_core::Projection;
 use std::sync::Arc;
 
 /// Applies one entry after those that the view shows.

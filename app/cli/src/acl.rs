@@ -19,7 +19,7 @@ use super::{kv, output};
 use api::{Noun, Printing};
 use clap::{Args, Subcommand};
 use client::Query;
-use lang::quote;
+use gocompat::quote;
 use serde_json::json;
 
 /// Manages access control.
@@ -159,5 +159,7 @@ pub(super) fn required<'f>(flag: &'f Option<String>, name: &str) -> Result<&'f s
 
 /// Parses a flag with a duration in Go's format, and returns it in that format.
 fn duration(text: &str) -> Result<String, String> {
-    lang::duration::parse(text).map(lang::duration::format).map_err(|error| error.to_string())
+    gocompat::duration::parse(text)
+        .map(gocompat::duration::format)
+        .map_err(|error| error.to_string())
 }

@@ -7,8 +7,8 @@ use super::output::{self, items};
 use clap::{Args, Subcommand};
 use client::{Query, path};
 use config::entries::json;
+use gocompat::json::Json;
 use hyper::Method;
-use lang::json::Json;
 
 /// Manages config entries.
 #[derive(Args)]
@@ -140,7 +140,7 @@ impl List {
         let query = self.connection.query().with_some("filter", self.filter.as_deref());
         let entries =
             client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
-                format!("Error listing config entries for kind {}: {error}", lang::quote(kind))
+                format!("Error listing config entries for kind {}: {error}", gocompat::quote(kind))
             })?;
         for entry in items(&entries) {
             // The entry of the kind `mesh` has no field for its name.
@@ -210,7 +210,7 @@ fn load(file: &str) -> Result<(Json, String), String> {
     let invalid =
         |why: &dyn std::fmt::Display| format!("Failed to decode config entry input: {why}");
     let text = String::from_utf8(bytes).map_err(|error| invalid(&error))?;
-    let entry = json(lang::hcl::parse(&text).map_err(|error| invalid(&error))?);
+    let entry = json(gocompat::hcl::parse(&text).map_err(|error| invalid(&error))?);
     let field = |name: &str| match &entry {
         Json::Object(members) => members.iter().find_map(|(key, value)| match value {
             Json::String(text) if key.eq_ignore_ascii_case(name) => Some(text.as_str()),

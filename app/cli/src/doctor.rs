@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::Value;
 
 /// The most findings of one kind in the text; `-format=json` has more.
-const MOST_OF_A_KIND: usize = 20;
+const MAX_OF_A_KIND: usize = 20;
 
 /// Finds registrations that are accepted but cannot work.
 #[derive(Args)]
@@ -46,10 +46,10 @@ fn text(found: &Value) -> String {
     for findings in findings.chunk_by(|one, other| group(one) == group(other)) {
         let first = findings[0];
         text += &format!("{}: {}\n", cell(&first["Severity"]), cell(&first["Kind"]));
-        for finding in findings.iter().take(MOST_OF_A_KIND) {
+        for finding in findings.iter().take(MAX_OF_A_KIND) {
             text += &format!("  {}: {}\n", subject(finding), cell(&finding["Text"]));
         }
-        if findings.len() > MOST_OF_A_KIND {
+        if findings.len() > MAX_OF_A_KIND {
             text += "  and more, which -format=json lists\n";
         }
         text += &format!("  remedy: {}\n\n", cell(&first["Advice"]));

@@ -10,9 +10,9 @@ use super::output::{Format, items};
 use super::status;
 use clap::Args;
 use client::{Query, path};
-use httpapi::At;
 use jiff::Zoned;
 use jiff::tz::TimeZone;
+use rutter_http::At;
 use serde_json::Value;
 
 /// The exit code of `diff -exit-code` if something differs.

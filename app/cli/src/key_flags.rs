@@ -6,7 +6,7 @@
 //! Source: Consul, "Agents configuration flags".
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
-use lang::tree::{Member, Place, Tree, Value};
+use gocompat::tree::{Member, Place, Tree, Value};
 
 /// The type of a flag's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -75,7 +75,7 @@ impl Maint {
         let path = path("/v1/agent/service/maintenance/", &self.service);
         let changed = client.put(&path, &query, "").await;
         changed.map_err(|error| format!("Error {doing} service maintenance: {error}"))?;
-        let id = lang::quote(&self.service);
+        let id = gocompat::quote(&self.service);
         output::print(&format!("Service maintenance is now {done} for {id}"));
         Ok(())
     }

@@ -45,7 +45,7 @@ impl Rtt {
         let (one, other) = (of(first), of(second));
         let rtt = NodeCoordinate::distance(&one, &other).ok_or_else(|| {
             let node = if one.is_empty() { first } else { second };
-            format!("Could not find a coordinate for node {}", lang::quote(node))
+            format!("Could not find a coordinate for node {}", gocompat::quote(node))
         })?;
         let (ms, network) = (rtt.as_secs_f64() * 1000.0, if self.wan { "WAN" } else { "LAN" });
         output::print(&format!(

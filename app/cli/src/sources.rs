@@ -9,7 +9,7 @@ use client::Query;
 use serde_json::Value;
 
 /// The most parts of a source in the table.
-const MOST_PARTS: usize = 20;
+const MAX_PARTS: usize = 20;
 
 /// Lists the sources of the agent with their age, counts and errors.
 #[derive(Args)]
@@ -56,7 +56,7 @@ fn table(sources: &[Value]) -> String {
         for part in items(&source["Parts"])
             .iter()
             .filter(|it| it["State"] != "current" || it["Complete"] == false)
-            .take(MOST_PARTS)
+            .take(MAX_PARTS)
         {
             let listed = if part["Complete"] == true { "-" } else { "in part" };
             rows.push(vec![

@@ -3,7 +3,7 @@
 //! Without a program, the command prints the first result and exits. A program is run for the first
 //! result and each new one, with the JSON on its stdin and the index in `CONSUL_INDEX`.
 
-use client::watch::{Follower, Plan, Subject};
+use client::watch::{Plan, Subject, Watcher};
 
 use super::child::{self, Forwarded};
 use super::failure::Outcome;
@@ -62,7 +62,7 @@ impl Watch {
     }
 
     async fn follow(&self, client: &Client, plan: Plan) -> Outcome {
-        let (path, mut follower) = (plan.path.clone(), Follower::new(plan));
+        let (path, mut follower) = (plan.path.clone(), Watcher::new(plan));
         let mut failures = 0;
         loop {
             let response = client.send(Method::GET, &path, &follower.query(), Bytes::new()).await;

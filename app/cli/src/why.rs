@@ -44,7 +44,7 @@ pub struct Why {
     from: Option<String>,
     /// Explain the state at this index, duration such as 10m, or time such as 14:05
     #[arg(long, value_name = "WHEN", value_parser = super::history::when, allow_hyphen_values = true)]
-    at: Option<httpapi::At>,
+    at: Option<rutter_http::At>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,

@@ -6,11 +6,11 @@ use super::last_values::{Reader, duration, scalar, truth};
 use super::protection::Guard;
 use crate::Rotation;
 use catalog::Acl;
-use httpapi::DownPolicy;
-use lang::settings::members;
-use lang::tree::Tree;
+use gocompat::settings::members;
+use gocompat::tree::Tree;
 use model::acl::{Secret, Settings};
-use seams::TokenUse;
+use rutter_core::TokenUse;
+use rutter_http::DownPolicy;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -118,7 +118,7 @@ fn audit(block: &Guard, warnings: &mut Vec<String>) -> Vec<(PathBuf, Rotation)> 
     }
     let sinks =
         all(&block.tree, "sink").into_iter().flat_map(|named| members(named).unwrap_or_default());
-    let file = |sink: lang::tree::Member| {
+    let file = |sink: gocompat::tree::Member| {
         let number = |key| value(&sink.tree, key)?.parse::<u64>().ok().filter(|number| *number > 0);
         let after = value(&sink.tree, "rotate_duration").and_then(|text| duration(&text));
         let rotation = Rotation {

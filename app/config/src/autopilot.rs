@@ -24,7 +24,7 @@ pub(super) fn resolve(block: &BTreeMap<String, Value>) -> (Autopilot, Vec<String
 
 /// Sets a value; the error is what it must be.
 fn set(it: &mut Autopilot, key: &str, text: &str) -> Result<(), &'static str> {
-    let truth = || lang::number::parse_bool(text).map_err(|_| "true or false");
+    let truth = || gocompat::number::parse_bool(text).map_err(|_| "true or false");
     let count = || text.parse().map_err(|_| "a whole number from 0");
     let time = || {
         let time = duration(text).ok().filter(|time| *time >= Nanos(0));

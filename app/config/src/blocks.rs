@@ -8,9 +8,9 @@ use super::ports::check_free;
 use super::recursors;
 use super::watches::{self, Watches};
 use catalog::{Interest, Interests};
+use gocompat::settings::{Adapter, Configured, Diagnostic, Settings, members};
+use gocompat::tree::{Member, Tree, Value};
 use integration::Setup;
-use lang::settings::{Adapter, Complaint, Configured, Settings, members};
-use lang::tree::{Member, Tree, Value};
 use std::time::Duration;
 
 /// The settings that Consul does not have.
@@ -78,8 +78,8 @@ impl Own {
 
     /// The rows that a client agent holds although nobody has requested them, because these settings need them.
     pub fn pinned(&self) -> Interests {
-        let sources = self.sources.iter().flat_map(|it| it.plug.holds);
-        let sinks = self.sinks.iter().flat_map(|it| it.plug.holds);
+        let sources = self.sources.iter().flat_map(|it| it.factory.holds);
+        let sinks = self.sinks.iter().flat_map(|it| it.factory.holds);
         let all = self.is_full_replica.then_some(Interest::Everything);
         sources.chain(sinks).chain(&self.holds).cloned().chain(all).collect()
     }
@@ -105,7 +105,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
             continue;
         }
         let Member { key, place, tree } = member;
-        let mut complain = |all: Vec<Complaint>| {
+        let mut complain = |all: Vec<Diagnostic>| {
             let located =
                 all.into_iter().map(|one| format!("{file}:{}: {}", one.place.line, one.what));
             complaints.extend(located);
@@ -113,7 +113,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
         if let Some(known) = own::KEYS.iter().find(|known| known.name == key) {
             let read = settings.set(known, known.name, tree.clone());
             complain(
-                read.err().map(|what| Complaint { place: *place, what }).into_iter().collect(),
+                read.err().map(|what| Diagnostic { place: *place, what }).into_iter().collect(),
             );
             continue;
         }
@@ -145,7 +145,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
 }
 
 /// Keeps a block that was read, and otherwise returns what is wrong with it.
-fn keep<T>(read: Result<T, Vec<Complaint>>, block: &mut Option<T>) -> Vec<Complaint> {
+fn keep<T>(read: Result<T, Vec<Diagnostic>>, block: &mut Option<T>) -> Vec<Diagnostic> {
     read.map(|read| *block = Some(read)).err().unwrap_or_default()
 }
 
@@ -177,13 +177,13 @@ fn read_adapters<A: Adapter>(
     of: fn(&'static integration::Integration) -> &'static [A],
     member: &Member,
     adapters: &mut Vec<Configured<A>>,
-) -> Vec<Complaint> {
+) -> Vec<Diagnostic> {
     let mut complaints = Vec::new();
-    let mut plugs: Vec<_> = integration::each(of).collect();
-    plugs.sort_by_key(|it| it.kind());
-    for labelled in labelled(member, plugs.first().copied().map_or("KIND", Adapter::kind)) {
+    let mut factories: Vec<_> = integration::each(of).collect();
+    factories.sort_by_key(|it| it.kind());
+    for labelled in labelled(member, factories.first().copied().map_or("KIND", Adapter::kind)) {
         let read = labelled.and_then(|Labelled { kind, name, member }| {
-            Configured::read(&plugs, kind, name, member.place, member.tree.clone())
+            Configured::read(&factories, kind, name, member.place, member.tree.clone())
         });
         match read {
             Ok(adapter) => {
@@ -219,11 +219,11 @@ struct Labelled<'t> {
 }
 
 /// The blocks under a key: `key "KIND" "NAME" { … }`. Errors have `example` as the kind if there is none.
-fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Vec<Complaint>>> {
+fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Vec<Diagnostic>>> {
     let key = &whole.key;
     let unlabelled = |member: &Member, kind: &str| {
         let what = format!("a {key} has a kind and a name: {key} {kind:?} \"NAME\" {{ … }}");
-        Err(vec![Complaint { place: member.place, what }])
+        Err(vec![Diagnostic { place: member.place, what }])
     };
     let mut found = Vec::new();
     let Some(kinds) = objects(&whole.tree) else { return vec![unlabelled(whole, example)] };
@@ -262,7 +262,7 @@ mod tests {
     fn read(files: &[&str]) -> Result<Vec<String>, String> {
         integration::install(bundle::ALL);
         let typed = files.iter().enumerate().flat_map(|(n, text)| {
-            let tree = lang::hcl::parse(text).expect(text);
+            let tree = gocompat::hcl::parse(text).expect(text);
             let members = members(tree).expect("a file is an object").into_iter();
             members.map(move |member| Typed { file: format!("{n}"), member })
         });
@@ -271,7 +271,7 @@ mod tests {
             return Err(complaints.join("\n"));
         }
         let source = |one: &sources::Configured| {
-            format!("{}/{} {:?}", one.plug.kind, one.name, one.settings)
+            format!("{}/{} {:?}", one.factory.kind, one.name, one.settings)
         };
         Ok(own.sources.iter().map(source).collect())
     }

@@ -4,7 +4,7 @@
 //! would mislead a user whose file has a `data_dir` and a wrong comma.
 
 /// The most complaints that are shown; the others are counted.
-pub(super) const MOST_COMPLAINTS: usize = 100;
+pub(super) const MAX_COMPLAINTS: usize = 100;
 
 /// The most characters of a complaint or warning. Longer ones lose their middle, because they begin with the file and
 /// end with the remedy.
@@ -25,7 +25,7 @@ pub(super) struct Missed {
 impl Missed {
     /// Adds those of another file, up to the number of complaints that are shown.
     pub fn join(&mut self, other: Missed) {
-        let room = MOST_COMPLAINTS.saturating_sub(self.keys.len());
+        let room = MAX_COMPLAINTS.saturating_sub(self.keys.len());
         self.keys.extend(other.keys.into_iter().take(room));
         self.whole_files |= other.whole_files;
     }
@@ -42,8 +42,8 @@ impl Missed {
 /// All complaints within the limits, one a line.
 pub(super) fn together(mut complaints: Vec<String>) -> String {
     complaints.dedup();
-    let more = complaints.len().saturating_sub(MOST_COMPLAINTS);
-    complaints.truncate(MOST_COMPLAINTS);
+    let more = complaints.len().saturating_sub(MAX_COMPLAINTS);
+    complaints.truncate(MAX_COMPLAINTS);
     let mut lines: Vec<String> = complaints.into_iter().map(shortened).collect();
     if more > 0 {
         lines.push(format!("and {more} more"));
@@ -80,9 +80,9 @@ mod tests {
 
     #[test]
     fn complaints_over_the_limit_are_only_counted() {
-        let many = (0..MOST_COMPLAINTS + 7).map(|n| n.to_string()).collect();
+        let many = (0..MAX_COMPLAINTS + 7).map(|n| n.to_string()).collect();
         let shown = together(many);
-        assert_eq!(shown.lines().count(), MOST_COMPLAINTS + 1);
+        assert_eq!(shown.lines().count(), MAX_COMPLAINTS + 1);
         assert!(shown.ends_with("\n99\nand 7 more"), "{shown}");
     }
 

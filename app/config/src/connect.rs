@@ -6,11 +6,11 @@
 use super::entries;
 use super::protection::Guard;
 use consul_api::{authority_settings, config_entry};
-use httpapi::MeshGuards;
-use lang::settings::members;
-use lang::tree::{Tree, Value};
+use gocompat::settings::members;
+use gocompat::tree::{Tree, Value};
 use model::ConfigEntry;
-use seams::AuthorityChange;
+use rutter_core::AuthorityChange;
+use rutter_http::MeshGuards;
 use serde_json::{Map, Value as Json};
 
 /// The mesh, as configured.

@@ -1,7 +1,7 @@
 //! Config entries in HCL: in `config_entries.bootstrap`, and in the files of commands.
 
-use lang::json::Json;
-use lang::tree::{Tree, Value};
+use gocompat::json::Json;
+use gocompat::tree::{Tree, Value};
 
 /// The entries of a list or of one block.
 pub(super) fn each(tree: &Tree) -> Vec<Json> {

@@ -2,9 +2,9 @@
 
 use super::own;
 use catalog::damping::Settings;
+use gocompat::settings::{Diagnostic, Key};
+use gocompat::tree::Tree;
 use integration::block;
-use lang::settings::{Complaint, Key};
-use lang::tree::Tree;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ const MAX_PERCENT: Key = Key::whole(
 const KEYS: &[Key] = &[ENABLED, FAILURES, WINDOW, STABLE_TIME, MAX_TIME, MAX_PERCENT];
 
 /// Reads the block. The error is everything that is wrong with it.
-pub fn read(block: Tree) -> Result<Settings, Vec<Complaint>> {
+pub fn read(block: Tree) -> Result<Settings, Vec<Diagnostic>> {
     let given = block::members(own::FLAP_DAMPING, block)?;
     let read = block::read(own::FLAP_DAMPING, given, KEYS, |settings, _| Settings {
         is_enabled: settings.truth(&ENABLED),
@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn an_empty_block_switches_damping_on_and_each_key_is_read() {
-        let read = |text| read(lang::hcl::parse(text).unwrap()).ok();
+        let read = |text| read(gocompat::hcl::parse(text).unwrap()).ok();
         assert_eq!(read(""), Some(Settings { is_enabled: true, ..Settings::OFF }));
         let all = r#"enabled = false failures = 4 window = "5s" stable_time = "6s" max_time = "7s" max_percent = 8"#;
         let [window, stable_time, max_time] = [5, 6, 7].map(Duration::from_secs);

@@ -10,7 +10,7 @@ use super::recursors;
 use super::resolve::{Use, resolve, scripts};
 use super::{Raw, Read, parse, read_file, sort};
 use anyhow::{Context, bail};
-use lang::tree::{SyntaxError, Tree};
+use gocompat::tree::{SyntaxError, Tree};
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -41,8 +41,8 @@ impl Format {
     /// The parser of this language.
     pub(super) fn reader(self) -> fn(&str) -> Result<Tree, SyntaxError> {
         match self {
-            Format::Hcl => lang::hcl::parse,
-            Format::Json => lang::hcl::parse_json,
+            Format::Hcl => gocompat::hcl::parse,
+            Format::Json => gocompat::hcl::parse_json,
         }
     }
 }
@@ -329,7 +329,7 @@ mod tests {
     use super::super::changed;
     use super::*;
     use model::Instance;
-    use seams::RegisterError;
+    use rutter_core::RegisterError;
 
     fn inputs(paths: &[&Path]) -> Inputs {
         let paths = paths.iter().map(|path| path.to_path_buf()).collect();

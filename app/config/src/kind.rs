@@ -3,8 +3,8 @@
 use super::keys::DURATIONS;
 use super::raw::Raw;
 use super::sort::plain;
-use lang::settings::{Kind, members};
-use lang::tree::{Place, Tree, Value};
+use gocompat::settings::{Kind, members};
+use gocompat::tree::{Place, Tree, Value};
 use serde_json::json;
 
 /// The complaint about a value of the agent's own settings, with the position of the key or of a member of its block.

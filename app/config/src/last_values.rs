@@ -1,7 +1,7 @@
 //! Reads the keys of `acl` and `tls`. Blocks may be repeated, also in several files, and the last value of a key counts.
 
 use super::protection::Guard;
-use lang::tree::{Tree, Value};
+use gocompat::tree::{Tree, Value};
 use std::time::Duration;
 
 /// Reads keys, and collects what is wrong with them.
@@ -87,6 +87,6 @@ pub(super) fn truth(text: &str) -> Option<bool> {
 }
 
 pub(super) fn duration(text: &str) -> Option<Duration> {
-    let nanos = lang::duration::parse(text).ok()?;
+    let nanos = gocompat::duration::parse(text).ok()?;
     u64::try_from(nanos).ok().map(Duration::from_nanos)
 }

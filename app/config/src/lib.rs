@@ -12,7 +12,7 @@ mod connect;
 mod definitions;
 pub mod entries;
 mod flap_damping;
-mod http_face;
+mod http_api;
 mod inputs;
 mod keys;
 mod kind;
@@ -52,7 +52,7 @@ pub use snapshot::Schedule;
 use blocks::Typed;
 use complaints::Missed;
 use definitions::Definition;
-use lang::tree::{SyntaxError, Tree};
+use gocompat::tree::{SyntaxError, Tree};
 use protection::Guard;
 use std::path::Path;
 
@@ -94,7 +94,7 @@ impl Read {
 fn read_file(file: &Path, format: Option<Format>) -> Read {
     let shown = file.display();
     let text = match std::fs::read(file) {
-        Ok(bytes) => lang::text::decode(bytes),
+        Ok(bytes) => gocompat::text::decode(bytes),
         Err(error) => return Read::refused(format!("cannot read {shown}: {error}")),
     };
     let text = match text {
@@ -124,7 +124,7 @@ fn parse(text: &str, read: fn(&str) -> Result<Tree, SyntaxError>, shown: &str) -
 fn sort(tree: Tree, shown: &str) -> Read {
     let sorted = sort::sort_out(tree);
     let complaint =
-        |is: lang::settings::Complaint| format!("{shown}:{}: {}", is.place.line, is.what);
+        |is: gocompat::settings::Diagnostic| format!("{shown}:{}: {}", is.place.line, is.what);
     let mut complaints: Vec<String> = sorted.complaints.into_iter().map(complaint).collect();
     let known = serde_json::Value::Object(sorted.known);
     let raw = serde_json::from_value(known).unwrap_or_else(|error| {

@@ -6,7 +6,7 @@ use super::definitions::{Defined, Definition};
 use super::inputs::Fingerprint;
 use anyhow::anyhow;
 use model::{Check, Folded, Instance};
-use seams::RegisterError;
+use rutter_core::RegisterError;
 use std::collections::BTreeSet;
 
 /// Consul's message.

@@ -7,7 +7,7 @@ use anyhow::{Context, anyhow, ensure};
 use base64::engine::general_purpose::STANDARD;
 use base64::{DecodeError, Engine};
 use model::Nanos;
-use seams::{Expect, Join};
+use rutter_core::{Expect, Join};
 use std::net::IpAddr;
 use std::time::Duration;
 

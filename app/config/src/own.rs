@@ -2,7 +2,7 @@
 //!
 //! To add a key: a line in [`KEYS`] and its row in `docs/manual/configuration.md`, which a test compares.
 
-use lang::settings::Key;
+use gocompat::settings::Key;
 use std::time::Duration;
 
 /// Writes are rejected if less than this is free on the disk.

@@ -2,7 +2,7 @@
 //!
 //! Checked after all files were read: blocks may be repeated, also in several files, and Consul uses the last value.
 
-use lang::tree::{Tree, Value};
+use gocompat::tree::{Tree, Value};
 
 /// A key that may enable protection.
 #[derive(Debug)]

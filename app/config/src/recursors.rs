@@ -3,10 +3,10 @@
 //! Source: Consul, "recursors".
 
 use anyhow::Context;
+use gocompat::json::Json;
+use gocompat::settings::{Diagnostic, Kind, members};
+use gocompat::tree::{Member, Tree};
 use integration::addresses::{is_inside, resolvers};
-use lang::json::Json;
-use lang::settings::{Complaint, Kind, members};
-use lang::tree::{Member, Tree};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -14,17 +14,17 @@ use std::net::SocketAddr;
 pub type Zones = BTreeMap<String, Vec<SocketAddr>>;
 
 /// Reads a block `KEY { "ZONE" = ["ADDRESS", …] }` into `zones`. An empty list means that names in the zone are REFUSED.
-pub fn read_zones(key: &str, tree: Tree, zones: &mut Zones) -> Result<(), Vec<Complaint>> {
+pub fn read_zones(key: &str, tree: Tree, zones: &mut Zones) -> Result<(), Vec<Diagnostic>> {
     let place = tree.place;
     let Some(members) = members(tree) else {
         let what = format!("{key} must be a block: {key} {{ \"corp.example\" = [\"10.0.0.53\"] }}");
-        return Err(vec![Complaint { place, what }]);
+        return Err(vec![Diagnostic { place, what }]);
     };
     let mut complaints = Vec::new();
     for Member { key: zone, place, tree } in members {
         match read_zone(key, &zone, tree) {
             Ok(recursors) => drop(zones.insert(zone.to_lowercase(), recursors)),
-            Err(error) => complaints.push(Complaint { place, what: format!("{error:#}") }),
+            Err(error) => complaints.push(Diagnostic { place, what: format!("{error:#}") }),
         }
     }
     if complaints.is_empty() { Ok(()) } else { Err(complaints) }
@@ -86,7 +86,7 @@ mod tests {
     fn zones_have_recursors_of_their_own() {
         let read = |text: &str| {
             let mut zones = Zones::new();
-            let tree = lang::hcl::parse(text).expect(text);
+            let tree = gocompat::hcl::parse(text).expect(text);
             let read = read_zones("zone_recursors", tree, &mut zones);
             read.map(|()| zones).map_err(|wrong| wrong[0].what.clone())
         };

@@ -7,7 +7,7 @@ use super::complaints;
 use super::definitions::Defined;
 use super::inputs::Inputs;
 use anyhow::bail;
-use lang::json::Json;
+use gocompat::json::Json;
 use std::path::PathBuf;
 
 /// The requests for the definitions in files.

@@ -2,7 +2,7 @@
 //! this host's name and addresses, which are read if they are not configured.
 
 use super::addresses::{Addresses, addresses, client_addresses};
-use super::http_face::{HttpFace, http_face};
+use super::http_api::{HttpConfig, http_api};
 use super::log::{LogTo, log_to};
 use super::members::{self, Members, members};
 use super::ports::{Ports, check_ports, ports};
@@ -10,7 +10,7 @@ use super::prefer;
 use super::raw::{Raw, RawDns};
 use anyhow::{Context, bail, ensure};
 use model::{Nanos, Node, NodeName, Text, TextMap};
-use seams::Expect;
+use rutter_core::Expect;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -80,7 +80,7 @@ pub struct Config {
     /// The most HTTP connections of each client address.
     pub http_max_conns_per_client: usize,
     /// Settings for all HTTP requests and responses.
-    pub http_face: HttpFace,
+    pub http_api: HttpConfig,
     /// Whether network coordinates are served.
     pub coordinates: bool,
     /// Settings for checks.
@@ -121,7 +121,7 @@ const SESSION_TTL_MIN: Nanos = Nanos::seconds(10);
 const KV_MAX_VALUE_SIZE: i64 = 512 * 1024;
 const TXN_MAX_REQ_LEN: i64 = KV_MAX_VALUE_SIZE;
 /// The upper limit for both: what fits into a log entry.
-const LARGEST_KV_VALUE: usize = 15 << 20;
+const MAX_KV_VALUE: usize = 15 << 20;
 /// Consul's limit of connections for each client address.
 const HTTP_MAX_CONNS_PER_CLIENT: i64 = 200;
 
@@ -177,7 +177,7 @@ fn faults(raw: &Raw, wanted: Use) -> Vec<anyhow::Result<()>> {
         dns_config(raw, &datacenter).map(drop),
         checks(raw).map(drop),
         queries(raw).map(drop),
-        http_face(raw, false).map(drop),
+        http_api(raw, false).map(drop),
         limits(raw).map(drop),
         session_ttl_min(raw).map(drop),
         log_to(raw).map(drop),
@@ -225,7 +225,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         kv_max_value_size: limits.kv_max_value_size,
         txn_max_req_len: limits.txn_max_req_len,
         http_max_conns_per_client: limits.http_max_conns_per_client,
-        http_face: http_face(&raw, dev)?,
+        http_api: http_api(&raw, dev)?,
         coordinates: !raw.disable_coordinates.unwrap_or(false),
         checks: checks(&raw)?,
         ports,
@@ -266,8 +266,8 @@ fn limits(raw: &Raw) -> anyhow::Result<Limits> {
     let bytes = |key: &str, given: Option<i64>, usual| {
         let bytes = positive(key, given.unwrap_or(usual))?;
         ensure!(
-            bytes <= LARGEST_KV_VALUE,
-            "{key}={bytes} is more than the {LARGEST_KV_VALUE} bytes that the log takes"
+            bytes <= MAX_KV_VALUE,
+            "{key}={bytes} is more than the {MAX_KV_VALUE} bytes that the log takes"
         );
         Ok(bytes)
     };
@@ -306,7 +306,7 @@ fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
     }
     warnings.extend(members::warnings(raw));
     warnings.extend(prefer::warning(raw));
-    warnings.extend(super::http_face::warning(raw));
+    warnings.extend(super::http_api::warning(raw));
     warnings
 }
 
@@ -391,7 +391,7 @@ fn positive(name: &str, value: i64) -> anyhow::Result<usize> {
 
 /// Parses a duration as Go does.
 pub(super) fn duration(text: &str) -> anyhow::Result<Nanos> {
-    Ok(Nanos(lang::duration::parse(text)?))
+    Ok(Nanos(gocompat::duration::parse(text)?))
 }
 
 /// The duration of a key, if it is set. The error begins with the key.

@@ -1,9 +1,9 @@
 //! The block `snapshot`: scheduled backups.
 
 use super::own;
+use gocompat::settings::{Diagnostic, Key};
+use gocompat::tree::Tree;
 use integration::block;
-use lang::settings::{Complaint, Key};
-use lang::tree::Tree;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ const TOKEN: Key = Key::text_or(
 const KEYS: &[Key] = &[PATH, INTERVAL, KEEP, TOKEN];
 
 /// Reads the block. The error is everything that is wrong with it.
-pub fn read(block: Tree) -> Result<Schedule, Vec<Complaint>> {
+pub fn read(block: Tree) -> Result<Schedule, Vec<Diagnostic>> {
     let given = block::members(own::SNAPSHOT, block)?;
     let read = block::read(own::SNAPSHOT, given, KEYS, |settings, errors| {
         let path = Some(settings.text(&PATH)).filter(|path| !path.is_empty());

@@ -3,7 +3,7 @@
 //! Consul's parser accepts variants that real files use: a block may be a list of one block, blocks may be repeated,
 //! and keys may be written in any case.
 
-use super::complaints::MOST_COMPLAINTS;
+use super::complaints::MAX_COMPLAINTS;
 use super::definitions::{self, Definition, is_key_of_service, same};
 use super::keys::{
     ACCESS, APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LATER, LISTS, PROTECTION, RENAMED, UI,
@@ -12,8 +12,8 @@ use super::kind;
 use super::own;
 use super::protection::is_off_or_empty;
 use algorithms::spelling;
-use lang::settings::{Complaint, Kind, members, unknown};
-use lang::tree::{Member, Place, Tree, Value};
+use gocompat::settings::{Diagnostic, Kind, members, unknown};
+use gocompat::tree::{Member, Place, Tree, Value};
 use serde_json::{Map, Value as Json};
 
 /// The sorted contents of a file.
@@ -32,7 +32,7 @@ pub struct Sorted {
     /// Keys and blocks that Consul does not have, as written.
     pub own: Vec<Member>,
     /// All errors; if there are any, nothing is applied.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     /// Keys that the file contains but does not set: rejected ones, and those most similar to misspelt ones.
     pub missed: Vec<String>,
 }
@@ -60,7 +60,7 @@ pub fn sort_out(file: Tree) -> Sorted {
 
 impl Sorted {
     fn complain(&mut self, place: Place, what: String) {
-        self.complaints.push(Complaint { place, what });
+        self.complaints.push(Diagnostic { place, what });
     }
 
     fn misspelt<'k>(
@@ -268,7 +268,7 @@ pub(super) fn plain(key: &str, tree: Tree) -> Json {
         Value::Null => Json::Null,
         Value::Bool(is) => Json::Bool(is),
         Value::Number(text) => {
-            let text = lang::number::whole(&text).unwrap_or(text);
+            let text = gocompat::number::whole(&text).unwrap_or(text);
             serde_json::from_str(&text).unwrap_or(Json::String(text))
         }
         Value::Text(text) => Json::String(text),
@@ -316,5 +316,5 @@ pub(super) fn nearest<'k>(
 ) -> Option<&'static str> {
     let typed = key.rsplit('.').next().unwrap_or(key);
     let known = known.copied();
-    (complaints < MOST_COMPLAINTS).then(|| spelling::nearest(typed, known)).flatten()
+    (complaints < MAX_COMPLAINTS).then(|| spelling::nearest(typed, known)).flatten()
 }

@@ -6,7 +6,7 @@ use super::*;
 use std::time::Duration;
 
 fn resolved(text: &str) -> anyhow::Result<(Config, Vec<String>)> {
-    let mut read = parse(text, lang::hcl::parse, "file");
+    let mut read = parse(text, gocompat::hcl::parse, "file");
     read.complaints.extend(protection::refusals(&read.guards));
     read.complaints.extend(blocks::resolve(&read.own).1);
     anyhow::ensure!(read.complaints.is_empty(), "{}", read.complaints.join("\n"));
@@ -97,28 +97,28 @@ fn settings_are_applied() {
 fn settings_of_http_are_applied() {
     check(
         r#"{"disable_http_unprintable_char_filter": true}"#,
-        |c| c.http_face.printable_paths,
+        |c| c.http_api.printable_paths,
         false,
     );
-    check(r#"{"http_config": {"use_cache": false}}"#, |c| c.http_face.use_cache, false);
+    check(r#"{"http_config": {"use_cache": false}}"#, |c| c.http_api.use_cache, false);
     check(
         r#"{"http_config": {"max_header_bytes": 9000}}"#,
-        |c| c.http_face.max_header_bytes,
+        |c| c.http_api.max_header_bytes,
         Some(9000),
     );
     check(
         r#"{"http_config": {"block_endpoints": ["/v1/kv"]}}"#,
-        |c| c.http_face.block_endpoints.clone(),
+        |c| c.http_api.block_endpoints.clone(),
         vec!["/v1/kv".to_owned()],
     );
     check(
         r#"{"http_config": {"allow_write_http_from": ["127.0.0.1/8"]}}"#,
-        |c| c.http_face.allow_write_from[0].contains([127, 1, 2, 3].into()),
+        |c| c.http_api.allow_write_from[0].contains([127, 1, 2, 3].into()),
         true,
     );
     check(
         r#"{"http_config": {"response_headers": {"Access-Control-Allow-Origin": "*"}}}"#,
-        |c| c.http_face.response_headers[0].1.clone(),
+        |c| c.http_api.response_headers[0].1.clone(),
         "*".parse().unwrap(),
     );
 }
@@ -224,7 +224,7 @@ fn the_web_page_is_enabled_by_old_and_new_keys() {
         let found =
             found.iter().chain(&config.warnings).filter(|warning| warning.contains("ui_config"));
         assert_eq!(found.collect::<std::collections::BTreeSet<_>>().len(), warnings, "{text}");
-        assert_eq!(config.http_face.ui_path.as_deref(), path, "{text}");
+        assert_eq!(config.http_api.ui_path.as_deref(), path, "{text}");
     }
 }
 
@@ -262,7 +262,7 @@ fn a_protection_is_checked_after_all_files_were_read() {
         ("auto_config { enabled = false authorization { enabled = true } }", &[]),
         ("auto_config { intro_token = \"x\" server_addresses = [\"a\"] }", &[]),
     ] {
-        let read = parse(text, lang::hcl::parse, "file");
+        let read = parse(text, gocompat::hcl::parse, "file");
         assert_eq!(read.complaints, Vec::<String>::new(), "{text}");
         let message = protection::refusals(&read.guards);
         let named: Vec<&str> = message
@@ -449,14 +449,14 @@ fn an_unsupported_role_is_rejected() {
 
 fn server(text: &str) -> anyhow::Result<Config> {
     let base = "server = true data_dir = \"/x\" node_name = \"n1\" bind_addr = \"10.0.0.1\"\n";
-    let read = parse(&format!("{base}{text}"), lang::hcl::parse, "file");
+    let read = parse(&format!("{base}{text}"), gocompat::hcl::parse, "file");
     anyhow::ensure!(read.complaints.is_empty(), "{}", read.complaints.join("\n"));
     Ok(resolve(read.raw, Use::Serve)?)
 }
 
 #[test]
 fn a_server_knows_for_how_many_others_it_waits() {
-    use seams::Expect;
+    use rutter_core::Expect;
     for (text, expected, expects_others) in [
         ("bootstrap = true", Expect::Alone, false),
         ("bootstrap_expect = 1", Expect::Alone, false),
@@ -577,7 +577,7 @@ fn the_file_of_consuls_go_test_server_is_accepted() {
         {"cluster_id": "11111111-2222-3333-4444-555555555555"}}, "skip_leave_on_interrupt": true,
         "peering": {"enabled": true}, "autopilot": {"server_stabilization_time": "1ms"},
         "locality": {"region": "r", "zone": "z"}, "experiments": ["x"], "version": "1.22.0"}"#;
-    let read = parse(text, lang::hcl::parse_json, "file");
+    let read = parse(text, gocompat::hcl::parse_json, "file");
     assert_eq!(read.complaints, Vec::<String>::new());
     let config = resolve(read.raw, Use::Serve).unwrap();
     assert_eq!((config.ports.http, config.ports.serf_lan), (Some(2), 4));
@@ -607,7 +607,7 @@ fn consequences_of_an_unreadable_file_are_not_reported() {
 
 #[test]
 fn an_empty_file_has_no_settings() {
-    let Read { raw, warnings, complaints, .. } = parse("", lang::hcl::parse_json, "file");
+    let Read { raw, warnings, complaints, .. } = parse("", gocompat::hcl::parse_json, "file");
     assert_eq!(serde_json::to_value(raw).unwrap(), serde_json::to_value(Raw::default()).unwrap());
     assert_eq!((warnings, complaints), (vec![], vec![]));
 }
@@ -702,7 +702,8 @@ fn unusual_forms_of_real_files_are_accepted() {
     ] {
         resolved(text).expect(text);
     }
-    let read = parse("service { name = \"a\" } service { name = \"b\" }", lang::hcl::parse, "f");
+    let read =
+        parse("service { name = \"a\" } service { name = \"b\" }", gocompat::hcl::parse, "f");
     assert_eq!(read.definitions.len(), 2);
 }
 

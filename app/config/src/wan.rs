@@ -5,7 +5,7 @@
 use super::addresses;
 use super::members::{join, timing};
 use super::raw::Raw;
-use seams::Join;
+use rutter_core::Join;
 use std::net::IpAddr;
 use std::time::Duration;
 

@@ -5,11 +5,11 @@
 use super::blocks::Typed;
 use algorithms::spelling;
 use client::watch::{Plan, Subject};
+use gocompat::duration;
+use gocompat::settings::{members, unknown};
+use gocompat::tree::{Member, Place, Tree, Value};
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method};
-use lang::duration;
-use lang::settings::{members, unknown};
-use lang::tree::{Member, Place, Tree, Value};
 use std::time::Duration;
 use url::Url;
 
@@ -316,7 +316,7 @@ mod tests {
 
     fn read(text: &str) -> Watches {
         let mut watches = Watches::default();
-        for member in members(lang::hcl::parse(text).expect(text)).expect("an object") {
+        for member in members(gocompat::hcl::parse(text).expect(text)).expect("an object") {
             watches.read(&Typed { file: "f".into(), member });
         }
         watches

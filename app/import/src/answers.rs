@@ -5,7 +5,7 @@
 use super::inventory::{
     Direction, FAILED_IN_RUTTER, Inventory, LIVENESS, NEWER_FIELDS, is_check, items,
 };
-use super::record::Marks;
+use super::record::KeyVersions;
 use super::report::Difference;
 use super::row::{Id, is_empty_field, is_user_map};
 use serde_json::Value;
@@ -18,7 +18,7 @@ const SECRET: [&str; 6] = ["Value", "Token", "PrivateKey", "Header", "Body", "JW
 const EMPTY: &str = "empty";
 
 /// The longest value that is printed.
-const LONGEST_VALUE: usize = 120;
+const MAX_VALUE: usize = 120;
 
 /// Compares the responses about one part.
 pub struct Judge {
@@ -61,7 +61,12 @@ impl Judge {
     }
 
     /// Removes and returns the rows that only the target ever had. A client of the source does not miss them.
-    pub fn take_own(&self, source: &Inventory, target: &mut Inventory, marks: &Marks) -> Vec<Id> {
+    pub fn take_own(
+        &self,
+        source: &Inventory,
+        target: &mut Inventory,
+        marks: &KeyVersions,
+    ) -> Vec<Id> {
         let is_copy = |id: &Id| {
             marks
                 .get(&id.digest())
@@ -151,7 +156,7 @@ fn fields(prefix: &str, one: &Value, other: &Value, found: &mut Vec<(String, Str
 
 fn shown(value: &Value) -> String {
     let text = if value.is_null() { EMPTY.to_owned() } else { value.to_string() };
-    match text.char_indices().nth(LONGEST_VALUE) {
+    match text.char_indices().nth(MAX_VALUE) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text,
     }

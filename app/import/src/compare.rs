@@ -12,12 +12,12 @@ use super::row::{Id, Part, is_empty, text};
 use super::system::{AT_ONCE, Error};
 use client::path;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use lang::url::query_escape;
+use gocompat::url::query_escape;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most tags of a service that are requested one by one.
-const MOST_TAGS: usize = 8;
+const MAX_TAGS: usize = 8;
 
 /// A request that both systems get.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,7 +129,7 @@ impl Comparison<'_> {
         }
         let mut probes = Vec::new();
         for (service, (name, tags)) in &services {
-            let tags = tags.iter().filter(|tag| !tag.is_empty()).take(MOST_TAGS);
+            let tags = tags.iter().filter(|tag| !tag.is_empty()).take(MAX_TAGS);
             let health = path("/v1/health/service/", name);
             let tagged = tags.clone().map(|tag| format!("{health}?tag={}", query_escape(tag)));
             let plain =

@@ -36,13 +36,13 @@ pub const TICK: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_secs(30);
 
 /// The longest pause after a round. A long round is followed by a pause of half its time.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// How often all instances are read, and refused rows are sent, although nothing has changed.
 const FULL_PERIOD: Duration = Duration::from_secs(300);
 
 /// Follows one part.
-pub struct Follower<'f> {
+pub struct Replicator<'f> {
     import: &'f Import,
     part: Part,
     format: Format,
@@ -53,11 +53,11 @@ pub struct Follower<'f> {
     failure: Cell<Option<(Error, Instant)>>,
 }
 
-impl Follower<'_> {
+impl Replicator<'_> {
     /// A follower that has made no round.
-    pub fn new(import: &Import, part: Part, format: Format) -> Follower<'_> {
+    pub fn new(import: &Import, part: Part, format: Format) -> Replicator<'_> {
         let (changed, current_at, failure) = Default::default();
-        Follower { import, part, format, changed, current_at, failure }
+        Replicator { import, part, format, changed, current_at, failure }
     }
 
     /// Follows until another command changes the phase of the part.
@@ -91,7 +91,7 @@ impl Follower<'_> {
                 Ok(false) => self.import.round(&mut progress).await,
                 Err(error) => Err(error),
             };
-            let pause = (began.elapsed() / 2).clamp(PAUSE, LONGEST_PAUSE);
+            let pause = (began.elapsed() / 2).clamp(PAUSE, MAX_PAUSE);
             match result {
                 Err(Error::PhaseChanged) => continue,
                 Err(error) => {

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 /// The most rows that the text names for one reason. JSON has all.
-const MOST_NAMED: usize = 10;
+const MAX_NAMED: usize = 10;
 
 /// The most differences in the text.
-const MOST_DIFFERENCES: usize = 50;
+const MAX_DIFFERENCES: usize = 50;
 
 /// The order of the tables.
 const TABLES: [&str; 6] = ["nodes", "instances", "checks", "keys", "queries", "config entries"];
@@ -179,7 +179,7 @@ impl Report {
     pub fn note_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for ((topic, reason), rows) in &self.notes {
-            let most = if *topic == Topic::Planned { usize::MAX } else { MOST_NAMED };
+            let most = if *topic == Topic::Planned { usize::MAX } else { MAX_NAMED };
             lines.push(format!("{} {reason}", topic.heading()));
             lines.extend(rows.iter().take(most).map(|row| format!("  {}", output::escaped(row))));
             lines.extend((rows.len() > most).then(|| format!("  and {} more", rows.len() - most)));
@@ -209,7 +209,7 @@ impl Report {
         lines.extend(self.note_lines());
         let mut last = "";
         for Difference { request, row, field, consul, rutter } in
-            self.differences.iter().take(MOST_DIFFERENCES)
+            self.differences.iter().take(MAX_DIFFERENCES)
         {
             lines.extend((request != last).then(|| format!("Different: {request}")));
             let field = if field.is_empty() { String::new() } else { format!(" {field} is") };
@@ -217,7 +217,7 @@ impl Report {
             lines.push(format!("  {}", output::escaped(&line)));
             last = request;
         }
-        let more = self.differences.len().saturating_sub(MOST_DIFFERENCES);
+        let more = self.differences.len().saturating_sub(MAX_DIFFERENCES);
         lines.extend((more > 0).then(|| format!("{more} more differences are in -format=json")));
         let requests: BTreeSet<&String> = self.differences.iter().map(|it| &it.request).collect();
         lines.extend(self.compared.map(|count| match requests.len() {

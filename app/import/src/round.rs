@@ -131,7 +131,7 @@ impl Import {
         let mut round = self.plan(progress, source, &left_out, target).await?;
         let failures = match self.is_dry_run {
             true => Failures::new(),
-            false => self.carry_out(progress, &mut round).await?,
+            false => self.execute(progress, &mut round).await?,
         };
         self.note_results(progress, &round, failures, &mut report);
         progress.allow_removals = false;
@@ -195,7 +195,7 @@ impl Import {
     }
 
     /// Writes, and records what the target has afterwards.
-    async fn carry_out(&self, progress: &Progress, round: &mut Round) -> Result<Failures, Error> {
+    async fn execute(&self, progress: &Progress, round: &mut Round) -> Result<Failures, Error> {
         let (part, reader) = (progress.part, self.sides(self.direction).1);
         let Round { source, target, plan, before } = round;
         let failures = Writer { system: &reader.system, source, target, plan }.write(part).await?;

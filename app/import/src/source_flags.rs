@@ -84,7 +84,7 @@ fn split_credentials(url: &str) -> Result<(String, Option<(String, String)>), St
         return Ok((url.to_owned(), None));
     };
     let (user, password) = given.split_once(':').unwrap_or((given, ""));
-    let decoded = |text: &str| lang::url::query_unescape(&text.replace('+', "%2B"));
+    let decoded = |text: &str| gocompat::url::query_unescape(&text.replace('+', "%2B"));
     Ok((format!("{scheme}://{host}"), Some((decoded(user), decoded(password)))))
 }
 

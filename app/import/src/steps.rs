@@ -2,7 +2,7 @@
 
 use super::compare::Comparison;
 use super::dns::Resolvers;
-use super::follow::{Follower, TICK};
+use super::follow::{Replicator, TICK};
 use super::inventory::Direction;
 use super::record::Phase;
 use super::report::{Report, Topic};
@@ -270,7 +270,7 @@ impl Steps {
         }
         let follow = async |part: Part| {
             let progress = Progress::new(part, self.phase(), self.allow_removals);
-            Follower::new(&self.import, part, self.format).run(progress).await;
+            Replicator::new(&self.import, part, self.format).run(progress).await;
         };
         join_all(parts.into_iter().map(follow)).await;
         Ok(())

@@ -12,7 +12,7 @@ pub const AT_ONCE: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest part of a response that is shown in an error.
-const LONGEST_ERROR: usize = 400;
+const MAX_ERROR: usize = 400;
 
 /// Texts of status 500 that are about the system, and not about the request.
 const UNAVAILABLE: [&str; 5] =
@@ -142,7 +142,7 @@ impl System {
     pub fn complaint(&self, response: &Response) -> String {
         let body = self.scrubbed(&String::from_utf8_lossy(&response.body));
         let body = body.split_whitespace().collect::<Vec<_>>().join(" ");
-        let body: String = body.chars().take(LONGEST_ERROR).collect();
+        let body: String = body.chars().take(MAX_ERROR).collect();
         format!("status {} ({body})", response.status.as_u16())
     }
 

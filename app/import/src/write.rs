@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The most operations of a transaction: Consul's limit before 1.12.
-const MOST_OPERATIONS: usize = 64;
+const MAX_OPERATIONS: usize = 64;
 
 /// The most bytes of keys and encoded values in a transaction; Consul's limit is 512 KiB.
 const BATCH_BYTES: usize = 256 << 10;
@@ -150,7 +150,7 @@ impl Writer<'_> {
             let first = keys.next()?;
             let (mut batch, mut bytes) = (vec![first.0], size(first.1));
             while let Some((id, row)) = keys.next_if(|(_, row)| {
-                batch.len() < MOST_OPERATIONS && bytes + size(row) <= BATCH_BYTES
+                batch.len() < MAX_OPERATIONS && bytes + size(row) <= BATCH_BYTES
             }) {
                 bytes += size(row);
                 batch.push(id);

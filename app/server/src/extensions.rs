@@ -1,9 +1,9 @@
 //! What the integrations serve in this agent, with their ports.
 
 use anyhow::Context;
-use httpapi::Listener;
-use httpapi::dialect::Dialect;
 use integration::{Extension, Integration, Parts, Port, Setup};
+use rutter_http::Listener;
+use rutter_http::dialect::Dialect;
 use std::net::TcpListener;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -62,8 +62,8 @@ impl Extensions {
     pub fn start(
         &self,
         ports: &[BoundPort],
-        access: &seams::CatalogAccess,
-        sources: Arc<dyn seams::Sources>,
+        access: &rutter_core::CatalogAccess,
+        sources: Arc<dyn rutter_core::Sources>,
         agent: &agent::Config,
     ) -> (JoinSet<()>, http::Extensions) {
         let (mut shared, sources) = (http::Extensions::new(), &sources);

@@ -15,7 +15,7 @@ use anyhow::Context as _;
 use config::{Config, LogTo};
 use line::{Fields, Format, Line};
 use monitors::{MONITORS_MAX, Monitor, Monitors};
-use seams::{BoxFuture, LogLines, LogMonitor, TooManyMonitors};
+use rutter_core::{BoxFuture, LogLines, LogMonitor, TooManyMonitors};
 use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use tracing::span::{Attributes, Id, Record};
@@ -77,15 +77,15 @@ impl LogLevel {
 impl LogMonitor for LogLevel {
     fn follow(
         &self,
-        level: seams::LogLevel,
+        level: rutter_core::LogLevel,
         is_json: bool,
     ) -> Result<Box<dyn LogLines>, TooManyMonitors> {
         let level = match level {
-            seams::LogLevel::Error => Level::ERROR,
-            seams::LogLevel::Warn => Level::WARN,
-            seams::LogLevel::Info => Level::INFO,
-            seams::LogLevel::Debug => Level::DEBUG,
-            seams::LogLevel::Trace => Level::TRACE,
+            rutter_core::LogLevel::Error => Level::ERROR,
+            rutter_core::LogLevel::Warn => Level::WARN,
+            rutter_core::LogLevel::Info => Level::INFO,
+            rutter_core::LogLevel::Debug => Level::DEBUG,
+            rutter_core::LogLevel::Trace => Level::TRACE,
         };
         let format = if is_json { Format::Json } else { Format::Text };
         let monitor = self.wanted.monitors.add(level, format);

@@ -15,16 +15,16 @@ pub struct Numbers {
     /// The registry of all metrics.
     pub registry: Registry,
     /// The metrics of the HTTP server.
-    pub http: httpapi::Meters,
+    pub http: rutter_http::Metrics,
     /// The metrics of the DNS server.
-    pub dns: dns::Meters,
+    pub dns: dns::Metrics,
 }
 
 impl Default for Numbers {
     fn default() -> Numbers {
         let mut registry = Registry::with_prefix("rutter");
         registry.register_collector(Box::new(Process));
-        let (http, dns) = (httpapi::Meters::default(), dns::Meters::default());
+        let (http, dns) = (rutter_http::Metrics::default(), dns::Metrics::default());
         Numbers { registry, http, dns }
     }
 }

@@ -9,7 +9,7 @@ use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::watches;
 use config::{Fingerprint, Inputs, Loaded, Own, changed};
-use seams::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
+use rutter_core::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
 use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
@@ -77,7 +77,7 @@ pub struct Parts {
     /// The TLS of all ports.
     pub protection: Arc<crate::tls::Protection>,
     /// Takes the steps of `operator secure`; `None` without gossip.
-    pub securing: Option<Arc<dyn seams::Securing>>,
+    pub securing: Option<Arc<dyn rutter_core::Securing>>,
     /// The DNS server.
     pub dns: dns::Live,
 }
@@ -117,7 +117,7 @@ impl Process {
     }
 
     /// Starts the watches, which query this API.
-    pub fn start_watches(&self, api: &httpapi::Server, own: &Own) {
+    pub fn start_watches(&self, api: &rutter_http::Server, own: &Own) {
         self.watches.get_or_init(|| watches::Running::start(api.local(), &own.watches));
     }
 
@@ -206,7 +206,7 @@ impl Process {
             let reader = &*parts.role.access().reader;
             reader.present(&self.tokens().get(TokenUse::Dns));
             lock(&self.tokens).follow(&config.access);
-            seams::introduce(reader, &self.tokens().get(TokenUse::Dns)).await;
+            rutter_core::introduce(reader, &self.tokens().get(TokenUse::Dns)).await;
             config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
             parts.role.reconfigure(&loaded.own);
@@ -248,7 +248,7 @@ impl Process {
     }
 
     /// The agent's tokens.
-    pub fn tokens(&self) -> seams::AgentTokens {
+    pub fn tokens(&self) -> rutter_core::AgentTokens {
         lock(&self.tokens).present.clone()
     }
 }
@@ -278,7 +278,7 @@ impl Lifecycle for Process {
         })
     }
 
-    fn securing(&self) -> Option<Arc<dyn seams::Securing>> {
+    fn securing(&self) -> Option<Arc<dyn rutter_core::Securing>> {
         self.parts.get()?.securing.clone()
     }
 

@@ -11,7 +11,7 @@ use model::{
     Registration, ServiceName,
 };
 use net::client::connection::exchange_over;
-use seams::{ExistingChecks, Registrar};
+use rutter_core::{ExistingChecks, Registrar};
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 pub const NAME: &str = "hello";
 
 /// How long an attempt to run a printed command may take, and the pause between two attempts.
-const PATIENCE: std::time::Duration = std::time::Duration::from_millis(500);
+const TIMEOUT: std::time::Duration = std::time::Duration::from_millis(500);
 const PAUSE: std::time::Duration = std::time::Duration::from_millis(20);
 
 /// Starts the sample at this address and returns it with the port.
@@ -95,7 +95,7 @@ fn registration(node: &model::NodeName, address: SocketAddr) -> Registration {
 pub async fn show(http: Option<SocketAddr>, dns: Option<SocketAddr>) {
     let mut lines = Vec::new();
     if let Some(http) = http {
-        while !timeout(PATIENCE, found_by_http(http)).await.is_ok_and(|found| found == Some(true)) {
+        while !timeout(TIMEOUT, found_by_http(http)).await.is_ok_and(|found| found == Some(true)) {
             sleep(PAUSE).await;
         }
         lines.push(format!("curl 'http://{http}/v1/health/service/{NAME}?passing'"));
@@ -108,7 +108,7 @@ pub async fn show(http: Option<SocketAddr>, dns: Option<SocketAddr>) {
         lines.push(format!("curl 'http://{http}/v1/kv/rutter?raw'"));
     }
     if let Some(dns) = dns {
-        while !timeout(PATIENCE, found_by_dns(dns)).await.is_ok_and(|found| found == Some(true)) {
+        while !timeout(TIMEOUT, found_by_dns(dns)).await.is_ok_and(|found| found == Some(true)) {
             sleep(PAUSE).await;
         }
         let at = format!("dig @{} -p {}", dns.ip(), dns.port());

@@ -16,7 +16,7 @@ use gossip::{Gossip, Status};
 use member::Request;
 pub use member::{Member, Switches};
 use plan::Report;
-use seams::{AuthorityChange, BoxFuture, Credential, Progress, Securing};
+use rutter_core::{AuthorityChange, BoxFuture, Credential, Progress, Securing};
 use std::sync::Arc;
 
 /// The most members that an error names; the others are counted.

@@ -198,13 +198,13 @@ impl Protection {
 
     /// Adds the metrics to a registry.
     pub fn register(self: &Arc<Self>, registry: &mut Registry) {
-        registry.register_collector(Box::new(ends::Meters(Arc::clone(self))));
+        registry.register_collector(Box::new(ends::Metrics(Arc::clone(self))));
     }
 
     /// For ever: uses files that were replaced, follows the cluster's time, and logs certificates that end soon.
     ///
     /// A certificate and its key are replaced one after the other, so an error counts when it is seen twice.
-    pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn seams::Reader>) {
+    pub async fn follow_files(self: Arc<Self>, reader: Arc<dyn rutter_core::Reader>) {
         let (mut reported, mut failed) = (Instant::now(), Failures::default());
         loop {
             tokio::time::sleep(WATCH).await;

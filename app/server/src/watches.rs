@@ -8,7 +8,7 @@ mod script;
 
 use algorithms::Backoff;
 use client::Response;
-use client::watch::Follower;
+use client::watch::Watcher;
 use config::watches::{Handler, Watch, Watches};
 use net::http::Local;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-/// The time before a failed query is repeated; it doubles up to [`LONGEST_PAUSE`].
+/// The time before a failed query is repeated; it doubles up to [`MAX_PAUSE`].
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 
 /// How much of a handler's output is logged, in bytes; as in Consul.
@@ -97,7 +97,7 @@ impl Running {
 }
 
 async fn run(api: Local, watch: Watch, stop: CancellationToken) {
-    let (mut follower, mut client) = (Follower::new(watch.plan.clone()), None);
+    let (mut follower, mut client) = (Watcher::new(watch.plan.clone()), None);
     while let Some((index, json)) =
         stop.run_until_cancelled(next(&api, &watch, &mut follower)).await
     {
@@ -122,7 +122,7 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken) {
 }
 
 /// Waits for a new result, and returns its index and its JSON.
-async fn next(api: &Local, watch: &Watch, follower: &mut Follower) -> (String, String) {
+async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, String) {
     let (mut pause, mut logged) = (PAUSES, None);
     loop {
         let response = query(api, watch, follower).await;
@@ -144,7 +144,7 @@ async fn next(api: &Local, watch: &Watch, follower: &mut Follower) -> (String, S
     }
 }
 
-async fn query(api: &Local, watch: &Watch, follower: &Follower) -> Result<Response, String> {
+async fn query(api: &Local, watch: &Watch, follower: &Watcher) -> Result<Response, String> {
     let mut request =
         ::http::Request::get(format!("{}{}", watch.plan.path, follower.query().text()));
     if let Some(token) = &watch.token {

@@ -22,13 +22,13 @@ use anyhow::{Context, anyhow};
 use client::signals;
 use cluster::Client;
 use config::{Config, Inputs, Loaded};
-use httpapi::Listener;
-use httpapi::{Identity, Settings};
 use net::connections::Connections;
 use protection::Secrets;
 use role::Ports;
 pub use role::Role;
-use seams::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
+use rutter_core::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
+use rutter_http::Listener;
+use rutter_http::{Identity, Settings};
 use settings::{dns_settings, http_limits, http_settings, identity_of};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -175,7 +175,7 @@ struct Running {
     cluster: Role,
     agent: agent::Agent,
     dns: dns::Server,
-    http: httpapi::Server,
+    http: rutter_http::Server,
     bound: Bound,
     /// Waits until this node has joined its cluster.
     joining: Option<AbortOnDropHandle<()>>,
@@ -236,8 +236,9 @@ async fn start(
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
     let core = Core { cluster, agent, sources, checks, table, shares, http_limits, secrets };
-    let faces = Faces { http: sockets.http, https: sockets.https, dns: sockets.dns, bound };
-    let mut running = serve(config, loaded, identity, core, faces, process)?;
+    let sockets =
+        ClientSockets { http: sockets.http, https: sockets.https, dns: sockets.dns, bound };
+    let mut running = serve(config, loaded, identity, core, sockets, process)?;
     process.follow(&loaded.own);
     running.cluster.serve_api(&running.http);
     process.start_watches(&running.http, &loaded.own);
@@ -262,7 +263,7 @@ struct Core {
 }
 
 /// The sockets for clients, and the addresses of all ports.
-struct Faces {
+struct ClientSockets {
     http: Vec<TcpListener>,
     https: Vec<TcpListener>,
     dns: dns::Sockets,
@@ -275,22 +276,22 @@ fn serve(
     loaded: &Loaded,
     mut identity: Identity,
     core: Core,
-    faces: Faces,
+    sockets: ClientSockets,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
     let Core { cluster, agent, sources, checks, table, shares, http_limits, secrets } = core;
     let access = cluster.access().clone();
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
     let (tasks, shared) =
-        process.extensions.start(&faces.bound.added, &access, sources.clone(), &checks);
-    let ports = (&faces.bound.http[..], shared);
+        process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks);
+    let ports = (&sockets.bound.http[..], shared);
     let outside = (&datacenters, cluster.certificates());
     let sinks = start_sinks(config, ports, outside, (&sources, process.tokens()));
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
     let settings = dns_settings(config, &shares);
-    let dns = dns::start(faces.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
+    let dns = dns::start(sockets.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
     tokio::spawn(datacenters::follow(cluster.wan(), dns.live()));
     process.runs(Parts {
         role: cluster.clone(),
@@ -302,9 +303,9 @@ fn serve(
         securing: secrets.maintain(config, &cluster),
         dns: dns.live(),
     });
-    let mut bound = Bound { dns: dns.addresses().to_vec(), ..faces.bound };
+    let mut bound = Bound { dns: dns.addresses().to_vec(), ..sockets.bound };
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
-    let context = httpapi::Context {
+    let context = rutter_http::Context {
         identity,
         settings: Settings {
             access: access::settings(&config.access, process.tokens(), cluster.client())?,
@@ -322,10 +323,10 @@ fn serve(
         sources: Some(sources),
         sinks: Some(sinks),
         lifecycle: Arc::<Process>::clone(process),
-        meters: numbers.http,
-        metrics: httpapi::Metrics::new(numbers.registry),
+        metrics: numbers.http,
+        exposition: rutter_http::Exposition::new(numbers.registry),
     };
-    let http = serve_http([faces.http, faces.https], &mut bound, &secrets, process, context)?;
+    let http = serve_http([sockets.http, sockets.https], &mut bound, &secrets, process, context)?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, tasks, snapshots })
 }
 
@@ -335,15 +336,15 @@ fn serve_http(
     bound: &mut Bound,
     secrets: &Secrets,
     process: &Process,
-    context: httpapi::Context,
-) -> anyhow::Result<httpapi::Server> {
+    context: rutter_http::Context,
+) -> anyhow::Result<rutter_http::Server> {
     let (consul, tls) = (consul_api::Consul::with(integration::all()), &secrets.tls.ports);
     let dialects = &Vec::from_iter(process.extensions.dialects().chain([Arc::clone(&consul)]));
     let own = own.into_iter().zip([&tls.http, &tls.https]).flat_map(|(sockets, tls)| {
         sockets.into_iter().map(|it| Listener::new(it, dialects.clone()).secured(Some(tls)))
     });
     let added = bound.added.iter_mut().flat_map(|port| port.take_listeners(&tls.https));
-    httpapi::serve(own.chain(added).collect(), consul, context).context("cannot serve HTTP")
+    rutter_http::serve(own.chain(added).collect(), consul, context).context("cannot serve HTTP")
 }
 
 /// Starts what needs the whole catalog: now, or when this node has joined its cluster.
@@ -372,7 +373,7 @@ fn numbers(
 ) -> Numbers {
     let mut numbers = Numbers::default();
     cluster.register(&mut numbers.registry);
-    numbers.registry.register_collector(Box::new(datacenters::Meters(cluster.wan())));
+    numbers.registry.register_collector(Box::new(datacenters::Metrics(cluster.wan())));
     agent.register(&mut numbers.registry);
     numbers.dns.register(&mut numbers.registry);
     numbers.http.register(&mut numbers.registry);
@@ -429,10 +430,10 @@ fn start_sources(
 fn start_sinks(
     config: &Config,
     (http, shared): (&[SocketAddr], http::Extensions),
-    (datacenters, certificates): (&Datacenters, Arc<dyn seams::Certificates>),
-    (sources, tokens): (&Arc<sources::Running>, seams::AgentTokens),
+    (datacenters, certificates): (&Datacenters, Arc<dyn rutter_core::Certificates>),
+    (sources, tokens): (&Arc<sources::Running>, rutter_core::AgentTokens),
 ) -> Arc<sinks::Running> {
-    let sources: Arc<dyn seams::Sources> = Arc::<sources::Running>::clone(sources);
+    let sources: Arc<dyn rutter_core::Sources> = Arc::<sources::Running>::clone(sources);
     let access = datacenters.here();
     let tools = sinks::Tools {
         http: reachable(http),

@@ -3,14 +3,14 @@
 pub mod names;
 
 /// Longer words are not compared, because no key is as long.
-const LONGEST_COMPARED: usize = 64;
+const MAX_COMPARED: usize = 64;
 
 /// A word of this length is taken for the beginning of a longer one: `password` for `password_file`.
 const SHORTEST_BEGINNING: usize = 4;
 
 /// The known word that is most similar to `typed`, if it is similar enough.
 pub fn nearest<'k>(typed: &str, known: impl Iterator<Item = &'k str>) -> Option<&'k str> {
-    if typed.len() > LONGEST_COMPARED {
+    if typed.len() > MAX_COMPARED {
         return None;
     }
     let is_beginning = |name: &str| typed.len() >= SHORTEST_BEGINNING && name.starts_with(typed);

@@ -5,7 +5,7 @@ use crate::state::{State, Tx};
 use crate::tables::Before;
 use crate::tables::history::{HistoryEntry, past_rows};
 use crate::watch::{EntryChanges, Touched};
-use crate::{Refusal, View, restore};
+use crate::{Rejection, View, restore};
 use model::{Index, Timestamp};
 
 /// The result of applying a batch of entries.
@@ -56,10 +56,10 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
     }
     if entry.request.is_some() && state.requests.may_have_forgotten(first_tried) {
         state.history.trim(time);
-        return Outcome::Refused(Refusal::TooLateToKnow);
+        return Outcome::Refused(Rejection::TooLateToKnow);
     }
     let (request, new_time) = (entry.request, entry.new_time());
-    let outcome = match carry_out(state, index, time, entry, touched) {
+    let outcome = match execute(state, index, time, entry, touched) {
         Ok(replies) => Outcome::Done(replies),
         Err(refusal) => Outcome::Refused(refusal.shortened()),
     };
@@ -78,13 +78,13 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
 ///
 /// Changes the state in place, so that each node of the persistent maps is copied once for a batch and
 /// not for each entry.
-fn carry_out(
+fn execute(
     state: &mut State,
     index: Index,
     time: Timestamp,
     entry: Entry,
     touched: &mut Touched,
-) -> Result<Vec<Reply>, Refusal> {
+) -> Result<Vec<Reply>, Rejection> {
     state.check_fence(&entry)?;
     if let [Command::Restore(restore)] = &entry.commands[..] {
         if state.apply_restore(restore)? {
@@ -103,8 +103,8 @@ fn carry_out(
         touched: EntryChanges::default(),
         before: Vec::new(),
     };
-    let replies: Result<Vec<Reply>, Refusal> =
-        entry.commands.into_iter().map(|command| tx.carry_out(command)).collect();
+    let replies: Result<Vec<Reply>, Rejection> =
+        entry.commands.into_iter().map(|command| tx.execute(command)).collect();
     if replies.is_err() {
         tx.roll_back(0, tables);
         tx.state.history.limits = limits;
@@ -121,7 +121,7 @@ fn carry_out(
 }
 
 impl Tx<'_> {
-    pub(crate) fn carry_out(&mut self, command: Command) -> Result<Reply, Refusal> {
+    pub(crate) fn execute(&mut self, command: Command) -> Result<Reply, Rejection> {
         match command {
             Command::PutNode(node) => self.put_node(node)?,
             Command::EnsureNode(name) => self.ensure_node(name),

@@ -14,6 +14,6 @@ pub use directory::{Directory, Revision};
 pub(crate) use ids::{change_id, change_index, operation_id, operation_prefix};
 pub use ids::{id_hash, service_id, variant_id};
 pub use request::{
-    ATTRIBUTES_MAX, Change, OPERATION_WINDOW, OPERATIONS_KEPT, Quota, Quotas, Rejection, Request,
-    TAGS_MAX, TOKEN_WINDOW, Tagged,
+    ATTRIBUTES_MAX, Change, CloudMapError, OPERATION_WINDOW, OPERATIONS_KEPT, Quota, Quotas,
+    Request, TAGS_MAX, TOKEN_WINDOW, Tagged,
 };

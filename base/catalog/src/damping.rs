@@ -19,7 +19,7 @@ mod mark;
 mod rule;
 mod share;
 
-pub use damper::{Action, Change, Damper, MOST_TRACKED, Plan, Release};
+pub use damper::{Action, Change, Damper, MAX_TRACKED, Plan, Release};
 pub use mark::{CHECK_NAME, is_damping};
 pub(crate) use mark::{PREFIX, summary};
 

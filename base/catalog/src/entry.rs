@@ -4,7 +4,7 @@
 //! a CAS with a stale index) is not a refusal: the reply is [`Reply::ConditionFailed`], and the other
 //! commands are applied.
 
-use crate::{Operation, Refusal, Shown, cloud_map};
+use crate::{Operation, Rejection, Shown, cloud_map};
 use model::{
     Author, Check, CheckId, ConfigEntry, Index, Instance, InstanceId, KvKey, Node, NodeCoordinate,
     NodeName, Owner, PreparedQuery, QueryId, RequestKey, Session, SessionId, Tenant, Text,
@@ -199,7 +199,7 @@ pub enum Outcome {
     /// All commands were applied; with one reply each.
     Done(Vec<Reply>),
     /// The entry was refused; nothing changed.
-    Refused(Refusal),
+    Refused(Rejection),
 }
 
 /// The reply to a command.

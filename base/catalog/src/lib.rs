@@ -31,7 +31,7 @@ mod keys;
 pub mod mesh;
 mod past;
 pub mod query;
-mod refusal;
+mod rejection;
 mod replica;
 mod restore;
 mod same_task;
@@ -52,20 +52,19 @@ pub use entry::{
 pub use interest::{Held, Holdings, Interest, Interests, NotHeld};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};
-pub use refusal::{REFUSAL_TEXT, Refusal};
+pub use rejection::{REFUSAL_TEXT, Rejection};
 pub use replica::{Changes, Exposure, Position, Replica, Visibility};
-pub use restore::{LARGEST_RESTORE_BYTES, Protection, Restore, RestoreStep};
+pub use restore::{MAX_RESTORE_BYTES, Protection, Restore, RestoreStep};
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;
 pub use tables::history::HistoryEntry;
-pub use tables::holds::{Hold, LONGEST_HOLD};
+pub use tables::holds::{Hold, MAX_HOLD};
 pub use tables::leases::Lease;
 pub use tables::owners::Owned;
 pub use tables::requests::{REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT};
 pub use tables::sessions::MAX_LOCK_DELAY;
 pub use transaction::{
-    AnyRow, Cause, Condition, Expectation, Failure, MOST_SHOWN, Operation, RowName, Selection,
-    Shown,
+    AnyRow, Cause, Condition, Expectation, Failure, MAX_SHOWN, Operation, RowName, Selection, Shown,
 };
 pub use view::{AtAddress, Health, Indexed, KvRows, Offer, OwnedRows, View};
 pub use watch::{Touched, Watch};

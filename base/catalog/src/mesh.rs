@@ -4,7 +4,7 @@
 //! its own service name, so all instances are searched.
 
 use crate::{Held, Offer, ServiceKey, View};
-use lang::json::{Json, parse};
+use gocompat::json::{Json, parse};
 use model::{Folded, Instance, Opaque};
 use std::collections::BTreeSet;
 

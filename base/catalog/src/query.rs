@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest name that a template matches, in bytes. A name in DNS has at most 253.
-pub const LONGEST_NAME: usize = 1024;
+pub const MAX_NAME: usize = 1024;
 
 /// Why a name stands for no query that can be executed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -120,7 +120,7 @@ pub(crate) fn find<'v>(
     let by_name = |name: &str| by_id(*state.query_names.get(&(tenant, Folded::new(name)))?);
     let by_prefix = || {
         let prefixes = name.char_indices().rev().map(|(end, _)| &name[..end]);
-        let prefixes = prefixes.take_while(|_| name.len() <= LONGEST_NAME);
+        let prefixes = prefixes.take_while(|_| name.len() <= MAX_NAME);
         prefixes.filter_map(by_name).find(|row| row.is_template())
     };
     match PreparedQuery::parse_id(name).and_then(by_id) {
@@ -132,7 +132,7 @@ pub(crate) fn find<'v>(
 impl<'v> Resolved<'v> {
     /// The TTL of the query's DNS records, if it has one.
     pub fn ttl(&self) -> Option<Duration> {
-        let nanos = lang::duration::parse(&self.row.dns_ttl).ok()?;
+        let nanos = gocompat::duration::parse(&self.row.dns_ttl).ok()?;
         u64::try_from(nanos).ok().map(Duration::from_nanos)
     }
 

@@ -18,7 +18,7 @@ use crate::format::{Contents, SnapshotError, read_renumbered, read_snapshot};
 use crate::state::{State, TableIndexes};
 use crate::tables::TABLES;
 use crate::tables::history::History;
-use crate::{Refusal, View};
+use crate::{Rejection, View};
 use bytes::{Buf, Bytes};
 use flate2::bufread::DeflateDecoder;
 use model::acl::{Kind, Settings};
@@ -28,7 +28,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The most bytes of all pieces of a backup. Each server holds them in memory until the restore ends.
-pub const LARGEST_RESTORE_BYTES: usize = 1 << 30;
+pub const MAX_RESTORE_BYTES: usize = 1 << 30;
 
 /// After this log time without a further piece, in milliseconds, the pieces are dropped.
 const ABANDONED_AFTER: u64 = 5 * 60_000;
@@ -169,7 +169,7 @@ impl View {
 
 impl State {
     /// Applies a step. Returns whether the catalog was replaced.
-    pub(crate) fn apply_restore(&mut self, restore: &Restore) -> Result<bool, Refusal> {
+    pub(crate) fn apply_restore(&mut self, restore: &Restore) -> Result<bool, Rejection> {
         let Restore { id, format, number, step } = restore;
         let time = self.time;
         if *number == 0 {
@@ -182,7 +182,7 @@ impl State {
         match step {
             RestoreStep::Piece(bytes) => {
                 let size: usize = upload.pieces.iter().map(Bytes::len).sum();
-                if size + bytes.len() > LARGEST_RESTORE_BYTES {
+                if size + bytes.len() > MAX_RESTORE_BYTES {
                     return Err(refusal("it is too large"));
                 }
                 let growing = Arc::make_mut(&mut upload);
@@ -250,8 +250,8 @@ impl TableIndexes {
 }
 
 /// The refusal of a restore.
-pub(crate) fn refusal(why: &str) -> Refusal {
-    Refusal::NotRestored(why.into())
+pub(crate) fn refusal(why: &str) -> Rejection {
+    Rejection::NotRestored(why.into())
 }
 
 /// Reads pieces as one stream.

@@ -13,13 +13,13 @@ use crate::entry::{Command, KvCondition, Reply};
 use crate::keys::{KvRowKey, NodeKey};
 use crate::state::{State, TableIndexes, Tx};
 use crate::tables::kv::no_value;
-use crate::{Interest, Refusal};
+use crate::{Interest, Rejection};
 use model::{
     Check, CheckId, Index, Instance, InstanceId, KvEntry, KvKey, Node, NodeId, NodeName, Row,
     SessionId, Tenant,
 };
 use std::sync::Arc;
-pub use weight::MOST_SHOWN;
+pub use weight::MAX_SHOWN;
 use weight::PIECE_BYTES_V1;
 
 /// An operation of a transaction. All parts are optional.
@@ -130,10 +130,10 @@ pub enum Cause {
     ConditionFailed,
     /// The key could not be locked during its lock-delay.
     LockDelayed,
-    /// With its rows the transaction would return more than [`MOST_SHOWN`] bytes.
+    /// With its rows the transaction would return more than [`MAX_SHOWN`] bytes.
     TooMuch,
     /// The command was refused.
-    Refused(Box<Refusal>),
+    Refused(Box<Rejection>),
 }
 
 impl AnyRow {
@@ -296,7 +296,7 @@ struct Report {
 
 impl Default for Report {
     fn default() -> Report {
-        Report { operations: 0, left: MOST_SHOWN, shown: Vec::new(), failures: Vec::new() }
+        Report { operations: 0, left: MAX_SHOWN, shown: Vec::new(), failures: Vec::new() }
     }
 }
 
@@ -319,7 +319,7 @@ impl Tx<'_> {
     /// Applies operations in order. If any fails, the transaction is refused with all failures.
     ///
     /// A failed operation is rolled back at once, so that it does not affect those after it.
-    pub fn transact(&mut self, operations: Vec<Operation>) -> Result<Reply, Refusal> {
+    pub fn transact(&mut self, operations: Vec<Operation>) -> Result<Reply, Rejection> {
         let mut report = Report::default();
         for operation in operations {
             let (changes, tables) = (self.before.len(), self.state.tables);
@@ -329,7 +329,7 @@ impl Tx<'_> {
             }
             report.add(outcome);
         }
-        report.finish().map(Reply::Shown).map_err(Refusal::Failed)
+        report.finish().map(Reply::Shown).map_err(Rejection::Failed)
     }
 
     fn operate(&mut self, operation: Operation, left: &mut u64) -> Result<Vec<AnyRow>, Cause> {
@@ -352,7 +352,7 @@ impl Tx<'_> {
             }
             _ => None,
         };
-        match self.carry_out(command) {
+        match self.execute(command) {
             Ok(Reply::ConditionFailed) if locks.is_some_and(|key| self.is_delayed(key)) => {
                 Err(Cause::LockDelayed)
             }

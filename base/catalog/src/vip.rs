@@ -4,7 +4,7 @@
 
 mod range;
 
-pub use crate::tables::vips::{Assignment, MOST_RANGES};
+pub use crate::tables::vips::{Assignment, MAX_RANGES};
 pub use range::{Range, RangeError};
 
 #[cfg(test)]

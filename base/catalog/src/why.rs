@@ -27,7 +27,7 @@ mod traces;
 
 pub use algorithms::spelling::names::nearest;
 pub use cause::{Cause, Family};
-pub use judge::{Causes, Judge, MOST_CAUSES, MOST_EXPLAINED};
+pub use judge::{Causes, Judge, MAX_CAUSES, MAX_EXPLAINED};
 pub use nearness::{FAR_PRIORITY, Nearness, Preference};
 pub use remedy::Remedy;
 pub use traces::{Gone, Trace};
@@ -76,15 +76,15 @@ pub fn has_tag(instance: &Instance, tag: &Folded) -> bool {
 }
 
 /// The maximum length in bytes of the text about a withheld instance, because DNS responses contain it.
-pub const LONGEST_SENTENCE: usize = 120;
+pub const MAX_SENTENCE: usize = 120;
 
 /// A text that says which instance is withheld, and why; for DNS responses and explanations. Terminal
 /// controls are escaped, because names and ids can contain any character.
 pub fn sentence(instance: &Instance, cause: &Cause) -> String {
     let text = format!("{} on {}: {cause}", instance.id, instance.node);
     let mut text = escaped(&text).into_owned();
-    if text.len() > LONGEST_SENTENCE {
-        text.truncate(text.floor_char_boundary(LONGEST_SENTENCE - 3));
+    if text.len() > MAX_SENTENCE {
+        text.truncate(text.floor_char_boundary(MAX_SENTENCE - 3));
         text.push('…');
     }
     text

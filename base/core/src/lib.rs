@@ -4,9 +4,9 @@
 //! registers services on this node through the [`Registrar`], and keeps data that it derives from
 //! views in a [`Projection`]. [`Consumers`] records how far those who follow the catalog have applied it. The crates
 //! `cluster` and `agent` implement these traits, and the faces depend only on the traits. [`Lifecycle`] is what an
-//! operator can request from the process; `cmd` implements it.
+//! operator can request from the process; `server` implements it.
 //!
-//! `Waiters` wakes only the requests whose keys changed; `Marks` shows whether a cached result is still valid.
+//! `Waiters` wakes only the requests whose keys changed; `KeyVersions` shows whether a cached result is still valid.
 
 mod absence;
 mod backups;
@@ -18,10 +18,10 @@ mod credential;
 mod datacenters;
 mod failover;
 mod join;
+mod key_versions;
 mod leases;
 mod lifecycle;
 mod logged;
-mod marks;
 mod membership;
 mod monitor;
 mod names;
@@ -51,10 +51,10 @@ pub use credential::{Credential, Denied};
 pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
 pub use failover::fail_over;
 pub use join::{Expect, Join};
+pub use key_versions::KeyVersions;
 pub use leases::{Candidacy, Leases, NoLeases, RunsOn};
 pub use lifecycle::{Lifecycle, ReloadError};
-pub use logged::LoggedComplaints;
-pub use marks::Marks;
+pub use logged::LoggedDiagnostics;
 pub use membership::{
     DiskSpace, LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError,
     ServerHealth, ServerRef, Surroundings,
@@ -79,7 +79,7 @@ pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
-    CloudMapInstance, CloudMapSet, Complaint, ConsulName, Ends, EventError, Inbox, Item, Listed,
+    CloudMapInstance, CloudMapSet, ConsulName, Diagnostic, Ends, EventError, Inbox, Item, Listed,
     NamedService, Part, PartReport, Published, Publisher, ServiceInstances, ServiceRef, Set,
     Source, SourceReport, Sources, Unread, publishing,
 };

@@ -1,23 +1,23 @@
 //! Remembers which complaints were logged, so that each is logged once while it lasts.
 
-use crate::Complaint;
+use crate::Diagnostic;
 use std::collections::BTreeSet;
 
 /// How many new complaints are logged at a time; `rutter sources` and `rutter sinks` list them all.
-const MOST_LOGGED: usize = 10;
+const MAX_LOGGED: usize = 10;
 
-/// The complaints at the last call of [`LoggedComplaints::update`].
+/// The complaints at the last call of [`LoggedDiagnostics::update`].
 #[derive(Debug, Default)]
-pub struct LoggedComplaints(BTreeSet<Complaint>);
+pub struct LoggedDiagnostics(BTreeSet<Diagnostic>);
 
-impl LoggedComplaints {
+impl LoggedDiagnostics {
     /// Takes the current complaints. Returns those to log, and whether there were some before and none now.
     pub fn update<'c>(
         &mut self,
-        current: impl IntoIterator<Item = &'c Complaint>,
-    ) -> (Vec<Complaint>, bool) {
-        let current: BTreeSet<Complaint> = current.into_iter().cloned().collect();
-        let new = current.difference(&self.0).take(MOST_LOGGED).cloned().collect();
+        current: impl IntoIterator<Item = &'c Diagnostic>,
+    ) -> (Vec<Diagnostic>, bool) {
+        let current: BTreeSet<Diagnostic> = current.into_iter().cloned().collect();
+        let new = current.difference(&self.0).take(MAX_LOGGED).cloned().collect();
         let is_over = current.is_empty() && !self.0.is_empty();
         self.0 = current;
         (new, is_over)
@@ -30,13 +30,13 @@ mod tests {
 
     #[test]
     fn a_complaint_is_logged_once_while_it_lasts() {
-        let complaint = |n: usize| Complaint { cause: "late", detail: n.to_string() };
-        let mut logged = LoggedComplaints::default();
+        let complaint = |n: usize| Diagnostic { cause: "late", detail: n.to_string() };
+        let mut logged = LoggedDiagnostics::default();
         assert_eq!(logged.update([]), (vec![], false));
         assert_eq!(logged.update(&[complaint(1)]), (vec![complaint(1)], false));
         assert_eq!(logged.update(&[complaint(1), complaint(2)]), (vec![complaint(2)], false));
         assert_eq!(logged.update([]), (vec![], true));
-        let many: Vec<Complaint> = (0..50).map(complaint).collect();
-        assert_eq!(logged.update(&many).0.len(), MOST_LOGGED);
+        let many: Vec<Diagnostic> = (0..50).map(complaint).collect();
+        assert_eq!(logged.update(&many).0.len(), MAX_LOGGED);
     }
 }

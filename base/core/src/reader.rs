@@ -1,6 +1,6 @@
 //! Reads the catalog.
 
-use crate::{BoxFuture, Consumers, Marks, Subscription};
+use crate::{BoxFuture, Consumers, KeyVersions, Subscription};
 use catalog::{Held, Interest, NotHeld, Token, View, Watch};
 use model::Index;
 use std::sync::Arc;
@@ -86,7 +86,7 @@ pub trait Reader: Send + Sync {
 
     /// Records when the keys of these views were changed; `None` if that is not known for all keys,
     /// so that results cannot be cached.
-    fn marks(&self) -> Option<&Marks> {
+    fn marks(&self) -> Option<&KeyVersions> {
         None
     }
 
@@ -149,7 +149,7 @@ pub trait Reader: Send + Sync {
 }
 
 /// How many times a reader fetches rows for one result, and how often of these only the rows that it lacks.
-const MOST_FETCHES: usize = 12;
+const MAX_FETCHES: usize = 12;
 const NARROW_FETCHES: usize = 4;
 
 /// Evaluates a function of a view, and again with each view that has the rows it lacked.
@@ -175,7 +175,7 @@ pub async fn evaluate_async<T, F: Future<Output = Held<T>>>(
         let interest = match (function(view).await, fetches.saturating_sub(more)) {
             (Ok(value), _) => return Ok(value),
             (Err(NotHeld(rows)), ..NARROW_FETCHES) => rows,
-            (Err(NotHeld(rows)), NARROW_FETCHES..MOST_FETCHES) => rows.widened(),
+            (Err(NotHeld(rows)), NARROW_FETCHES..MAX_FETCHES) => rows.widened(),
             (Err(NotHeld(rows)), _) => return Err(ReadError::NotHeld(rows)),
         };
         view = reader.hold(interest, limit).await?;

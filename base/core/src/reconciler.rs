@@ -1,14 +1,14 @@
 //! Proposes the commands of a reconciler in as few log entries as possible.
 
 use crate::{Committed, Credential, Denied, Proposal, WriteError, Writer};
-use catalog::{Claim, Command, Outcome, Refusal, Token};
+use catalog::{Claim, Command, Outcome, Rejection, Token};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use model::{Author, Index, Owner, Tenant};
 use reconcile::{Batch, Batches, Split};
 
 /// The maximum number of entries that are proposed at once. Each has at most a few hundred commands.
-const MOST_PROPOSED: usize = 8;
+const MAX_PROPOSED: usize = 8;
 
 /// The identity under which a reconciler writes.
 #[derive(Debug, Clone)]
@@ -33,7 +33,7 @@ pub struct Reconciled {
     /// Whether entries were rejected because the rows had changed since the commands were computed.
     pub is_stale: bool,
     /// Commands that are rejected even alone in an entry; only with `finds_refused`.
-    pub refused: Vec<(Command, Refusal)>,
+    pub refused: Vec<(Command, Rejection)>,
     /// Commands that are too large for a log entry.
     pub too_large: Vec<(Command, WriteError)>,
     /// Commands that the server does not allow.
@@ -63,7 +63,7 @@ impl Reconciler {
         let mut proposed = FuturesOrdered::new();
         let mut failure = None;
         // A command that depends on one which is still being split would be rejected, too.
-        let most = if finds_refused { 1 } else { MOST_PROPOSED };
+        let most = if finds_refused { 1 } else { MAX_PROPOSED };
         loop {
             while proposed.len() < most && failure.is_none() {
                 let Some(batch) = batches.next() else { break };

@@ -3,7 +3,7 @@
 //! A sink gets the newest view after each change of the keys that it watches. It is not called for every view, so it must
 //! compare the view with what it has applied, not with the previous view.
 
-use crate::{BoxFuture, Complaint, Position};
+use crate::{BoxFuture, Diagnostic, Position};
 use catalog::{InstanceKey, View, Watch};
 use model::Index;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ pub trait Sink: Send {
 
     /// Called once, before the first view: the catalog may not be complete yet. A sink that controls a program can start
     /// it in its last state. Returns what is wrong.
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
         Box::pin(std::future::ready(Vec::new()))
     }
 
@@ -52,13 +52,13 @@ pub struct Applied {
     /// Whether the outside matches the view now. Otherwise a part is still being applied, or failed.
     pub is_complete: bool,
     /// What is wrong: with the rows that cannot be applied, or with the outside.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// What others can request from a running sink.
 pub trait SinkAccess: Send + Sync {
     /// The number of connections that the outside has open to an instance; `None` if it does not use the instance.
-    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>>;
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>>;
 
     /// What the outside itself says of these instances of the own datacenter, or of the named one. Blocks for a second at most.
     fn explain(
@@ -70,7 +70,7 @@ pub trait SinkAccess: Send + Sync {
     }
 
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>>;
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>>;
 
     /// The prefix of the keys that a page shows, if it shows any.
     fn keys_of_page(&self, _page: &str) -> Option<&'static str> {
@@ -78,7 +78,7 @@ pub trait SinkAccess: Send + Sync {
     }
 
     /// What it does with virtual IPs; `None` unless it serves them.
-    fn vips(&self) -> BoxFuture<'_, Option<Result<crate::LocalVips, Complaint>>> {
+    fn vips(&self) -> BoxFuture<'_, Option<Result<crate::LocalVips, Diagnostic>>> {
         Box::pin(std::future::ready(None))
     }
 }
@@ -119,7 +119,7 @@ pub struct SinkReport {
     /// How long the outside has been behind the catalog; `None` if it matches.
     pub behind: Option<Duration>,
     /// The current errors, by cause.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// The sinks of this process.

@@ -68,7 +68,7 @@ pub struct Listed {
 
 /// An error in the input of a source.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Complaint {
+pub struct Diagnostic {
     /// The kind of error, the same text for all errors of a kind, such as `file cannot be parsed`.
     pub cause: &'static str,
     /// The location and the fix, such as `web.hcl:3: …`.
@@ -95,7 +95,7 @@ pub struct SourceReport {
     /// The parts that have a state of their own.
     pub parts: Vec<PartReport>,
     /// Those of its complaints that are about the name or the address of a service, each with that service.
-    pub faults: Vec<(Text, Complaint)>,
+    pub faults: Vec<(Text, Diagnostic)>,
     /// Number of instances in the latest set.
     pub listed: usize,
     /// Number of its instances in the catalog.
@@ -103,7 +103,7 @@ pub struct SourceReport {
     /// Number of instances in the catalog that only the loss guard keeps.
     pub held: usize,
     /// The current errors, by cause.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// The state of a [`Part`], for operators.

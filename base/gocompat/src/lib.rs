@@ -6,7 +6,7 @@
 //!
 //! `settings` reads configuration blocks, whose keys define their own defaults and limits. `filter` is the `?filter=`
 //! parameter: an expression is parsed, compiled for the fields of a type of row, and evaluated for each row;
-//! `httpapi/src/consul/filter.rs` has the tables of fields.
+//! `http/src/consul/filter.rs` has the tables of fields.
 
 pub mod base64;
 pub mod duration;

@@ -30,7 +30,7 @@ use std::time::Duration;
 
 /// An error in a configuration file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Complaint {
+pub struct Diagnostic {
     /// The position.
     pub place: Place,
     /// The problem and its solution.
@@ -295,10 +295,10 @@ impl Settings {
     /// Reads a block, which error messages call `block`. Returns all errors in it.
     ///
     /// If a key is repeated, the last value counts. A block may also be a list of blocks.
-    pub fn read(block: &str, tree: Tree, keys: &[Key]) -> Result<Settings, Vec<Complaint>> {
+    pub fn read(block: &str, tree: Tree, keys: &[Key]) -> Result<Settings, Vec<Diagnostic>> {
         let place = tree.place;
         let Some(members) = members(tree) else {
-            return Err(vec![Complaint { place, what: format!("{block} must be a block") }]);
+            return Err(vec![Diagnostic { place, what: format!("{block} must be a block") }]);
         };
         let mut settings = Settings::defaults(keys);
         let mut complaints = Vec::new();
@@ -309,18 +309,18 @@ impl Settings {
             else {
                 let nearest = spelling::nearest(&key, keys.iter().map(|known| known.name));
                 refused.extend(nearest);
-                complaints.push(Complaint { place, what: unknown(&shown_as, nearest) });
+                complaints.push(Diagnostic { place, what: unknown(&shown_as, nearest) });
                 continue;
             };
             if let Err(what) = settings.set(known, &shown_as, tree) {
                 refused.push(known.name);
-                complaints.push(Complaint { place, what });
+                complaints.push(Diagnostic { place, what });
             }
         }
         let missing = keys.iter().filter(|key| !settings.0.contains_key(key.name));
         for key in missing.filter(|key| !refused.contains(&key.name)) {
             let what = format!("{block} needs {}: {}", key.name, key.about);
-            complaints.push(Complaint { place, what });
+            complaints.push(Diagnostic { place, what });
         }
         if complaints.is_empty() { Ok(settings) } else { Err(complaints) }
     }

@@ -8,13 +8,13 @@
 /// The maximum length of an id, name or key in a URL, percent-encoded, in bytes.
 ///
 /// The HTTP server accepts URLs of up to 65,534 bytes. The rest is for the endpoint and its parameters.
-pub const LONGEST_IN_PATH: usize = 64_000;
+pub const MAX_IN_PATH: usize = 64_000;
 
 /// Why a text cannot be used in the path of a URL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
     /// It is too long.
-    #[error("takes {size} bytes in a URL, percent-encoded; the limit is {LONGEST_IN_PATH} bytes")]
+    #[error("takes {size} bytes in a URL, percent-encoded; the limit is {MAX_IN_PATH} bytes")]
     TooLong {
         /// Its length, percent-encoded.
         size: usize,
@@ -31,7 +31,7 @@ pub fn check_in_path(text: &[u8]) -> Result<(), PathError> {
     // The unreserved characters of RFC 3986; clients differ in which of the others they encode.
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~".contains(byte);
     let size = text.iter().map(|byte| if is_plain(byte) { 1 } else { 3 }).sum();
-    if size > LONGEST_IN_PATH {
+    if size > MAX_IN_PATH {
         return Err(PathError::TooLong { size });
     }
     if text.iter().all(u8::is_ascii_graphic) {

@@ -2,7 +2,7 @@
 //!
 //! Plain values without IO, clock or wire format. Only [`Text`] implements serde's traits: a module
 //! that reads or writes a format defines the types of that format and converts them (`catalog::format`,
-//! `httpapi::consul`).
+//! `rutter_http::consul`).
 //!
 //! All that Consul accepts is accepted here too, also unchecked names and unknown statuses. A type
 //! guarantees only what the rest of the program relies on.
@@ -46,7 +46,7 @@ pub use check::{Check, CheckDefinition, CheckDetails, Status};
 pub use config_entry::ConfigEntry;
 pub use coordinate::{Coordinate, NodeCoordinate};
 pub use haproxy::{HAPROXY_PREFIX, is_haproxy_label, is_sink_label};
-pub use in_path::{LONGEST_IN_PATH, PathError, check_in_path};
+pub use in_path::{MAX_IN_PATH, PathError, check_in_path};
 pub use instance::{
     Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Weights, empty_tags,
 };

@@ -25,7 +25,7 @@ pub const MAPPED_FROM: &str = "network-host-port";
 const NO_FRAMEWORK: &str = "consul";
 
 /// The longest name below [`ZONE`] that DNS can carry.
-const LONGEST_NAME: usize = 253 - ZONE.len() - 1;
+const MAX_NAME: usize = 253 - ZONE.len() - 1;
 
 /// A transport protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -86,7 +86,7 @@ pub enum LabelError {
     #[error("its name has no letter or digit")]
     Nameless,
     /// DNS cannot carry the name.
-    #[error("its name is longer than {LONGEST_NAME} characters with that of the framework")]
+    #[error("its name is longer than {MAX_NAME} characters with that of the framework")]
     TooLong,
     /// Clients cannot connect to the address.
     #[error("its address is unspecified, or one for broadcasts or multicasts")]
@@ -146,7 +146,7 @@ impl Host {
         let name = if framework.is_empty() { own.clone() } else { format!("{own}.{framework}") };
         match name.len() {
             _ if own.is_empty() => Err(LabelError::Nameless),
-            ..=LONGEST_NAME => Ok(Host::Name(name.into())),
+            ..=MAX_NAME => Ok(Host::Name(name.into())),
             _ => Err(LabelError::TooLong),
         }
     }

@@ -88,7 +88,7 @@ pub struct Limits {
 }
 
 /// The usual largest size of a log entry. A body may be a little larger, because its encoding is longer.
-const LARGEST_ENTRY: usize = 4 << 20;
+const MAX_ENTRY: usize = 4 << 20;
 
 /// The smallest limit that a connection's buffer can have.
 const SMALLEST_BUFFER: usize = 8 << 10;
@@ -104,7 +104,7 @@ impl Default for Limits {
             header_timeout: Duration::from_secs(120),
             body_timeout: Duration::from_secs(10),
             body_rate: 32 << 10,
-            body: LARGEST_ENTRY + (LARGEST_ENTRY >> 2),
+            body: MAX_ENTRY + (MAX_ENTRY >> 2),
             bodies: 128 << 20,
             write_timeout: Duration::from_secs(30),
             write_rate: 32 << 10,

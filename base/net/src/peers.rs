@@ -2,7 +2,7 @@
 //!
 //! [`Peers`] connects to other servers and sends requests, [`serve`] answers them. Many requests share a
 //! connection. Long messages are sent in pieces, between which short ones pass, so that a heartbeat never waits
-//! behind a large log entry (`frames`). If keys are set, both ends first prove that they know one (`greeting`),
+//! behind a large log entry (`frames`). If keys are set, both ends first prove that they know one (`handshake`),
 //! within TLS if they have that. Then both state who they are (`identity`).
 //!
 //! Absent: the meaning of requests. A message may be lost, and a caller that repeats a request
@@ -12,7 +12,7 @@ mod client;
 mod dial;
 #[doc(hidden)] // For the fuzzer.
 pub mod frames;
-mod greeting;
+mod handshake;
 mod identity;
 mod link;
 mod server;
@@ -27,7 +27,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 pub use client::{Obstacle, Peers};
-pub use frames::LARGEST_MESSAGE_BYTES;
+pub use frames::MAX_MESSAGE_BYTES;
 pub use identity::{Identity, Target};
 pub use server::{Server, serve};
 

@@ -264,7 +264,7 @@ fn is_without_result(check: &Row<Check>) -> bool {
 }
 
 fn is_new(view: &View, check: &Row<Check>, now: Timestamp) -> bool {
-    let interval = lang::duration::parse(&check.interval).unwrap_or(0);
+    let interval = gocompat::duration::parse(&check.interval).unwrap_or(0);
     let catalog::why::Trace::Known(_, entry) = view.trace(check.created) else { return false };
     now.0 < entry.time.after(Nanos(interval)).0 + FIRST_RESULT_MS
 }

@@ -11,7 +11,7 @@
 //! | fewer than [`MIN_LOST`] or less than [`MIN_PERCENT`] percent were lost within [`WINDOW`] | is removed |
 //! | more were lost | is held until one of these: |
 //! | … two later reads do not list it either, the last of them at least [`WINDOW`] after the loss | is removed |
-//! | … it was held for [`LONGEST_HOLD`](catalog::LONGEST_HOLD); the leader removes it | is removed |
+//! | … it was held for [`MAX_HOLD`](catalog::MAX_HOLD); the leader removes it | is removed |
 //! | … the source lists it again | stays |
 //!
 //! Instances that a client deregisters are always removed at once.

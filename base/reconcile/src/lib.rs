@@ -22,14 +22,14 @@ pub use batches::{Batch, Batches, Split};
 
 /// All rows that an owner wants in the catalog. Its other rows are removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wanted {
+pub struct Desired {
     /// The rows, grouped by node.
-    pub nodes: Vec<WantedNode>,
+    pub nodes: Vec<DesiredNode>,
 }
 
 /// The rows that an owner wants on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct WantedNode {
+pub struct DesiredNode {
     /// The name of the node; all instances and checks must have it too.
     pub name: NodeName,
     /// The address with which a source creates the node if it does not exist. A node that an agent
@@ -86,7 +86,7 @@ impl fmt::Display for Contested {
 /// Compares all rows of an owner in the catalog with the wanted ones.
 ///
 /// If the view does not hold the rows, the error names what to fetch first.
-pub fn reconcile(view: &View, tenant: Tenant, owner: &Owner, wanted: &Wanted) -> Held<Difference> {
+pub fn reconcile(view: &View, tenant: Tenant, owner: &Owner, wanted: &Desired) -> Held<Difference> {
     let mut comparison = Comparison::new(view, tenant, owner, Lookups::Nodes);
     comparison.add(wanted)?;
     comparison.remove()?;
@@ -95,7 +95,7 @@ pub fn reconcile(view: &View, tenant: Tenant, owner: &Owner, wanted: &Wanted) ->
 
 /// Like [`reconcile`], but without removals. It only reads the wanted rows, so it can be called with a
 /// part of them at a cost proportional to that part.
-pub fn additions(view: &View, tenant: Tenant, owner: &Owner, wanted: &Wanted) -> Held<Difference> {
+pub fn additions(view: &View, tenant: Tenant, owner: &Owner, wanted: &Desired) -> Held<Difference> {
     let mut comparison = Comparison::new(view, tenant, owner, Lookups::Rows);
     comparison.add(wanted)?;
     Ok(comparison.difference)
@@ -134,7 +134,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         Comparison { view, tenant, owner, lookups, wanted: BTreeMap::new(), difference }
     }
 
-    fn add(&mut self, wanted: &'w Wanted) -> Held<()> {
+    fn add(&mut self, wanted: &'w Desired) -> Held<()> {
         for node in &wanted.nodes {
             // A node is only created for its instances and checks.
             if node.instances.is_empty() && node.checks.is_empty() {
@@ -169,7 +169,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
 
     /// A source creates its nodes with an address and owns them. An agent only makes sure that its
     /// node exists; the address is registered elsewhere.
-    fn add_node(&mut self, key: &NodeKey, wanted: &WantedNode) -> Held<()> {
+    fn add_node(&mut self, key: &NodeKey, wanted: &DesiredNode) -> Held<()> {
         let existing = self.view.node(key)?.value;
         if !self.owner.is_source() {
             if existing.is_none() {

@@ -4,7 +4,7 @@ use crate::world;
 use anyhow::{Context, Result, ensure};
 use catalog::Touched;
 use dns::{Channel, Config, Outcome, Responder};
-use seams::Projection;
+use rutter_core::Projection;
 use std::sync::Arc;
 
 const SERVICES: usize = 1_000;

@@ -6,8 +6,8 @@
 use crate::world;
 use anyhow::{Context as _, Result, ensure};
 use doubles::{FakeAgent, FakeCatalog, FakeProcess};
-use httpapi::{Context, Identity, Listener, Server, Settings};
 use model::TextMap;
+use rutter_http::{Context, Identity, Listener, Server, Settings};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -41,7 +41,11 @@ fn run(instances: usize, changes: bool) -> Result<usize> {
         let _entered = runtime.enter();
         let listener = net::listen(SocketAddr::from(([127, 0, 0, 1], 0)))?;
         let api = consul_api::Consul::with(&[]);
-        httpapi::serve(vec![Listener::new(listener, vec![api.clone()])], api, context(&catalog))?
+        rutter_http::serve(
+            vec![Listener::new(listener, vec![api.clone()])],
+            api,
+            context(&catalog),
+        )?
     };
     let mut client = Client::connect(&runtime, &server)?;
     for _ in 0..10 {
@@ -146,7 +150,7 @@ fn context(catalog: &Arc<FakeCatalog>) -> Context {
         registrar: FakeAgent::new("n1", Arc::clone(catalog)),
         certificates: None,
         lifecycle: Arc::new(FakeProcess::default()),
-        meters: httpapi::Meters::default(),
-        metrics: httpapi::Metrics::default(),
+        metrics: rutter_http::Metrics::default(),
+        exposition: rutter_http::Exposition::default(),
     }
 }

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use catalog::{Acl, View, Watch, apply};
 use doubles::entry;
 use model::Index;
-use seams::{Subscription, Waiters};
+use rutter_core::{Subscription, Waiters};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 

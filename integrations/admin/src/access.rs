@@ -3,16 +3,16 @@
 use super::response::of_view;
 use catalog::Interest;
 use catalog::acl::quotas::{LIMITS, limits, usage};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{ReadInput, ReadOutput};
 use jiff::Timestamp;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{ReadInput, ReadOutput};
 use serde_json::json;
 
 /// The number of entries in a response without `limit`.
 const DEFAULT_ENTRIES: usize = 100;
 
 /// The most rows that are listed for one entry.
-const MOST_ROWS: usize = 100;
+const MAX_ROWS: usize = 100;
 
 /// Lists the quotas of the request's token.
 pub fn quotas(input: &ReadInput) -> Result<ReadOutput, Stop> {
@@ -58,8 +58,8 @@ pub fn audit(input: &ReadInput) -> Result<ReadOutput, Stop> {
             "Accessor": author.actor,
             "Request": author.request,
             "Address": author.remote,
-            "Changed": rows[..rows.len().min(MOST_ROWS)],
-            "MoreChanged": rows.len().saturating_sub(MOST_ROWS),
+            "Changed": rows[..rows.len().min(MAX_ROWS)],
+            "MoreChanged": rows.len().saturating_sub(MAX_ROWS),
         })
     });
     Ok(of_view(input, &shapes.collect::<Vec<_>>()))

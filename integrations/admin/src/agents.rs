@@ -3,12 +3,12 @@
 use catalog::acl::Change;
 use catalog::{Command, NodeKey, View};
 use consul_api::members;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use model::acl::{AgentRules, Exclusion, Kind, Object};
 use model::{Folded, Tenant};
-use seams::{Condition, ConditionKind, Consistency, MemberStatus};
+use rutter_core::{Condition, ConditionKind, Consistency, MemberStatus};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 const TENANT: Tenant = Tenant::DEFAULT;
 
 /// The most nodes that are or were shut out. Every agent has their names.
-const MOST_EXCLUSIONS: usize = 10_000;
+const MAX_EXCLUSIONS: usize = 10_000;
 
 /// The body of a `PUT`; what is absent stays as it is.
 #[derive(Deserialize)]
@@ -84,9 +84,9 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
             "no node is named {node:?}, so nothing was changed; -force shuts the name out nevertheless"
         )));
     }
-    if objects.all(Kind::Exclusion).count() >= MOST_EXCLUSIONS {
+    if objects.all(Kind::Exclusion).count() >= MAX_EXCLUSIONS {
         return Err(Problem::Invalid(format!(
-            "{MOST_EXCLUSIONS} nodes were shut out, which is the limit; nothing was changed"
+            "{MAX_EXCLUSIONS} nodes were shut out, which is the limit; nothing was changed"
         )));
     }
     write(
@@ -173,7 +173,8 @@ fn shape(view: &View, rules: AgentRules, affected: &[Condition]) -> Value {
 }
 
 fn flag(call: &Call, name: &str) -> Result<bool, Problem> {
-    let value = call.query.given(name).map_or(Ok(call.query.has(name)), lang::number::parse_bool);
+    let value =
+        call.query.given(name).map_or(Ok(call.query.has(name)), gocompat::number::parse_bool);
     value.map_err(|error| Problem::Bad(format!("Invalid {name}: {error}")))
 }
 

@@ -1,8 +1,8 @@
 //! `PUT /v1/rutter/allow-join`: lets other servers join a cluster that an older version has created.
 
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// Stores the permission in the data directory and begins to exchange messages with other members.
 pub async fn allow_join(call: Call) -> Result<Answer, Problem> {

@@ -2,12 +2,12 @@
 
 use super::response::seconds;
 use consul_api::params;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::complaints::{ComplaintShape, by_cause};
-use httpapi::problem::Problem;
 use model::Index;
-use seams::{Complaint, Consistency, Position, SinkReport};
+use rutter_core::{Consistency, Diagnostic, Position, SinkReport};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::diagnostics::{DiagnosticJson, by_cause};
+use rutter_http::problem::Problem;
 use serde::Serialize;
 
 /// The DNS table in responses.
@@ -31,7 +31,7 @@ struct Missing<'r> {
     /// The index up to which it has applied the catalog.
     index: Option<u64>,
     behind_seconds: Option<f64>,
-    complaints: Vec<ComplaintShape<'r>>,
+    complaints: Vec<DiagnosticJson<'r>>,
 }
 
 /// Waits for `index`, by default the newest, for `wait` at most.
@@ -78,7 +78,7 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::json(&Convergence { index: index.0, consumers, missing }))
 }
 
-fn complaints_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Complaint] {
+fn complaints_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Diagnostic] {
     let is_it = |report: &&SinkReport| name.split_once('/') == Some((report.kind, &report.name));
     reports.iter().find(is_it).map_or(&[], |report| &report.complaints)
 }

@@ -4,8 +4,8 @@
 
 use super::response::of_view;
 use catalog::Watch;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{ReadInput, ReadOutput};
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{ReadInput, ReadOutput};
 use serde::Serialize;
 
 #[derive(Serialize)]

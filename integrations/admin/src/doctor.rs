@@ -5,17 +5,17 @@
 use super::health::{self, Kind, Report};
 use catalog::{Authorizer, Held, View};
 use consul_api::{blocking::with_meta, params};
-use httpapi::answer::{Answer, json};
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadOutput};
 use reconcile::doctor::{Finding, Severity, examine};
-use seams::{ConditionKind, NameQuestion, Names};
+use rutter_core::{ConditionKind, NameQuestion, Names};
+use rutter_http::answer::{Answer, json};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadOutput};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The most findings of one kind that are listed; the others are counted.
-const MOST_OF_A_KIND: usize = 1_000;
+const MAX_OF_A_KIND: usize = 1_000;
 
 /// From this difference on, logs of two hosts are hard to compare, and tokens end at different times.
 const CLOCKS_APART_MS: i64 = 2_000;
@@ -81,7 +81,7 @@ fn shape(mut findings: Vec<Finding>, skipped: &[&str]) -> Value {
     let listed = findings.iter().filter(|it| {
         let count = counts.entry((it.severity, it.kind)).or_insert(0);
         *count += 1;
-        *count <= MOST_OF_A_KIND
+        *count <= MAX_OF_A_KIND
     });
     let shapes = listed.map(|it| {
         json!({

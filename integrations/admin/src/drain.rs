@@ -7,12 +7,12 @@ use super::response::seconds;
 use catalog::why::nearest;
 use catalog::{Command, InstanceKey, NodeKey, ServiceKey, View, drain};
 use consul_api::params;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use jiff::Timestamp;
 use model::{Check, Folded, Index, Instance, NodeName, Row, Tenant};
-use seams::{Complaint, Consistency, Position};
+use rutter_core::{Consistency, Diagnostic, Position};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
@@ -184,7 +184,7 @@ fn is_applied(position: &Position, check: Option<&Arc<Row<Check>>>) -> bool {
 fn sink_use(
     by: String,
     id: &str,
-    connections: Option<Result<Option<u64>, Complaint>>,
+    connections: Option<Result<Option<u64>, Diagnostic>>,
 ) -> Option<Use> {
     let (state, connections, text) = match connections {
         None => ("unapplied", None, format!("{by} has not applied the change yet")),
@@ -193,7 +193,7 @@ fn sink_use(
         Some(Ok(Some(count))) => {
             ("connections", Some(count), format!("{by} has {count} connections to {id}"))
         }
-        Some(Err(Complaint { cause, detail })) => {
+        Some(Err(Diagnostic { cause, detail })) => {
             let text = format!("the connections of {by} are not known: {cause}: {detail}");
             ("unknown", None, text)
         }

@@ -4,10 +4,10 @@
 
 use super::drain::write_for_subject;
 use catalog::Command;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use model::Tenant;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde::Serialize;
 
 #[derive(Serialize)]

@@ -4,10 +4,12 @@
 
 use consul_api::autopilot::{Server, examine, tolerance};
 use consul_api::members::{self, is_server};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use seams::{Condition, ConditionKind, DiskSpace, LogServer, Member, MemberStatus, ServerHealth};
+use rutter_core::{
+    Condition, ConditionKind, DiskSpace, LogServer, Member, MemberStatus, ServerHealth,
+};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

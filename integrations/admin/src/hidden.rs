@@ -8,8 +8,8 @@ use catalog::Interest;
 use catalog::acl::Resource::{Event, Intention, Key, Mesh, Node, Query, Service, Session};
 use catalog::acl::{Access, Resource};
 use http::{HeaderName, HeaderValue, Method};
-use httpapi::blocked::Data;
-use httpapi::call::Call;
+use rutter_http::blocked::Data;
+use rutter_http::call::Call;
 
 /// A client requests the notice by this header, with any value, and receives it in the same.
 const HEADER: HeaderName = HeaderName::from_static("x-rutter-hidden");

@@ -7,13 +7,13 @@ mod fields;
 pub mod limits;
 mod subject;
 
-use super::why::shapes::TraceShape;
+use super::why::types::TraceShape;
 use catalog::timeline::{Change, RowId, Subject, Version};
 use fields::{Difference, Fields, RowShape, differences, fields, may_read};
-use httpapi::answer::json;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{At, Body, ReadInput, ReadOutput, time_text};
 use model::Index;
+use rutter_http::answer::json;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{At, Body, ReadInput, ReadOutput, time_text};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 const DEFAULT_CHANGES: usize = 100;
 
 /// The most changes or rows in a response.
-const MOST_ROWS: usize = 10_000;
+const MAX_ROWS: usize = 10_000;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -86,7 +86,7 @@ pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
         let index = change.index;
         let Some(shape) = shape(input, &subject, change) else { continue };
         // An entry is completed, so that the next page can begin before its index.
-        more = rows.len() == MOST_ROWS || rows.len() >= limit && last != Some(index);
+        more = rows.len() == MAX_ROWS || rows.len() >= limit && last != Some(index);
         if more {
             break;
         }
@@ -103,7 +103,7 @@ pub fn diff(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let since = since(input)?.ok_or_else(missing)?.index(input.view)?;
     let changes = input.view.difference(&subject, since)?.into_iter();
     let mut shapes = changes.filter_map(|change| shape(input, &subject, change));
-    let rows = shapes.by_ref().take(MOST_ROWS).collect();
+    let rows = shapes.by_ref().take(MAX_ROWS).collect();
     respond(input, &subject, since, rows, shapes.next().is_some())
 }
 
@@ -115,8 +115,8 @@ pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
     let mut rows = input.view.rows_in(&subject)?;
     rows.retain(|(_, version)| may_read(input, &subject, version));
-    let more = rows.len() > MOST_ROWS;
-    rows.truncate(MOST_ROWS);
+    let more = rows.len() > MAX_ROWS;
+    rows.truncate(MAX_ROWS);
     let mut entries: BTreeMap<&RowId, BTreeMap<String, Index>> =
         rows.iter().map(|(id, _)| (id, BTreeMap::new())).collect();
     // A node's rows may be older than the instance that makes them part of a service.

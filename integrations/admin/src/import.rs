@@ -6,20 +6,20 @@
 use super::response::of_view;
 use catalog::{Command, ConfigEntryKey, Operation, Outcome, View};
 use http::StatusCode;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::imported::{KIND, REVISION};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{ReadInput, ReadOutput};
 use model::{ConfigEntry, Index, Owner};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::imported::{KIND, REVISION};
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{ReadInput, ReadOutput};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
 /// The most pages of a record.
-const MOST_PAGES: usize = 2048;
+const MAX_PAGES: usize = 2048;
 
 /// The longest name of a page.
-const LONGEST_NAME: usize = 64;
+const MAX_NAME: usize = 64;
 
 fn text_of(entry: &ConfigEntry) -> Value {
     serde_json::from_str::<Value>(&entry.body).map_or(Value::Null, |mut body| body["Text"].take())
@@ -88,13 +88,13 @@ pub async fn write(mut call: Call) -> Result<Answer, Problem> {
         .map_err(|error| Problem::Decode(error.to_string()))?;
     let is_name = |name: &String| {
         let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-        is_plain && (1..=LONGEST_NAME).contains(&name.len()) && name != REVISION
+        is_plain && (1..=MAX_NAME).contains(&name.len()) && name != REVISION
     };
     if !pages.keys().all(is_name) {
         return Err(Problem::bad("a page's name must have 1 to 64 of the characters a-z, 0-9, -"));
     }
-    if names.len() + pages.keys().filter(|name| !names.contains(name)).count() > MOST_PAGES {
-        return Err(Problem::Bad(format!("a record has at most {MOST_PAGES} pages")));
+    if names.len() + pages.keys().filter(|name| !names.contains(name)).count() > MAX_PAGES {
+        return Err(Problem::Bad(format!("a record has at most {MAX_PAGES} pages")));
     }
     let conflict = || Answer { status: StatusCode::CONFLICT, ..Answer::json(&false) };
     if revision != call.query.given("known").unwrap_or_default() {

@@ -27,15 +27,15 @@ mod ui;
 mod why;
 
 use consul_api::blocking::ReadKind;
-use httpapi::admission::Class::{Bulk, Read, Write};
-use httpapi::blocked::Data::{Nodes, Services};
-use httpapi::dialect::WebPage;
-use httpapi::problem::Stop;
-use httpapi::read::{self, ReadInput, ReadOutput};
-use httpapi::routes::Verb::{Delete, Get, Post, Put};
-use httpapi::routes::{Handler, Route};
-use httpapi::{act, wait};
 use integration::Integration;
+use rutter_http::admission::Class::{Bulk, Read, Write};
+use rutter_http::blocked::Data::{Nodes, Services};
+use rutter_http::dialect::WebPage;
+use rutter_http::problem::Stop;
+use rutter_http::read::{self, ReadInput, ReadOutput};
+use rutter_http::routes::Verb::{Delete, Get, Post, Put};
+use rutter_http::routes::{Handler, Route};
+use rutter_http::{act, wait};
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {

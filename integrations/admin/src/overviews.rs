@@ -3,15 +3,15 @@
 //! Unlike the responses in `cache`, they stay valid although their rows change.
 
 use catalog::Authorizer;
-use httpapi::read::ReadOutput;
 use model::Index;
+use rutter_http::read::ReadOutput;
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The most different responses that are kept during a second. Further ones are made for each request.
-const MOST_SHARED: usize = 256;
+const MAX_SHARED: usize = 256;
 
 /// The responses of the current second.
 pub struct Overviews {
@@ -69,7 +69,7 @@ impl Overviews {
     /// Keeps a response for the rest of this second.
     pub fn keep(&self, request: &Request, found: &ReadOutput) {
         let responses = &mut self.current().responses;
-        if responses.len() < MOST_SHARED {
+        if responses.len() < MAX_SHARED {
             responses.insert(request.clone(), found.clone());
         }
     }

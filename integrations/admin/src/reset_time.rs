@@ -1,11 +1,11 @@
 //! `PUT /v1/rutter/reset-time`: sets the time of the log to that of the servers' clocks.
 
 use catalog::Command;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::time_text;
 use model::Timestamp;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::time_text;
 
 /// Writes the entry, whose time the leader fills in, and returns the new time.
 pub async fn reset_time(call: Call) -> Result<Answer, Problem> {

@@ -1,8 +1,8 @@
 //! What the responses of our own endpoints share.
 
-use httpapi::answer::json;
-use httpapi::read::{Body, ReadInput, ReadOutput};
 use model::Index;
+use rutter_http::answer::json;
+use rutter_http::read::{Body, ReadInput, ReadOutput};
 use serde::Serialize;
 use std::time::Duration;
 

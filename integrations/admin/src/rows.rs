@@ -7,11 +7,11 @@ use catalog::acl::{Access, Resource};
 use catalog::format::{decode_interest, encode_changes};
 use catalog::{Authorizer, Interest, Interests, Position, View};
 use http::{HeaderName, HeaderValue, StatusCode};
-use httpapi::answer::{Answer, Content};
-use httpapi::blocked::{Data, reject_if};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use seams::Consistency;
+use rutter_core::Consistency;
+use rutter_http::answer::{Answer, Content};
+use rutter_http::blocked::{Data, reject_if};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use std::time::Duration;
 
 /// How long a client agent waits for rows that it does not hold.
@@ -41,13 +41,13 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         view = reader.hold(one, FETCH_LIMIT).await.map_err(Problem::Read)?;
     }
     if let Some(one) = missing(&view) {
-        return Err(Problem::Read(seams::ReadError::NotHeld(one)));
+        return Err(Problem::Read(rutter_core::ReadError::NotHeld(one)));
     }
     let changes = move || {
         view.visible_to(&rights).changes(Position::default(), None, &Interests::default(), &wanted)
     };
     let bytes = tokio::task::spawn_blocking(move || encode_changes(&changes())).await;
-    let bytes = bytes.map_err(|_| Problem::Read(seams::ReadError::Stopped))?;
+    let bytes = bytes.map_err(|_| Problem::Read(rutter_core::ReadError::Stopped))?;
     let mut answer =
         Answer::new(StatusCode::OK, Content::Typed("application/octet-stream", bytes.into()));
     // Templates need both, and `agent/self` needs the right to read the agent's whole configuration.

@@ -1,9 +1,9 @@
 //! `/v1/rutter/secure`: the steps of `rutter operator secure`.
 
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use seams::Securing;
+use rutter_core::Securing;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 

@@ -1,14 +1,14 @@
 //! `/v1/rutter/sinks`: the sinks that update other programs from the catalog, with their state and their own pages.
 
 use super::response::seconds;
-use consul_api::rights::must_write_agent;
+use consul_api::permissions::must_write_agent;
 use http::{Method, StatusCode};
-use httpapi::answer::{Answer, Content};
-use httpapi::call::Call;
-use httpapi::complaints::{ComplaintShape, by_cause, failure};
-use httpapi::problem::Problem;
-use httpapi::sink_pages;
-use seams::{Page, SinkReport, Sinks};
+use rutter_core::{Page, SinkReport, Sinks};
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::diagnostics::{DiagnosticJson, by_cause, failure};
+use rutter_http::problem::Problem;
+use rutter_http::sink_pages;
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -22,7 +22,7 @@ struct SinkShape<'r> {
     index: Option<u64>,
     /// How long it has been behind the catalog.
     behind_seconds: Option<f64>,
-    complaints: Vec<ComplaintShape<'r>>,
+    complaints: Vec<DiagnosticJson<'r>>,
 }
 
 /// Lists the sinks by kind and name.

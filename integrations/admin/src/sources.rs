@@ -1,12 +1,12 @@
 //! `GET /v1/rutter/sources`: the sources that write to the catalog through this agent, with their state.
 
 use super::response::seconds;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::complaints::{ComplaintShape, by_cause};
-use httpapi::problem::Problem;
 use reconcile::doctor::Finding;
-use seams::SourceReport;
+use rutter_core::SourceReport;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::diagnostics::{DiagnosticJson, by_cause};
+use rutter_http::problem::Problem;
 use serde::Serialize;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ struct SourceShape<'r> {
     listed: usize,
     in_catalog: usize,
     held: usize,
-    complaints: Vec<ComplaintShape<'r>>,
+    complaints: Vec<DiagnosticJson<'r>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     parts: Vec<PartShape<'r>>,
 }
@@ -116,13 +116,13 @@ pub(super) fn findings(call: &Call) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seams::Complaint;
+    use rutter_core::Diagnostic;
     use serde_json::json;
     use std::time::Duration;
 
     #[test]
     fn complaints_are_counted_by_cause() {
-        let complaint = |cause, n| Complaint { cause, detail: format!("{n}") };
+        let complaint = |cause, n| Diagnostic { cause, detail: format!("{n}") };
         let mut complaints: Vec<_> = (0..12).map(|n| complaint("line cannot be read", n)).collect();
         complaints.push(complaint("file is no text", 12));
         let report = SourceReport {

@@ -6,15 +6,15 @@
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, StatusCode};
-use httpapi::answer::{Answer, Content, Encoding, Stream};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::{Body, Follower, Read, ReadOutput};
-use httpapi::routes::{Handler, PathMatch};
-use httpapi::target::{Query, decode};
 use model::Index;
 use net::http::{NextPiece, PieceSource};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
+use rutter_http::answer::{Answer, Content, Encoding, Stream};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::{Body, Read, ReadOutput, Watcher};
+use rutter_http::routes::{Handler, PathMatch};
+use rutter_http::target::{Query, decode};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -38,17 +38,17 @@ const FOLLOWED: [&str; 9] = [
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
 /// The longest `interval`.
-const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
+const MAX_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Smaller responses are copied into their event. Larger ones are shared by all clients.
-const LARGEST_COPIED: usize = 8 << 10;
+const MAX_COPIED: usize = 8 << 10;
 
 /// Begins the stream. Until its first event, errors are ordinary responses.
 pub async fn stream(mut call: Call) -> Result<Answer, Problem> {
     let (seen, interval) = (seen(&call)?, interval(&call.query)?);
     let read = redirect(&mut call)?;
     let end = begin(&mut call).await;
-    let (follower, found) = Follower::start(Box::new(call), read, seen).await?;
+    let (follower, found) = Watcher::start(Box::new(call), read, seen).await?;
     // An index that this catalog has not reached is from another one.
     let is_known = (found.index..=follower.reader().view().index()).contains(&seen) && seen.0 > 0;
     let first = Step::First((!is_known).then_some(found));
@@ -91,10 +91,10 @@ fn seen(call: &Call) -> Result<Index, Problem> {
 }
 
 fn interval(query: &Query) -> Result<Duration, Problem> {
-    let nanos = query.given("interval").map_or(Ok(0), lang::duration::parse).ok();
+    let nanos = query.given("interval").map_or(Ok(0), gocompat::duration::parse).ok();
     let interval = nanos.and_then(|nanos| u64::try_from(nanos).ok()).map(Duration::from_nanos);
     let text = "Invalid interval: it must be a duration such as 1s, and at most 10m";
-    interval.filter(|it| *it <= LONGEST_INTERVAL).ok_or_else(|| Problem::bad(text))
+    interval.filter(|it| *it <= MAX_INTERVAL).ok_or_else(|| Problem::bad(text))
 }
 
 /// Makes the call one of the endpoint that it follows, and returns that endpoint's read.
@@ -137,7 +137,7 @@ fn redirect(call: &mut Call) -> Result<&'static Read, Problem> {
 }
 
 struct Events {
-    follower: Follower,
+    follower: Watcher,
     step: Step,
     /// The id of the last event.
     last: Index,
@@ -235,7 +235,7 @@ impl Events {
         let head = format!("id: {}\ndata: ", self.last);
         let whole = |data: &[u8]| Bytes::from([head.as_bytes(), data, b"\n\n"].concat());
         self.step = match found.body {
-            Body::Json(data) if data.len() <= LARGEST_COPIED => return whole(&data),
+            Body::Json(data) if data.len() <= MAX_COPIED => return whole(&data),
             Body::Absent | Body::Raw(_) => return whole(b"null"),
             Body::NothingBelow => return whole(b"[]"),
             Body::Json(data) => Step::Data(data),

@@ -8,8 +8,8 @@ use consul_api::error;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode};
-use httpapi::answer::{Answer, Content};
-use httpapi::problem::Problem;
+use rutter_http::answer::{Answer, Content};
+use rutter_http::problem::Problem;
 
 macro_rules! files {
     ($($name:literal),* $(,)?) => {

@@ -1,6 +1,6 @@
 //! `GET /v1/rutter/why/NAME`: whether each instance is served, and the reasons if it is withheld.
 //!
-//! This module evaluates no conditions itself. DNS explains its own responses ([`seams::Names`]). For HTTP,
+//! This module evaluates no conditions itself. DNS explains its own responses ([`rutter_core::Names`]). For HTTP,
 //! the conditions are those that its endpoints filter by. Everything else is read from the view and the log's
 //! history.
 
@@ -11,8 +11,8 @@ mod outcome;
 mod quoting;
 mod remedy;
 mod requests;
-pub(super) mod shapes;
 mod subject;
+pub(super) mod types;
 mod warnings;
 
 use super::response::of_view;
@@ -20,29 +20,29 @@ use catalog::why::{Causes, Judge, nearest};
 use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
 use consul_api::catalog::{datacenter, may_read};
 use consul_api::params;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{ReadInput, ReadOutput};
 use model::{Folded, InstanceId, NodeName, Owner, ServiceName, Text};
 use options::{Options, Protocol};
 use outcome::{
-    DnsOutcomes, JudgedInstance, MOST_INSTANCES, Outcome, preferred_zone, render_instances,
+    DnsOutcomes, JudgedInstance, MAX_INSTANCES, Outcome, preferred_zone, render_instances,
 };
-use seams::Absence;
-use seams::{NameAnswer, NameQuestion};
-use shapes::{
-    CauseShape, ElsewhereShape, Explanation, GoneShape, InstanceShape, ProtocolShape, TraceShape,
-};
+use rutter_core::Absence;
+use rutter_core::{NameAnswer, NameQuestion};
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{ReadInput, ReadOutput};
 use std::collections::BTreeMap;
 use subject::Subject;
+use types::{
+    CauseShape, ElsewhereShape, Explanation, GoneShape, InstanceShape, ProtocolShape, TraceShape,
+};
 
 /// The most removed instances that are listed.
-const MOST_GONE: usize = 10;
+const MAX_GONE: usize = 10;
 
 /// The most nodes of a service that are listed.
-const MOST_NODES: usize = 10;
+const MAX_NODES: usize = 10;
 
 /// The most services of a node that are explained.
-const MOST_SERVICES: usize = 64;
+const MAX_SERVICES: usize = 64;
 
 /// Explains a name.
 pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
@@ -154,7 +154,7 @@ impl Explainer<'_, '_> {
         let mut nodes: Vec<&str> = seen.map(|offer| offer.node.name.as_str()).collect();
         nodes.dedup();
         let count = nodes.len();
-        let nodes = nodes.into_iter().take(MOST_NODES).map(str::to_owned).collect();
+        let nodes = nodes.into_iter().take(MAX_NODES).map(str::to_owned).collect();
         Ok(ElsewhereShape { nodes, count })
     }
 
@@ -268,8 +268,8 @@ impl Explainer<'_, '_> {
         }
         answer.registered = Some(TraceShape::of(input.view.trace(row.created)));
         (answer.owner, answer.address) = (row.owner.to_string(), row.address.to_string());
-        let checks = input.view.node_checks(&key).take(shapes::MOST_CHECKS);
-        answer.checks = checks.map(|check| shapes::CheckShape::of(check)).collect();
+        let checks = input.view.node_checks(&key).take(types::MAX_CHECKS);
+        answer.checks = checks.map(|check| types::CheckShape::of(check)).collect();
         // Names that differ only in case are the same service.
         let mut services: BTreeMap<ServiceKey, &ServiceName> = BTreeMap::new();
         for instance in input.view.instances_on(&key)? {
@@ -278,9 +278,9 @@ impl Explainer<'_, '_> {
                 services.entry(key).or_insert(&instance.service);
             }
         }
-        answer.more_services = services.len().saturating_sub(MOST_SERVICES);
+        answer.more_services = services.len().saturating_sub(MAX_SERVICES);
         let mut judged = Vec::new();
-        for (key, service) in services.into_iter().take(MOST_SERVICES) {
+        for (key, service) in services.into_iter().take(MAX_SERVICES) {
             let (service, tag) = (service.to_string(), self.options.tag.clone());
             let query = ServiceQuery { service, tag, node: Some(node.to_owned()), name: None };
             judged.extend(self.judged(&key, &query)?.judged);
@@ -370,14 +370,14 @@ impl Explainer<'_, '_> {
             Some(InstanceShape::unsynced(&own, &owner, cause))
         });
         let mut unsynced: Vec<InstanceShape> = unsynced.collect();
-        let more = unsynced.len().saturating_sub(MOST_INSTANCES);
-        unsynced.truncate(MOST_INSTANCES);
+        let more = unsynced.len().saturating_sub(MAX_INSTANCES);
+        unsynced.truncate(MAX_INSTANCES);
         (unsynced, more)
     }
 
     fn gone(&self, key: &ServiceKey, node: Option<&str>) -> Vec<GoneShape> {
         let on = node.map(Folded::new);
-        let gone = self.input.view.gone(key, MOST_GONE, |row| {
+        let gone = self.input.view.gone(key, MAX_GONE, |row| {
             self.input.auth.node_read(row.node.as_str())
                 && on.as_ref().is_none_or(|on| row.node.fold() == *on)
         });

@@ -5,10 +5,10 @@ pub mod keys;
 
 use crate::{AccessKey, Signatures};
 use catalog::cloud_map::Quotas;
+use gocompat::settings::{Diagnostic, Key, Settings, members};
+use gocompat::tree::{Member, Tree, Value};
 use integration::block::{self, Errors};
 use keys::KEYS;
-use lang::settings::{Complaint, Key, Settings, members};
-use lang::tree::{Member, Tree, Value};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -39,14 +39,14 @@ impl Default for CloudMap {
 
 impl CloudMap {
     /// Reads the block. The error is everything that is wrong with it.
-    pub fn read(block: Tree) -> Result<CloudMap, Vec<Complaint>> {
+    pub fn read(block: Tree) -> Result<CloudMap, Vec<Diagnostic>> {
         let (place, given) = block::members(BLOCK, block)?;
         let mut given: Vec<Member> = given.into_iter().map(with_lists).collect();
         let (settings, resolved) = block::read(BLOCK, (place, given.clone()), KEYS, resolve)?;
         if !settings.truth(&keys::AWS_COMPAT) {
             return Ok(resolved);
         }
-        let of_aws = lang::hcl::parse(keys::AS_ON_AWS).ok().and_then(members);
+        let of_aws = gocompat::hcl::parse(keys::AS_ON_AWS).ok().and_then(members);
         let mut of_aws = of_aws.expect("a test has read the values");
         of_aws
             .retain(|default| !given.iter().any(|set| set.key.eq_ignore_ascii_case(&default.key)));
@@ -58,7 +58,8 @@ impl CloudMap {
 /// In a block of lists, `name = "one"` is short for a list.
 fn with_lists(member: Member) -> Member {
     let is_of_lists = |key: &Key| {
-        key.form == lang::settings::Form::TextsByName && key.name.eq_ignore_ascii_case(&member.key)
+        key.form == gocompat::settings::Form::TextsByName
+            && key.name.eq_ignore_ascii_case(&member.key)
     };
     let Some(inner) = members(member.tree.clone()).filter(|_| KEYS.iter().any(is_of_lists)) else {
         return member;
@@ -197,8 +198,8 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<CloudMap, String> {
-        let line = |one: Complaint| format!("{}: {}\n", one.place.line, one.what);
-        let read = CloudMap::read(lang::hcl::parse(text).expect(text));
+        let line = |one: Diagnostic| format!("{}: {}\n", one.place.line, one.what);
+        let read = CloudMap::read(gocompat::hcl::parse(text).expect(text));
         read.map_err(|all| all.into_iter().map(line).collect())
     }
 

@@ -26,15 +26,15 @@ mod tags;
 use crate::SharedSettings;
 use error::{Code, Error};
 use http::HeaderValue;
-use httpapi::admission::Class;
-use httpapi::answer::Answer;
-use httpapi::context::Context;
-use httpapi::dialect::{Dialect, Hints, Matched, Routing};
-use httpapi::problem::Problem;
-use httpapi::routes::{Handler, Route, Routes, Verb::Post};
 use model::Owner;
 use net::http::Request;
 use protocol::Protocol;
+use rutter_http::admission::Class;
+use rutter_http::answer::Answer;
+use rutter_http::context::Context;
+use rutter_http::dialect::{Dialect, Hints, Matched, Routing};
+use rutter_http::problem::Problem;
+use rutter_http::routes::{Handler, Route, Routes, Verb::Post};
 use serve::Freshness;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -174,7 +174,7 @@ impl Dialect for CloudMap {
     }
 
     /// The token is that of the key, which is known when the signature has been verified.
-    fn is_open(&self, _: httpapi::routes::Endpoint) -> bool {
+    fn is_open(&self, _: rutter_http::routes::Endpoint) -> bool {
         true
     }
 

@@ -5,8 +5,8 @@ use crate::block::{BLOCK, CloudMap, keys};
 use crate::probes::CloudMapHealth;
 use crate::{CloudMapDns, Settings, SharedSettings};
 use arc_swap::ArcSwap;
-use httpapi::dialect::Dialect;
 use integration::{Block, Extension, Integration, Parts, Port, Setup};
+use rutter_http::dialect::Dialect;
 use std::sync::Arc;
 
 /// What it adds to the program.
@@ -15,7 +15,7 @@ pub const INTEGRATION: Integration = Integration {
         name: BLOCK,
         read: |tree, blocks| {
             let block = CloudMap::read(tree)?;
-            blocks.insert(seams::ConsulName(block.api.consul_name.as_str().into()));
+            blocks.insert(rutter_core::ConsulName(block.api.consul_name.as_str().into()));
             blocks.insert(block);
             Ok(())
         },
@@ -71,7 +71,7 @@ impl Extension for Aws {
     }
 
     /// Any server may become the leader, so each is ready to probe the instances, also without the block.
-    fn start(&self, setup: &Setup, parts: Parts) -> Option<seams::BoxFuture<'static, ()>> {
+    fn start(&self, setup: &Setup, parts: Parts) -> Option<rutter_core::BoxFuture<'static, ()>> {
         let checks = agent::Config { passes_redirects: true, ..parts.agent.clone() };
         let prober = Arc::new(setup.server.then(|| agent::start_prober(&checks))?);
         let interval = setup.blocks.get::<CloudMap>().cloned().unwrap_or_default().probe_interval;

@@ -20,12 +20,12 @@ pub use naming::CloudMapDns;
 pub use settings::{AccessKey, Settings, SharedSettings, Signatures};
 pub use signature::{SignatureError, token_of, verify};
 
-use catalog::cloud_map::Rejection;
-use catalog::{Outcome, Refusal, Reply};
+use catalog::cloud_map::CloudMapError;
+use catalog::{Outcome, Rejection, Reply};
 use http::HeaderValue;
 use http::header::HeaderName;
-use httpapi::problem::Problem;
 use model::Text;
+use rutter_http::problem::Problem;
 
 /// The header in which SDKs expect the id of the request.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
@@ -41,13 +41,13 @@ pub fn request_id(id: &HeaderValue) -> HeaderValue {
 }
 
 /// The id that a change replies with, which is empty if it has none; or why the catalog rejected the change.
-pub(crate) fn id_of(outcome: Outcome) -> Result<Result<Text, Rejection>, Problem> {
+pub(crate) fn id_of(outcome: Outcome) -> Result<Result<Text, CloudMapError>, Problem> {
     match outcome {
         Outcome::Done(mut replies) => match replies.pop() {
             Some(Reply::Id(id)) => Ok(Ok(id)),
             _ => Ok(Ok(Text::EMPTY)),
         },
-        Outcome::Refused(Refusal::CloudMap(rejection)) => Ok(Err(rejection)),
+        Outcome::Refused(Rejection::CloudMap(rejection)) => Ok(Err(rejection)),
         Outcome::Refused(refusal) => Err(Problem::Refused { prefix: "", refusal: refusal.into() }),
     }
 }

@@ -24,7 +24,7 @@ use model::cloud_map::{
 };
 use model::{Folded, Instance, Tenant};
 use net::Network;
-use seams::NameServers;
+use rutter_core::NameServers;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use model::{
     Author, Check, CheckDefinition, CheckId, Instance, Nanos, Origin, Owner, Row, Status, Tenant,
     Text,
 };
-use seams::{CatalogAccess, Prober, Proposal};
+use rutter_core::{CatalogAccess, Prober, Proposal};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;

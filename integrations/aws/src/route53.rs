@@ -28,20 +28,20 @@ mod zones;
 
 use crate::SharedSettings;
 use catalog::acl::{Access, Resource};
+use gocompat::xml::Element;
 use http::{HeaderValue, StatusCode};
-use httpapi::answer::{Answer, Content};
-use httpapi::call::Call;
-use httpapi::context::Context;
-use httpapi::dialect::{Dialect, Hints, Matched, Routing};
-use httpapi::problem::Problem;
-use httpapi::routes::{HandlerFuture, Routes};
-use httpapi::target::{Query, decode};
 use input::Input;
 use jiff::Timestamp;
-use lang::xml::Element;
 use model::Owner;
 use net::http::Request;
-use seams::Consistency;
+use rutter_core::Consistency;
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::context::Context;
+use rutter_http::dialect::{Dialect, Hints, Matched, Routing};
+use rutter_http::problem::Problem;
+use rutter_http::routes::{HandlerFuture, Routes};
+use rutter_http::target::{Query, decode};
 use std::future::{Ready, ready};
 use xml::Document;
 
@@ -112,7 +112,7 @@ impl Dialect for Route53 {
     }
 
     /// The token is that of the key, which is known when the signature has been verified.
-    fn is_open(&self, _: httpapi::routes::Endpoint) -> bool {
+    fn is_open(&self, _: rutter_http::routes::Endpoint) -> bool {
         true
     }
 

@@ -4,7 +4,7 @@ use arc_swap::ArcSwap;
 use catalog::cloud_map::Quotas;
 use jiff::Timestamp;
 use model::cloud_map::Namespace;
-use seams::NameServers;
+use rutter_core::NameServers;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::Ipv4Addr;

@@ -5,11 +5,11 @@
 //! (404), and Go's retrying client repeats all other 5xx.
 
 use super::catalog::empty_list;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{ReadInput, ReadOutput};
 use model::Index;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{ReadInput, ReadOutput};
 
 /// The response to all that is not supported.
 pub async fn unsupported(call: Call) -> Result<Answer, Problem> {

@@ -26,9 +26,9 @@ pub mod token;
 
 use super::params::Enterprise;
 use http::StatusCode;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::json;
 
 /// Rejects the request if ACLs are disabled, or if it has parameters of Consul Enterprise.
@@ -59,7 +59,7 @@ pub async fn replication(call: Call) -> Result<Answer, Problem> {
     let wan = datacenters.wan().filter(|_| !primary.eq_ignore_ascii_case(datacenters.own()));
     let state = match wan {
         Some(wan) => wan.replication().await?,
-        None => seams::Replication::default(),
+        None => rutter_core::Replication::default(),
     };
     let time = |at: Option<std::time::SystemTime>| {
         at.and_then(|at| jiff::Timestamp::try_from(at).ok())

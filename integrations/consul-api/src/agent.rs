@@ -8,15 +8,15 @@ use super::filter::{self, CheckRow, InstanceRow};
 use super::json::{FieldPath, members};
 use super::names::{check_check, check_registration};
 use super::services::agent_service;
-use super::shapes::{AgentService, CheckShape};
 use super::sidecar;
-use super::{local_rows, rights};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::long::{self, Rows, member};
-use httpapi::problem::Problem;
+use super::types::{AgentService, CheckShape};
+use super::{local_rows, permissions};
 use model::{Check, CheckId, Instance, Status, Text};
-use seams::{ExistingChecks, RegisterError};
+use rutter_core::{ExistingChecks, RegisterError};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::streaming::{self, Rows, member};
 
 /// `PUT service/register`: a service and its sidecar.
 pub async fn register(mut call: Call) -> Result<Answer, Problem> {
@@ -29,7 +29,7 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     registrations.iter().flatten().try_for_each(check_registration)?;
     let authorizer = call.authorizer();
     for registration in registrations.iter().flatten() {
-        rights::allow_with_agent(&call, &authorizer, registration)?;
+        permissions::allow_with_agent(&call, &authorizer, registration)?;
     }
     let node = &call.context.identity.node_name;
     let counted =
@@ -55,9 +55,9 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 
 /// `PUT service/deregister/:id`; also removes its sidecar.
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
-    let instance = rights::instance_to_write(&call, &call.name())?;
+    let instance = permissions::instance_to_write(&call, &call.name())?;
     if let Some(row) = local_rows::of_source(&call, &instance.id) {
-        let (id, owner) = (lang::quote(row.id.as_str()), &row.owner);
+        let (id, owner) = (gocompat::quote(row.id.as_str()), &row.owner);
         return Err(Problem::Absent(format!(
             "Unknown service ID {id}: it belongs to {owner}. Remove it there, or use maintenance mode"
         )));
@@ -84,14 +84,14 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
         "" => None,
         id => {
             let absent =
-                || Problem::Absent(format!("ServiceID {} does not exist", lang::quote(id)));
+                || Problem::Absent(format!("ServiceID {} does not exist", gocompat::quote(id)));
             Some(call.context.registrar.instance(&id.into()).ok_or_else(absent)?)
         }
     };
     allow_check(&call, instance.as_ref().map(|is| is.service.as_str()))?;
     let mut check = definition.into_check_of_request();
     check_check(&check)?;
-    rights::allow_replacing(&call, &call.authorizer(), &check)?;
+    permissions::allow_replacing(&call, &call.authorizer(), &check)?;
     check.node = call.context.identity.node_name.clone();
     if let Some(instance) = instance {
         check.instance = instance.id;
@@ -184,7 +184,7 @@ pub async fn services(call: Call) -> Result<Answer, Problem> {
         let shown = AgentService { instance: is, datacenter: &datacenter, hash: None };
         member(out, is.id.as_str(), &shown);
     };
-    Ok(Answer::list(long::body(&call, Rows::object(instances, render))))
+    Ok(Answer::list(streaming::body(&call, Rows::object(instances, render))))
 }
 
 /// `GET checks`: the checks that are registered here, by id.
@@ -204,5 +204,5 @@ pub async fn checks(call: Call) -> Result<Answer, Problem> {
         let shown = CheckShape { check, indexes: (0, 0), definition: false };
         member(out, check.id.as_str(), &shown);
     };
-    Ok(Answer::list(long::body(&call, Rows::object(checks, render))))
+    Ok(Answer::list(streaming::body(&call, Rows::object(checks, render))))
 }

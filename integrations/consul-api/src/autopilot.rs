@@ -6,19 +6,19 @@ use super::json::{FieldPath, members as fields, nanos};
 use super::members;
 use super::operator::{must_read, must_write, servers};
 use catalog::{AUTOPILOT_CREATED, Command};
+use gocompat::json::Json;
+use gocompat::{duration, number};
 use http::StatusCode;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use jiff::Timestamp;
-use lang::json::Json;
-use lang::{duration, number};
 use model::{Autopilot, Index};
-use seams::{Consistency, Member, MemberStatus, ServerHealth};
+use rutter_core::{Consistency, Member, MemberStatus, ServerHealth};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 
 /// The longest tag of the configuration, in bytes.
-const LONGEST_TAG: usize = 512;
+const MAX_TAG: usize = 512;
 
 /// The configuration in effect, and the index of its last change.
 async fn in_effect(call: &Call, is_stale: bool) -> Result<(Autopilot, Index), Problem> {
@@ -58,8 +58,8 @@ pub async fn configure(mut call: Call) -> Result<Answer, Problem> {
     if it.last_contact_threshold.0 < 0 || it.server_stabilization_time.0 < 0 {
         return Err(wrong("a duration must not be negative".to_owned()));
     }
-    if it.redundancy_zone_tag.len().max(it.upgrade_version_tag.len()) > LONGEST_TAG {
-        return Err(wrong(format!("a tag has at most {LONGEST_TAG} bytes")));
+    if it.redundancy_zone_tag.len().max(it.upgrade_version_tag.len()) > MAX_TAG {
+        return Err(wrong(format!("a tag has at most {MAX_TAG} bytes")));
     }
     let bad = |error| Problem::Bad(format!("Error parsing cas value: {error}"));
     let unchanged = call.query.first("cas").map(number::parse_uint).transpose().map_err(bad)?;

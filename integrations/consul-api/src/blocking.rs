@@ -5,12 +5,12 @@ use super::params::{self, consistency_name};
 use crate::recent::Recent;
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
-use httpapi::answer::{Answer, Content};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::{Body, ReadFormat, ReadOptions, ReadOutput};
 use model::Index;
-use seams::{CatalogAccess, Reader};
+use rutter_core::{CatalogAccess, Reader};
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::{Body, ReadFormat, ReadOptions, ReadOutput};
 use std::time::Duration;
 
 /// Which headers the responses to a read have.

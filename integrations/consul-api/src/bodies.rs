@@ -5,7 +5,7 @@
 use super::definitions::text;
 use super::{register, txn};
 use catalog::{Command, Token, View};
-use lang::json::Json;
+use gocompat::json::Json;
 
 /// The commands that the body of `catalog/register` results in. The error is Consul's text.
 pub fn catalog(json: &Json) -> Result<Vec<Command>, String> {

@@ -9,16 +9,16 @@ use super::blocking::ReadKind;
 use super::operator::must_write;
 use super::params;
 use crate::mesh_guards;
+use gocompat::number;
 use http::header::{HeaderName, HeaderValue};
-use httpapi::answer::{Answer, Content};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::{Body, ReadFormat, ReadOptions, ReadOutput, jitter};
 use jiff::Timestamp;
-use lang::number;
 use model::authority::{Authority, Root};
 use model::{Index, Row};
-use seams::{CertificateError, Certificates, Consistency, Issued, ReadError};
+use rutter_core::{CertificateError, Certificates, Consistency, Issued, ReadError};
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::{Body, ReadFormat, ReadOptions, ReadOutput, jitter};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -92,7 +92,7 @@ async fn list_roots(call: &Call, options: ReadOptions, is_pem: bool) -> Result<A
         before(call, deadline(&options), certificates.roots_changed(authority.modified)).await?;
         authority = certificates.authority().await?;
     }
-    let body = Body::Json(httpapi::answer::json(&json!({
+    let body = Body::Json(rutter_http::answer::json(&json!({
         "ActiveRootID": authority.active().map_or("", |root| root.id.as_str()),
         "TrustDomain": authority.trust_domain(),
         "Roots": authority.roots.iter().map(|root| shape(root, &authority)).collect::<Vec<_>>(),
@@ -202,7 +202,7 @@ pub async fn configure(mut call: Call) -> Result<Answer, Problem> {
         serde_json::from_slice(&call.body().await?).map_err(|error| wrong(error.to_string()))?;
     let change = settings::of_request(&body).map_err(Problem::Bad)?;
     certificates(&call)?
-        .configure(call.credential(), seams::AuthorityChange { unchanged, ..change })
+        .configure(call.credential(), rutter_core::AuthorityChange { unchanged, ..change })
         .await?;
     Ok(Answer::empty())
 }

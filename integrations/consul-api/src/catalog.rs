@@ -4,17 +4,17 @@
 
 use super::filter::{self, InstanceOnNode, InstanceRow, Search};
 use super::mesh::{ServiceInstances, mesh_instances};
-use super::shapes::{NodeService, NodeShape, ServiceNode};
+use super::types::{NodeService, NodeShape, ServiceNode};
 use super::{near, params};
 use bytes::Bytes;
 use catalog::why::Terms;
 use catalog::{NodeKey, Offer, ServiceKey, Watch};
-use httpapi::answer::{Answer, append, json};
-use httpapi::call::Call;
-use httpapi::long::{self, Rows, member};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadInput, ReadOutput};
 use model::{Folded, Index, Instance, Node, NodeId, NodeName, Row, ServiceName, Text, TextMap};
+use rutter_http::answer::{Answer, append, json};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows, member};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
     filter::retain(&mut rows, search.as_ref(), |search, row| search.keeps(&NodeShape(row, &name)))?;
     near::sort(input, &mut rows, |row| &row.name)?;
     let render = move |row: &Arc<Row<Node>>, out: &mut Vec<u8>| append(out, &NodeShape(row, &name));
-    let body = long::body(input.call, Rows::list(rows, render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     let watches = vec![Watch::Nodes(input.tenant())];
     Ok(ReadOutput { filtered, body, index: found.index, watches })
 }
@@ -215,7 +215,7 @@ fn instances(
     let render = move |(node, instance): &Located, out: &mut Vec<u8>| {
         append(out, &ServiceNode { node, instance, datacenter: &datacenter });
     };
-    let body = long::body(input.call, Rows::list(rows.collect(), render));
+    let body = streaming::body(input.call, Rows::list(rows.collect(), render));
     Ok(ReadOutput { filtered, body, index, watches })
 }
 
@@ -264,7 +264,7 @@ impl OnNode<'_> {
                 let mut opening = b"{\"Node\":".to_vec();
                 append(&mut opening, &NodeShape(node, datacenter(input)));
                 opening.extend_from_slice(b",\"Services\":");
-                long::body(input.call, rows.within(opening))
+                streaming::body(input.call, rows.within(opening))
             }
         };
         ReadOutput { body, index, watches, filtered }

@@ -4,12 +4,12 @@
 //! aliases, and in the text for an interval that is not set.
 
 use super::json::{FieldPath, members, nanos};
-use httpapi::problem::Problem;
-use lang::duration;
-use lang::json::Json;
+use gocompat::duration;
+use gocompat::json::Json;
 use model::{
     Check, CheckDefinition, CheckDetails, CheckId, InstanceId, Nanos, Status, Text, empty_tags,
 };
+use rutter_http::problem::Problem;
 use std::collections::BTreeMap;
 
 /// Where a definition comes from.
@@ -339,7 +339,7 @@ mod tests {
 
     #[track_caller]
     fn check(body: &str, defined_in: DefinedIn, expected: Result<&str, &str>) {
-        let json = lang::json::parse(body.as_bytes()).unwrap();
+        let json = gocompat::json::parse(body.as_bytes()).unwrap();
         let path = FieldPath::alias();
         let read = Definition::read(&json, defined_in, &path);
         let read = read.and_then(|definition| definition.validate().map(|()| definition));
@@ -359,7 +359,7 @@ mod tests {
             (r#"{"h2ping":"a:1","h2ping_use_tls":false}"#, false),
             (r#"{"TCP":"a:1"}"#, false),
         ] {
-            let json = lang::json::parse(body.as_bytes()).unwrap();
+            let json = gocompat::json::parse(body.as_bytes()).unwrap();
             let path = FieldPath::alias();
             let read = Definition::read(&json, DefinedIn::CheckRequest, &path).unwrap();
             assert_eq!(read.run.h2ping_use_tls, tls, "{body}");

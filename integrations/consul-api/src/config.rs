@@ -17,14 +17,14 @@ use super::objects::ObjectFormat;
 use catalog::acl::config_entries;
 use catalog::{Authorizer, Command, ConfigEntryKey, Watch};
 use entry::{Entry, undecodable};
+use gocompat::{number, quote};
 use http::header::{HeaderName, HeaderValue};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, Read, ReadInput, ReadOutput};
-use lang::{number, quote};
 use model::{ConfigEntry, Index, Row};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, Read, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use std::sync::Arc;
 
 /// `GET /v1/config/:kind` and `:kind/:name`.
@@ -78,14 +78,14 @@ fn list(input: &ReadInput, kind: &str, watches: Vec<Watch>) -> Result<ReadOutput
     }
     let search = filter::of(input.call, &filter::SERVICE_DEFAULTS)?;
     let mut all = input.view.config_entries(input.tenant(), kind)?;
-    all.value.retain(|row| row.kind != httpapi::imported::KIND);
+    all.value.retain(|row| row.kind != rutter_http::imported::KIND);
     let readable = all.value.iter().filter(|row| may_read(input.auth, &row.kind, &row.name));
     let mut rows: Vec<_> = readable.map(|row| Arc::clone(row)).collect();
     let filtered = rows.len() < all.value.len();
     filter::retain(&mut rows, search.as_ref(), |search, row| {
         search.keeps(&filter::JsonRow::new(&row.body))
     })?;
-    let body = long::body(input.call, Rows::list(rows, render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput { body, index: all.index, watches, filtered })
 }
 
@@ -104,7 +104,7 @@ fn cas(call: &Call) -> Result<Option<Index>, Problem> {
 
 /// `PUT /v1/config`: whether the entry was written.
 pub async fn put(mut call: Call) -> Result<Answer, Problem> {
-    let given = Entry::read(&lang::json::parse(&call.body().await?).map_err(undecodable)?)?;
+    let given = Entry::read(&gocompat::json::parse(&call.body().await?).map_err(undecodable)?)?;
     let (unchanged, access) = (cas(&call)?, call.access()?);
     let entry = given.finish(false)?;
     let auth = call.authorizer();

@@ -6,13 +6,13 @@
 
 use super::json::{FieldPath, each_member, members};
 use catalog::{Command, Indexed, NodeKey, Watch};
-use httpapi::answer::{Answer, append};
-use httpapi::call::Call;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadInput, ReadOutput};
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{Coordinate, NodeCoordinate, NodeName, Text};
+use rutter_http::answer::{Answer, append};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use serde_json::json;
 
 fn enabled(call: &Call) -> Result<(), Problem> {
@@ -75,7 +75,7 @@ fn list(input: &ReadInput, mut rows: Vec<NodeCoordinate>) -> Option<Body> {
             &json!({ "Node": row.node.as_str(), "Segment": row.segment, "Coord": coordinate }),
         );
     };
-    (!rows.is_empty()).then(|| long::body(input.call, Rows::list(rows, render)))
+    (!rows.is_empty()).then(|| streaming::body(input.call, Rows::list(rows, render)))
 }
 
 /// A coordinate as Consul's JSON, in which whole numbers have no fraction.

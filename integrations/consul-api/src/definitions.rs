@@ -6,9 +6,9 @@ use super::json::FieldPath;
 use super::names::{check_check, check_registration};
 use super::services::{ServiceDefinition, agent_service};
 use super::sidecar;
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{Check, Instance, Registration};
+use rutter_http::problem::Problem;
 
 /// A parsed service definition.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     fn json(text: &str) -> Json {
-        lang::json::parse(text.as_bytes()).expect(text)
+        gocompat::json::parse(text.as_bytes()).expect(text)
     }
 
     #[test]

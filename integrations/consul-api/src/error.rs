@@ -2,14 +2,14 @@
 //!
 //! Clients match on these texts, so they are exactly Consul's where they are known.
 
-use catalog::Refusal;
+use catalog::Rejection;
+use gocompat::quote;
 use http::StatusCode;
 use http::header::{HeaderValue, RETRY_AFTER};
-use httpapi::answer::Answer;
-use httpapi::problem::{Denial, Overload, Problem, Unverified};
-use lang::quote;
 use net::http::BodyError;
-use seams::{ReadError, RegisterError, WriteError};
+use rutter_core::{ReadError, RegisterError, WriteError};
+use rutter_http::answer::Answer;
+use rutter_http::problem::{Denial, Overload, Problem, Unverified};
 
 /// The text of an error.
 pub fn text(problem: &Problem) -> String {
@@ -216,9 +216,9 @@ pub fn invalid_uuid(text: &str) -> String {
 }
 
 /// Consul's text for a write that the catalog rejected.
-pub fn refusal_text(refusal: &Refusal) -> String {
+pub fn refusal_text(refusal: &Rejection) -> String {
     match refusal {
-        Refusal::NodeNameReserved { id, name, renames, holder, holder_name, address } => {
+        Rejection::NodeNameReserved { id, name, renames, holder, holder_name, address } => {
             let renamed = renames.as_ref().map(|to| format!(" ({to})")).unwrap_or_default();
             let holder = holder.map(|id| id.to_string()).unwrap_or_default();
             format!(
@@ -226,25 +226,27 @@ pub fn refusal_text(refusal: &Refusal) -> String {
                  {name} is reserved by node {holder} with name {holder_name} ({address})"
             )
         }
-        Refusal::MissingNode(_) => "failed inserting service: missing node registration".to_owned(),
-        Refusal::MissingInstance { instance, check } => {
+        Rejection::MissingNode(_) => {
+            "failed inserting service: missing node registration".to_owned()
+        }
+        Rejection::MissingInstance { instance, check } => {
             format!("Unknown service ID '{instance}' for check ID '{check}'")
         }
-        Refusal::SessionWithoutNode => "Missing node registration".to_owned(),
-        Refusal::SessionWithoutCheck(check) => format!("Missing check '{check}' registration"),
-        Refusal::SessionCheckCritical(check) => format!("Check '{check}' is in critical state"),
-        Refusal::InvalidSession(id) => format!("invalid session \"{id}\""),
-        Refusal::QueryNameTaken(name) if name.is_empty() => {
+        Rejection::SessionWithoutNode => "Missing node registration".to_owned(),
+        Rejection::SessionWithoutCheck(check) => format!("Missing check '{check}' registration"),
+        Rejection::SessionCheckCritical(check) => format!("Check '{check}' is in critical state"),
+        Rejection::InvalidSession(id) => format!("invalid session \"{id}\""),
+        Rejection::QueryNameTaken(name) if name.is_empty() => {
             "a query template with an empty name already exists".to_owned()
         }
-        Refusal::QueryNameTaken(name) => format!("name '{name}' aliases an existing query name"),
-        Refusal::QueryNameIsId(name) => format!("name '{name}' aliases an existing query ID"),
-        Refusal::OwnedByOther { .. }
-        | Refusal::LeaseLost { .. }
-        | Refusal::TooLateToKnow
-        | Refusal::CloudMap(_)
-        | Refusal::NotRestored(_)
-        | Refusal::Failed(_) => refusal.to_string(),
+        Rejection::QueryNameTaken(name) => format!("name '{name}' aliases an existing query name"),
+        Rejection::QueryNameIsId(name) => format!("name '{name}' aliases an existing query ID"),
+        Rejection::OwnedByOther { .. }
+        | Rejection::LeaseLost { .. }
+        | Rejection::TooLateToKnow
+        | Rejection::CloudMap(_)
+        | Rejection::NotRestored(_)
+        | Rejection::Failed(_) => refusal.to_string(),
     }
 }
 
@@ -260,7 +262,7 @@ mod tests {
         assert_eq!((got.as_u16(), said.as_str()), (status, text));
     }
 
-    fn refused(prefix: &'static str, refusal: Refusal) -> Problem {
+    fn refused(prefix: &'static str, refusal: Rejection) -> Problem {
         Problem::Refused { prefix, refusal: Box::new(refusal) }
     }
 
@@ -285,24 +287,24 @@ mod tests {
         );
         check(BodyError::TooSlow, 408, "request body did not come in time");
         check(
-            refused("raft apply failed: ", Refusal::InvalidSession(id)),
+            refused("raft apply failed: ", Rejection::InvalidSession(id)),
             500,
             "raft apply failed: invalid session \"00000000-0000-0000-0000-000000000000\"",
         );
         check(
-            refused("apply failed: ", Refusal::SessionCheckCritical(CheckId::from("c"))),
+            refused("apply failed: ", Rejection::SessionCheckCritical(CheckId::from("c"))),
             500,
             "apply failed: Check 'c' is in critical state",
         );
         check(
-            refused("", Refusal::TooLateToKnow),
+            refused("", Rejection::TooLateToKnow),
             500,
             "whether this request was applied is not known any more; read before repeating it",
         );
         check(
             refused(
                 "",
-                Refusal::NodeNameReserved {
+                Rejection::NodeNameReserved {
                     id,
                     name: NodeName::from("n1"),
                     renames: Some("10.0.0.2".into()),

@@ -9,15 +9,15 @@ use super::params;
 use crate::event_log::{Event, Events, index};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use gocompat::filter::{Halt, Pattern, States, Unsupervised, Work};
 use http::header::{HeaderName, HeaderValue};
-use httpapi::answer::Answer;
-use httpapi::call::{Call, Shared};
-use httpapi::problem::Problem;
-use httpapi::read;
-use httpapi::scheduler::OnOverload;
-use lang::filter::{Halt, Pattern, States, Unsupervised, Work};
 use model::Instance;
-use seams::{GossipPool, PoolEvent, ReadError};
+use rutter_core::{GossipPool, PoolEvent, ReadError};
+use rutter_http::answer::Answer;
+use rutter_http::call::{Call, Shared};
+use rutter_http::problem::Problem;
+use rutter_http::read;
+use rutter_http::scheduler::OnOverload;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::time::{Instant, sleep_until};
@@ -28,7 +28,7 @@ use uuid::Uuid;
 const VERSION: u64 = 1;
 
 /// The largest event in bytes, including filters; Serf's limit.
-const MOST_BYTES: usize = 512;
+const MAX_BYTES: usize = 512;
 
 /// `PUT fire/:name`; also POST, which Spring sends.
 pub async fn fire(mut call: Call) -> Result<Answer, Problem> {
@@ -162,10 +162,10 @@ fn shape(event: &Event) -> Value {
 /// Rejects events that are too large for gossip, with the size that Consul calculates.
 fn check_size(event: &Event) -> Result<(), Problem> {
     let size = packed_size(event);
-    if size > MOST_BYTES {
+    if size > MAX_BYTES {
         return Err(too_large("before"));
     }
-    if size + ENVELOPE > MOST_BYTES {
+    if size + ENVELOPE > MAX_BYTES {
         return Err(too_large("after"));
     }
     Ok(())
@@ -173,7 +173,7 @@ fn check_size(event: &Event) -> Result<(), Problem> {
 
 fn too_large(when: &str) -> Problem {
     Problem::Invalid(format!(
-        "error broadcasting event: user event exceeds configured limit of {MOST_BYTES} bytes \
+        "error broadcasting event: user event exceeds configured limit of {MAX_BYTES} bytes \
          {when} encoding"
     ))
 }

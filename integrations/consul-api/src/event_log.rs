@@ -7,7 +7,7 @@
 mod format;
 
 use bytes::Bytes;
-use seams::GossipPool;
+use rutter_core::GossipPool;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;

@@ -12,15 +12,15 @@ mod search;
 pub use config::{INTENTION, JsonRow, SERVICE_DEFAULTS};
 pub use search::{Search, retain, search_error};
 
-use super::shapes::{NodeShape, id};
+use super::types::{NodeShape, id};
 use catalog::View;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::filter::{Fields, Filter, FilterError, Kind, List, Map, Schema, Value};
-use lang::json::{self, Json};
+use gocompat::filter::{Fields, Filter, FilterError, Kind, List, Map, Schema, Value};
+use gocompat::json::{self, Json};
 use model::{
     Check, Instance, NamedPort, Node, Opaque, Row, ServiceAddress, Tenant, Text, TextMap, Weights,
 };
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub fn of_first_row<'c>(
     any: bool,
 ) -> Result<Option<Search<'c>>, Problem> {
     let Some(text) = call.query.given("filter") else { return Ok(None) };
-    lang::filter::parse(text).map_err(invalid_filter)?;
+    gocompat::filter::parse(text).map_err(invalid_filter)?;
     if !any {
         return Ok(None);
     }

@@ -3,17 +3,17 @@
 //! The agent's own state has no index, so a hash identifies the definition that a client has. Proxies wait
 //! here for their configuration. Source: Consul, "HTTP API: features", hash-based blocking queries.
 
-use super::shapes::AgentService;
-use super::{local_rows, params, rights};
+use super::types::AgentService;
+use super::{local_rows, params, permissions};
 use algorithms::hash::{FNV_START, fnv1a};
 use catalog::Watch;
 use http::header::{HeaderName, HeaderValue};
-use httpapi::answer::{Answer, json};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::jitter;
 use model::Instance;
-use seams::ReadError;
+use rutter_core::ReadError;
+use rutter_http::answer::{Answer, json};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::jitter;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -73,7 +73,7 @@ fn changed_response(
 /// The instance in the path, if the caller may read it.
 fn readable_instance(call: &Call) -> Result<Instance, Problem> {
     let id = call.name();
-    let instance = rights::instance_to_read(call, &id)?;
+    let instance = permissions::instance_to_read(call, &id)?;
     instance.ok_or_else(|| Problem::Absent(format!("unknown service ID: {id}")))
 }
 

@@ -5,16 +5,16 @@
 use super::catalog::{InstanceFilter, Located, datacenter, empty_list, matching_nodes, may_read};
 use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
 use super::mesh::{ServiceInstances, mesh_instances};
-use super::shapes::{CheckShape, NodeService, NodeShape};
+use super::types::{CheckShape, NodeService, NodeShape};
 use super::{near, params};
 use catalog::{NodeKey, ServiceKey, Watch};
-use httpapi::answer::append;
-use httpapi::cache::AnyRow;
-use httpapi::call::Shared;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadInput, ReadOutput};
 use model::{Check, Index, Instance, NodeName, Row, ServiceName};
+use rutter_http::answer::append;
+use rutter_http::cache::AnyRow;
+use rutter_http::call::Shared;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use std::sync::Arc;
 
 fn service_key(input: &ReadInput) -> Result<ServiceKey, Problem> {
@@ -89,7 +89,7 @@ fn rendered(input: &ReadInput, rows: Vec<Located>) -> Body {
         }
         out.extend_from_slice(if before == b"," { b"]}" } else { b",\"Checks\":[]}" });
     };
-    long::body(input.call, Rows::list(rows, render))
+    streaming::body(input.call, Rows::list(rows, render))
 }
 
 /// A check of another row for the same task, as a check of this one: clients find a check's instance by its id.
@@ -153,7 +153,7 @@ fn answer(input: &ReadInput, checks: Checks, mut watches: Vec<Watch>) -> Result<
     near::sort(input, &mut rows, |row| &row.node)?;
     let index = input.view.tables().checks.max(Index(1));
     let render = |row: &Arc<Row<Check>>, out: &mut Vec<u8>| append(out, &CheckShape::of(row));
-    let body = long::body(input.call, Rows::list(rows, render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput { body, index, watches, filtered })
 }
 

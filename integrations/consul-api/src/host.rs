@@ -3,9 +3,9 @@
 //! The field names are those of gopsutil, the library that Consul uses. What cannot be read is empty or 0, as
 //! there. Source: Consul, "Agent HTTP API", host information; proc(5).
 
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
 use std::fs::read_to_string;

@@ -15,14 +15,14 @@ use super::{error, filter, params};
 use crate::mesh_guards;
 use base64::Engine;
 use catalog::{Authorizer, Held, Indexed, View, Watch};
-use httpapi::answer::{Answer, append, json};
-use httpapi::call::Call;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
-use lang::quote;
+use gocompat::quote;
 use model::{ConfigEntry, PreparedQuery, Row};
-use seams::{CatalogAccess, Reader};
+use rutter_core::{CatalogAccess, Reader};
+use rutter_http::answer::{Answer, append, json};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use serde_json::{Map, Value, json as value};
 use sha2::{Digest, Sha256};
 use std::cmp::Reverse;
@@ -147,8 +147,10 @@ pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
     filter::retain(&mut rows, search.as_ref(), |search, row| {
         search.keeps(&filter::JsonRow::new(&row.to_string()))
     })?;
-    let body =
-        long::body(input.call, Rows::list(rows, |row: &Value, out: &mut Vec<u8>| append(out, row)));
+    let body = streaming::body(
+        input.call,
+        Rows::list(rows, |row: &Value, out: &mut Vec<u8>| append(out, row)),
+    );
     Ok(ReadOutput { body, index, watches: vec![Watch::ConfigEntries(input.tenant())], filtered })
 }
 
@@ -191,14 +193,14 @@ fn match_parameters(call: &Call) -> Result<(bool, Vec<&str>), Problem> {
         }
     };
     let names: Vec<&str> = call.query.all("name").collect();
-    if names.len() > MOST_MATCHED {
-        return Err(Problem::Bad(format!("at most {MOST_MATCHED} names can be matched at once")));
+    if names.len() > MAX_MATCHED {
+        return Err(Problem::Bad(format!("at most {MAX_MATCHED} names can be matched at once")));
     }
     if names.is_empty() { Err(not_set("name")) } else { Ok((by_source, names)) }
 }
 
 /// The most names of one `match`. The response may have all intentions for each.
-const MOST_MATCHED: usize = 64;
+const MAX_MATCHED: usize = 64;
 
 /// For each name, the intentions that apply to it.
 fn matching(input: &ReadInput) -> Result<ReadOutput, Stop> {

@@ -3,10 +3,10 @@
 //! Clients print these texts and some match on them, so a field knows its name in Go: the struct and the path
 //! within it.
 
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::{duration, quote};
+use gocompat::json::Json;
+use gocompat::{duration, quote};
 use model::{Nanos, Text, TextMap};
+use rutter_http::problem::Problem;
 use std::borrow::Cow;
 
 /// The path of a value in the request, with Go's names.
@@ -20,7 +20,7 @@ type Done = Result<(), Problem>;
 
 /// Parses a body that was read already.
 pub fn parse(body: &[u8]) -> Result<Json, Problem> {
-    lang::json::parse(body).map_err(|error| Problem::Decode(error.to_string()))
+    gocompat::json::parse(body).map_err(|error| Problem::Decode(error.to_string()))
 }
 
 /// The error for a whole value that does not have the type that Go calls `wanted`.
@@ -126,7 +126,7 @@ impl FieldPath {
     pub fn bytes(&self, name: &str, value: &Json, out: &mut Vec<u8>) -> Done {
         match value {
             Json::String(text) => {
-                *out = lang::base64::decode(text)
+                *out = gocompat::base64::decode(text)
                     .map_err(|error| Problem::Decode(error.to_string()))?;
             }
             Json::Null => out.clear(),
@@ -261,7 +261,7 @@ mod tests {
 
     #[track_caller]
     fn check(body: &str, expected: Result<&str, &str>) {
-        let json = lang::json::parse(body.as_bytes()).unwrap();
+        let json = gocompat::json::parse(body.as_bytes()).unwrap();
         let path = FieldPath::root("Thing");
         let (mut text, mut number, mut list) = (Text::default(), 0, Vec::new());
         let read = members(&json, "pkg.Thing", true, &mut |key, value| {

@@ -89,7 +89,7 @@ impl Jwt<'_> {
         }
         let text_of = |member: &str| header.get(member).and_then(Value::as_str);
         let name = text_of("alg").unwrap_or_default();
-        let unsupported = || format!("the algorithm {} is not supported", lang::quote(name));
+        let unsupported = || format!("the algorithm {} is not supported", gocompat::quote(name));
         Ok(Jwt {
             algorithm: Algorithm::named(name).ok_or_else(unsupported)?,
             key_id: text_of("kid").filter(|id| !id.is_empty()).map(str::to_owned),

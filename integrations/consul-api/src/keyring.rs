@@ -10,14 +10,14 @@ use super::json::{FieldPath, members as fields};
 use super::members::{is_server, of_datacenter};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use gocompat::json::Json;
+use gocompat::number;
 use http::Method;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::number;
 use model::Text;
-use seams::{KeyAction, KeyReport, Member, MemberStatus};
+use rutter_core::{KeyAction, KeyReport, Member, MemberStatus};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         let errors = [format!("WAN error: {why}"), format!("{dc} (LAN) error: {why}")];
         Problem::Invalid(format_errors(&errors))
     };
-    let key = lang::base64::decode(&key).map_err(|error| in_both(&error.to_string()))?;
+    let key = gocompat::base64::decode(&key).map_err(|error| in_both(&error.to_string()))?;
     if !call.context.identity.encrypted
         && !call.context.pool.as_ref().is_some_and(|pool| pool.stats().has_key)
     {
@@ -96,7 +96,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
 /// Lists or changes the keys in the other datacenters, which must all succeed. `outcome` is what holds otherwise.
 async fn of_sites(
     call: &Call,
-    sites: &[std::sync::Arc<seams::Site>],
+    sites: &[std::sync::Arc<rutter_core::Site>],
     change: Option<(KeyAction, Vec<u8>)>,
     outcome: &str,
 ) -> Result<Vec<(String, KeyReport)>, Problem> {

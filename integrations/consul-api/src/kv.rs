@@ -5,20 +5,20 @@
 mod below;
 
 use super::names::check_key;
-use super::shapes::{KvPair, KvPairIn, to_text};
+use super::types::{KvPair, KvPairIn, to_text};
 use below::{Below, Return};
 use bytes::Bytes;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Watch};
-use httpapi::answer::{Answer, json};
-use httpapi::blocked::{Data, reject_if};
-use httpapi::call::Call;
-use httpapi::long::{self, List};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadInput, ReadOutput};
-use httpapi::target::Query;
-use lang::number;
+use gocompat::number;
 use model::{Index, KvKey, SessionId};
 use net::http::BodyError;
+use rutter_http::answer::{Answer, json};
+use rutter_http::blocked::{Data, reject_if};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, List};
+use rutter_http::target::Query;
 use std::sync::Arc;
 
 /// The beginning of Consul's messages if its state machine rejects a write.
@@ -75,7 +75,7 @@ fn recurse(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let body = match below.count() {
         0 if !filtered => return nothing_below(input, &prefix, index),
         0 => Body::Absent,
-        _ => long::body(input.call, below),
+        _ => streaming::body(input.call, below),
     };
     Ok(ReadOutput { body, index, watches: vec![Watch::KvPrefix(prefix)], filtered })
 }
@@ -94,7 +94,7 @@ fn keys(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
     let body = match is_absent {
         true => Body::Absent,
-        false => long::body(input.call, below),
+        false => streaming::body(input.call, below),
     };
     Ok(ReadOutput { body, index, watches: vec![Watch::KvPrefix(prefix)], filtered })
 }

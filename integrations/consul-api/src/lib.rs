@@ -1,6 +1,6 @@
 //! Consul's HTTP API, with a file for each family of endpoints.
 //!
-//! `routes` lists the endpoints and `paths` finds that of a request; `shapes` and `json` are for bodies, `params` for query
+//! `routes` lists the endpoints and `paths` finds that of a request; `types` and `json` are for bodies, `params` for query
 //! strings, `blocking` for the headers of reads. The public modules are what other integrations and the configuration use.
 
 mod absent;
@@ -43,31 +43,31 @@ mod operations;
 mod operator;
 pub mod params;
 mod paths;
+pub mod permissions;
 mod proxy;
 pub mod query;
 mod recent;
 mod register;
-pub mod rights;
 mod routes;
 mod services;
 mod session;
-pub mod shapes;
 mod sidecar;
 mod snapshot;
 mod status;
 mod stored;
 mod txn;
+pub mod types;
 mod ui;
 
 use http::{HeaderName, HeaderValue};
-use httpapi::answer::Answer;
-use httpapi::call::Shared;
-use httpapi::context::Context;
-use httpapi::dialect::{Call, Dialect, Routing, WebPage};
-use httpapi::problem::Problem;
-use httpapi::routes::Routes;
 use model::Owner;
 use net::http::Request;
+use rutter_http::answer::Answer;
+use rutter_http::call::Shared;
+use rutter_http::context::Context;
+use rutter_http::dialect::{Call, Dialect, Routing, WebPage};
+use rutter_http::problem::Problem;
+use rutter_http::routes::Routes;
 use std::sync::Arc;
 
 pub use ca::settings::of_config as authority_settings;

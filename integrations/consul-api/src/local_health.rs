@@ -3,15 +3,15 @@
 //! Load balancers and systemd units evaluate only the status: 200, 429 or 503, or 404 if it is not registered
 //! here. Source: Consul, "Service HTTP API", local service health; recorded answers.
 
-use super::shapes::{AgentService, LocalCheck};
-use super::{local_rows, rights};
+use super::types::{AgentService, LocalCheck};
+use super::{local_rows, permissions};
 use catalog::why::is_maintenance;
 use http::header::{ACCEPT, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
-use httpapi::answer::{Answer, Content, json};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use model::{Check, Instance, InstanceId, Status};
+use rutter_http::answer::{Answer, Content, json};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde::Serialize;
 
 /// The combined status of the checks of an instance and its node; the worst is the greatest.
@@ -92,7 +92,7 @@ pub async fn by_id(call: Call) -> Result<Answer, Problem> {
     if id.is_empty() {
         return Err(Problem::invalid("Missing serviceID"));
     }
-    let Some(instance) = rights::instance_to_read(&call, &id)? else {
+    let Some(instance) = permissions::instance_to_read(&call, &id)? else {
         let absent = Shape { aggregated_status: "critical", service: None, checks: None };
         let reason = format!("ServiceId {id} not found");
         return Ok(answer(&call, StatusCode::NOT_FOUND, &reason, &absent));

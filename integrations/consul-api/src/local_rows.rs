@@ -4,8 +4,8 @@
 //! agent's store, but in the catalog.
 
 use catalog::{NodeKey, View};
-use httpapi::call::Call;
 use model::{Check, Instance, InstanceId, Owner, Row, Tenant};
+use rutter_http::call::Call;
 use std::sync::Arc;
 
 /// The instances, by id; with a name, those of that service.

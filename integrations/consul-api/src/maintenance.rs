@@ -3,14 +3,14 @@
 //! Maintenance mode is a critical check that is never run, so it works with all clients that evaluate checks.
 //! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
 
-use super::{local_rows, rights};
+use super::{local_rows, permissions};
 use catalog::Command;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::{number, quote};
+use gocompat::{number, quote};
 use model::{Check, CheckDetails, CheckId, Status, Text};
-use seams::RegisterError;
+use rutter_core::RegisterError;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// The id of the node's check.
 const NODE_MAINTENANCE: &str = "_node_maintenance";
@@ -35,7 +35,7 @@ pub async fn of_node(call: Call) -> Result<Answer, Problem> {
 pub async fn of_instance(call: Call) -> Result<Answer, Problem> {
     let id = call.required_name("service ID")?;
     let enable = enable(&call)?;
-    let instance = rights::instance_to_write(&call, &id)?;
+    let instance = permissions::instance_to_write(&call, &id)?;
     let check = Check {
         id: CheckId::new(Text::from(format!("{SERVICE_MAINTENANCE}{}", instance.id))),
         name: Text::new("Service Maintenance Mode"),

@@ -3,9 +3,9 @@
 //! The leader makes no such change of the log either. But the member would have left, or its process ended, by then.
 
 use super::members::{of_datacenter, servers};
-use httpapi::context::Context;
-use httpapi::problem::Problem;
-use seams::MemberStatus;
+use rutter_core::MemberStatus;
+use rutter_http::context::Context;
+use rutter_http::problem::Problem;
 
 /// The servers with a vote that have not left, by name, and whether each is alive.
 struct Voters(Vec<(String, bool)>);

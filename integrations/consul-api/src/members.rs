@@ -5,13 +5,13 @@
 
 use super::coordinate::coordinate_shape;
 use super::filter::{self, MemberRow};
-use super::shapes::Pairs;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::context::{Context, Identity};
-use httpapi::problem::Problem;
-use lang::duration;
-use seams::{Leadership, LogPosition, LogServer, Member, MemberStatus, PoolStats};
+use super::types::Pairs;
+use gocompat::duration;
+use rutter_core::{Leadership, LogPosition, LogServer, Member, MemberStatus, PoolStats};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::context::{Context, Identity};
+use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 use std::net::SocketAddr;
 
@@ -122,7 +122,7 @@ pub fn servers_for(call: &Call) -> Vec<LogServer> {
 }
 
 /// The servers of all datacenters with their coordinates; without a pool for them only this node.
-pub async fn of_wan(context: &Context) -> Result<Vec<seams::WanMember>, Problem> {
+pub async fn of_wan(context: &Context) -> Result<Vec<rutter_core::WanMember>, Problem> {
     let members = match context.datacenters.wan() {
         Some(wan) => wan.members().await?,
         None => Vec::new(),

@@ -4,9 +4,9 @@
 //! may have any name.
 
 use catalog::{Offer, ServiceKey, ServiceMark, Watch};
-use httpapi::problem::Stop;
-use httpapi::read::ReadInput;
 use model::Index;
+use rutter_http::problem::Stop;
+use rutter_http::read::ReadInput;
 
 pub use catalog::mesh::{CONNECT_PROXY, destination, is_native};
 

@@ -5,12 +5,12 @@
 
 use super::config::entry::Entry;
 use super::members::is_server;
-use httpapi::call::Call;
-use httpapi::context::MeshGuards;
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::ConfigEntry;
-use seams::MemberStatus;
+use rutter_core::MemberStatus;
+use rutter_http::call::Call;
+use rutter_http::context::MeshGuards;
+use rutter_http::problem::Problem;
 
 const DENIES: &str = "intentions_deny";
 const LACKS_INTENTIONS: &str = "intentions_invalid";

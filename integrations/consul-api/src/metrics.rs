@@ -6,16 +6,16 @@
 
 use http::StatusCode;
 use http::header::{ACCEPT, HeaderMap};
-use httpapi::answer::{Answer, Content};
-use httpapi::call::Call;
-use httpapi::metrics::{Metrics, SampleValues};
-use httpapi::problem::Problem;
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::exposition::{Exposition, SampleValues};
+use rutter_http::problem::Problem;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 /// The changes since the beginning of the interval.
-fn changes(metrics: &Metrics) -> Json {
+fn changes(metrics: &Exposition) -> Json {
     let text = metrics.text();
     let families = Families::of(&text);
     let now = SampleValues { at: Instant::now(), samples: families.samples() };
@@ -36,7 +36,7 @@ pub async fn metrics(call: Call) -> Result<Answer, Problem> {
     if format == "prometheus" || wants_text(&call.request.head.headers) {
         return Ok(prometheus_response(&call));
     }
-    Ok(Answer::json(&changes(&call.context.metrics)))
+    Ok(Answer::json(&changes(&call.context.exposition)))
 }
 
 fn accepts(headers: &HeaderMap, what: &str) -> bool {
@@ -54,7 +54,7 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 fn prometheus_response(call: &Call) -> Answer {
-    let text = call.context.metrics.text();
+    let text = call.context.exposition.text();
     let content = match accepts(&call.request.head.headers, "application/openmetrics-text") {
         true => Content::Typed(OPEN_METRICS, text.into()),
         false => Content::Typed(PROMETHEUS, to_prometheus_text(&text).into()),

@@ -4,11 +4,11 @@
 
 use bytes::Bytes;
 use http::StatusCode;
-use httpapi::answer::{Answer, Content, Stream};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use net::http::{NextPiece, PieceSource};
-use seams::{BoxFuture, LogLevel, LogLines};
+use rutter_core::{BoxFuture, LogLevel, LogLines};
+use rutter_http::answer::{Answer, Content, Stream};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// `GET monitor`.
 pub async fn monitor(call: Call) -> Result<Answer, Problem> {

@@ -4,9 +4,9 @@
 //! Unprintable characters are rejected only in keys, as `PUT` rejects them in the path. Ids and names with
 //! such characters are accepted, as in Consul, because paths that name a stored object are accepted.
 
-use httpapi::context::Settings;
-use httpapi::problem::Problem;
 use model::{Check, Instance, NodeName, PathError, Registration, check_in_path};
+use rutter_http::context::Settings;
+use rutter_http::problem::Problem;
 
 /// Rejects a key that `PUT` could not write.
 pub fn check_key(settings: &Settings, key: &[u8]) -> Result<(), Problem> {

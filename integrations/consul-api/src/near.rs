@@ -5,8 +5,8 @@
 
 use super::catalog::datacenter;
 use catalog::{Held, Offer};
-use httpapi::read::ReadInput;
 use model::{Index, Node, NodeName};
+use rutter_http::read::ReadInput;
 
 /// Sorts rows by the distance of their nodes, if the request has `near` and that node has a coordinate.
 pub fn sort<T>(input: &ReadInput, rows: &mut [T], node: impl Fn(&T) -> &NodeName) -> Held<()> {

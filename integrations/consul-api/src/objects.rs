@@ -5,11 +5,11 @@
 //! rights.
 
 use super::blocking::ReadKind;
-use httpapi::answer::{Answer, Content};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::{Body, ReadFormat, ReadOptions, ReadOutput};
-use seams::{CatalogAccess, Reader};
+use rutter_core::{CatalogAccess, Reader};
+use rutter_http::answer::{Answer, Content};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::{Body, ReadFormat, ReadOptions, ReadOutput};
 
 /// The format for one family of endpoints.
 pub struct ObjectFormat {

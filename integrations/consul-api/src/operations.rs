@@ -5,16 +5,16 @@
 use super::error::format_errors;
 use super::json::{FieldPath, members};
 use super::majority;
-use super::rights::must_write_agent;
+use super::permissions::must_write_agent;
 use catalog::Command;
 use catalog::acl::Change;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use model::Tenant;
 use model::Text;
 use model::acl::Kind;
-use seams::{LEAVE_LIMIT, MembershipError, ReadError};
+use rutter_core::{LEAVE_LIMIT, MembershipError, ReadError};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use tokio::time::timeout;
 /// The longest time to connect to an address, as in Consul's gossip.
 const DIAL_LIMIT: Duration = Duration::from_secs(10);
 /// The most addresses that are tried for a name.
-const MOST_ADDRESSES: usize = 8;
+const MAX_ADDRESSES: usize = 8;
 
 /// `PUT join/:address`: an IP address or a host name, with or without a port.
 pub async fn join(call: Call) -> Result<Answer, Problem> {
@@ -97,7 +97,7 @@ async fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, &'static str>
         host => timeout(DIAL_LIMIT, lookup_host((host, port))).await,
     };
     match found {
-        Ok(Ok(addresses)) => Ok(addresses.take(MOST_ADDRESSES).collect()),
+        Ok(Ok(addresses)) => Ok(addresses.take(MAX_ADDRESSES).collect()),
         Ok(Err(_)) => Err("no such host"),
         Err(_) => Err("i/o timeout"),
     }
@@ -198,10 +198,10 @@ pub async fn token(mut call: Call) -> Result<Answer, Problem> {
         "token" => path.text("Token", value, &mut secret).map(|()| true),
         _ => Ok(false),
     })?;
-    let unknown = || Problem::Absent(format!("Token {} is unknown", lang::quote(&name)));
-    let of = seams::TokenUse::named(&name).ok_or_else(unknown)?;
-    if of != seams::TokenUse::Recovery && of != seams::TokenUse::Replication {
-        seams::introduce(&*call.here().reader, &catalog::Token::new(&secret)).await;
+    let unknown = || Problem::Absent(format!("Token {} is unknown", gocompat::quote(&name)));
+    let of = rutter_core::TokenUse::named(&name).ok_or_else(unknown)?;
+    if of != rutter_core::TokenUse::Recovery && of != rutter_core::TokenUse::Replication {
+        rutter_core::introduce(&*call.here().reader, &catalog::Token::new(&secret)).await;
     }
     let set = call.context.lifecycle.set_token(of, model::acl::Secret(secret)).await;
     set.map(|()| Answer::empty())

@@ -4,16 +4,16 @@
 
 use catalog::why::Terms;
 use catalog::{Health, Token};
+use gocompat::{duration, number, quote};
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, CACHE_CONTROL, HeaderName};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use httpapi::read::{At, ReadOptions};
-use httpapi::routes::Guard;
-use httpapi::target::Query;
-use lang::{duration, number, quote};
 use model::{Folded, TextMap};
-use seams::Consistency;
+use rutter_core::Consistency;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::{At, ReadOptions};
+use rutter_http::routes::Guard;
+use rutter_http::target::Query;
 use std::time::Duration;
 
 /// Which parameters of Consul Enterprise an endpoint rejects. Each can be sent as a header or as a query

@@ -4,10 +4,10 @@
 //! request. The content of a `Config` is not changed.
 
 use super::json::FieldPath;
-use super::shapes::NO_PROXY;
-use httpapi::problem::Problem;
-use lang::json::{Json, parse};
+use super::types::NO_PROXY;
+use gocompat::json::{Json, parse};
 use model::Opaque;
+use rutter_http::problem::Problem;
 use std::sync::Arc;
 
 /// A member in Consul's spelling, and the members below it; empty if those are defined by users.

@@ -10,13 +10,13 @@ use super::blocking::ReadKind;
 use super::error;
 use catalog::{Authorizer, Command, View, Watch};
 use http::header::{ALLOW, HeaderValue};
-use httpapi::answer::{Answer, append, json};
-use httpapi::call::Call;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
 use model::{PreparedQuery, QueryId, Row};
-use seams::{CatalogAccess, Consistency, Reader};
+use rutter_core::{CatalogAccess, Consistency, Reader};
+use rutter_http::answer::{Answer, append, json};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use shape::shape;
 use std::sync::Arc;
 
@@ -70,7 +70,10 @@ impl ReadFormat for Format {
         call.requested_datacenter()
     }
 
-    fn elsewhere<'c>(&self, call: &'c Call) -> Option<seams::BoxFuture<'c, Option<ReadOutput>>> {
+    fn elsewhere<'c>(
+        &self,
+        call: &'c Call,
+    ) -> Option<rutter_core::BoxFuture<'c, Option<ReadOutput>>> {
         let sites = Some(call.context.datacenters.sites()).filter(|sites| !sites.is_empty())?;
         let (Action::Execute, name) = action(call) else { return None };
         Some(Box::pin(execute::fail_over(call, name, sites)))
@@ -127,7 +130,7 @@ pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let render = move |row: &Arc<Row<PreparedQuery>>, out: &mut Vec<u8>| {
         append(out, &shape(row, &row.service, &auth));
     };
-    let body = long::body(input.call, Rows::list(rows, render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput {
         body,
         index: all.index,

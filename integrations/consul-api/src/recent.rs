@@ -6,7 +6,7 @@
 //! always correct.
 
 use catalog::Token;
-use httpapi::target::Query;
+use rutter_http::target::Query;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -8,15 +8,15 @@ use super::json::{FieldPath, each_member, members};
 use super::names::{check_check, check_instance, check_node};
 use super::services::{catalog_service, locality};
 use catalog::Command;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{
     Check, CheckDefinition, CheckId, Instance, InstanceId, Node, NodeId, NodeName, PathError,
     Status, Text, check_in_path,
 };
-use seams::RegisterError;
+use rutter_core::RegisterError;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// A parsed registration.
 #[derive(Default)]

@@ -7,11 +7,11 @@ use super::{
     intentions, keyring, kv, local_health, maintenance, members, metrics, operations, operator,
     query, register, session, snapshot, status, txn, ui,
 };
-use httpapi::admission::Class;
-use httpapi::problem::Stop;
-use httpapi::read::{IndexOf, Read as Reading, ReadInput, ReadOutput};
-use httpapi::routes::{Handler, Route, Verb};
-use httpapi::{act, wait};
+use rutter_http::admission::Class;
+use rutter_http::problem::Stop;
+use rutter_http::read::{IndexOf, Read as Reading, ReadInput, ReadOutput};
+use rutter_http::routes::{Handler, Route, Verb};
+use rutter_http::{act, wait};
 
 const fn route(
     pattern: &'static str,

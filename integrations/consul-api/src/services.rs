@@ -6,13 +6,13 @@ pub mod validation;
 use super::checks::{DefinedIn, Definition};
 use super::json::{FieldPath, each_member, members};
 use super::proxy;
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::acl::Secret;
 use model::{
     Check, Instance, InstanceId, Locality, Opaque, Registration, ServiceAddress, ServiceName, Text,
     Weights,
 };
+use rutter_http::problem::Problem;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -342,7 +342,7 @@ mod tests {
     use super::*;
 
     fn read(body: &str) -> Result<Registration, Problem> {
-        let read = agent_service(&lang::json::parse(body.as_bytes()).unwrap());
+        let read = agent_service(&gocompat::json::parse(body.as_bytes()).unwrap());
         read.map(|(registration, _)| registration)
     }
 

@@ -3,17 +3,17 @@
 //! Source: Consul, "Session HTTP API"; stories 11 and 42.
 
 use super::json::{FieldPath, float, members, parse};
-use super::shapes::SessionShape;
+use super::types::SessionShape;
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Command, View, Watch};
-use httpapi::answer::{Answer, append};
-use httpapi::call::Call;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{ReadInput, ReadOutput};
-use lang::duration;
-use lang::json::Json;
+use gocompat::duration;
+use gocompat::json::Json;
 use model::{Behavior, CheckId, Nanos, NodeName, Row, ServiceCheck, Session, SessionId, Text};
+use rutter_http::answer::{Answer, append};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use serde_json::json as value;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -21,7 +21,7 @@ use uuid::Uuid;
 /// The check that the node of every agent has.
 const LIVENESS: &str = "serfHealth";
 
-const LONGEST_TTL: Nanos = Nanos::seconds(86_400);
+const MAX_TTL: Nanos = Nanos::seconds(86_400);
 
 fn matching_sessions(
     input: &ReadInput,
@@ -34,7 +34,7 @@ fn matching_sessions(
     let filtered = !hidden.is_empty();
     let watches = vec![Watch::Sessions(input.tenant())];
     let render = |row: &Arc<Row<Session>>, out: &mut Vec<u8>| append(out, &SessionShape(row));
-    let body = long::body(input.call, Rows::list(rows, render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput { body, index: all.index, watches, filtered })
 }
 
@@ -175,8 +175,8 @@ fn ttl(text: &str, shortest: Nanos) -> Result<Nanos, Problem> {
     }
     let nanos = duration::parse(text)
         .map_err(|error| Problem::Invalid(format!("Session TTL '{text}' invalid: {error}")))?;
-    if nanos != 0 && (nanos < shortest.0 || nanos > LONGEST_TTL.0) {
-        let bounds = (duration::format(shortest.0), duration::format(LONGEST_TTL.0));
+    if nanos != 0 && (nanos < shortest.0 || nanos > MAX_TTL.0) {
+        let bounds = (duration::format(shortest.0), duration::format(MAX_TTL.0));
         return Err(Problem::Invalid(format!(
             "Invalid Session TTL '{nanos}', must be between [{}={}]",
             bounds.0, bounds.1

@@ -8,10 +8,10 @@ use super::mesh::CONNECT_PROXY;
 use super::proxy::Block;
 use super::services::ServiceDefinition;
 use super::services::validation::{validate_basics, validation_error};
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{CheckDefinition, Instance, InstanceId, Nanos, Registration, ServiceName, Text};
-use seams::Registrar;
+use rutter_core::Registrar;
+use rutter_http::problem::Problem;
 use std::net::Ipv6Addr;
 use std::ops::RangeInclusive;
 
@@ -139,7 +139,8 @@ mod tests {
     use crate::services::agent_service;
 
     fn sidecar(body: &str, registered: &[Instance]) -> Result<Registration, Problem> {
-        let (parent, given) = agent_service(&lang::json::parse(body.as_bytes()).unwrap()).unwrap();
+        let (parent, given) =
+            agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()).unwrap();
         complete(*given.expect("there is a sidecar"), &parent.instance, registered)
     }
 

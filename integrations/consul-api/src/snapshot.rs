@@ -10,18 +10,17 @@ use bytes::Bytes;
 use exposure::Exposure;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use httpapi::answer::{Answer, Content, Stream};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use net::http::{NextPiece, PieceSource};
-use seams::{Backup, BackupError, Backups, Consistency, RestoreRequest};
+use rutter_core::{Backup, BackupError, Backups, Consistency, RestoreRequest};
+use rutter_http::answer::{Answer, Content, Stream};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
 /// The most bytes of an archive that are read. Its state is compressed again and has a limit of its own.
-const LARGEST_ARCHIVE: usize =
-    catalog::LARGEST_RESTORE_BYTES + (catalog::LARGEST_RESTORE_BYTES >> 1);
+const MAX_ARCHIVE: usize = catalog::MAX_RESTORE_BYTES + (catalog::MAX_RESTORE_BYTES >> 1);
 
 /// `GET snapshot`.
 pub async fn save(call: Call) -> Result<Answer, Problem> {
@@ -43,8 +42,8 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
     let force = match call.query.first("force") {
         None => false,
         Some("") => true,
-        Some(text) => lang::number::parse_bool(text)
-            .map_err(|_| Problem::Bad(format!("Invalid force value {}", lang::quote(text))))?,
+        Some(text) => gocompat::number::parse_bool(text)
+            .map_err(|_| Problem::Bad(format!("Invalid force value {}", gocompat::quote(text))))?,
     };
     let present =
         call.here().reader.current(Consistency::Default).await.map(|view| view.protection());
@@ -68,8 +67,7 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
         force,
         check,
     });
-    let (received, restored) =
-        tokio::join!(call.request.stream(LARGEST_ARCHIVE, sender), restoring);
+    let (received, restored) = tokio::join!(call.request.stream(MAX_ARCHIVE, sender), restoring);
     // If the body broke off, that is why the archive is incomplete.
     restored.map_err(|error| received.err().map_or(error.into(), Problem::from))?;
     let Ok(Exposure { effect, .. }) = exposure.await else { return Ok(Answer::empty()) };

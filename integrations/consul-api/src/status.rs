@@ -3,9 +3,9 @@
 //! Source: Consul, "Status HTTP API"
 
 use super::members;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// `GET leader`: the leader's address; empty if there is none.
 pub async fn leader(call: Call) -> Result<Answer, Problem> {

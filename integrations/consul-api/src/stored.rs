@@ -4,10 +4,10 @@
 //! possible to read and remove them.
 
 use catalog::{KvRowKey, NodeKey, ServiceKey, Token};
-use httpapi::context::Context;
-use httpapi::routes::{PathMatch, Routes};
-use httpapi::target::{decode, is_clean};
 use model::{CheckId, InstanceId, NodeName, ServiceName};
+use rutter_http::context::Context;
+use rutter_http::routes::{PathMatch, Routes};
+use rutter_http::target::{decode, is_clean};
 
 /// Whether the end of a path is the name of a key, a prefix of keys, a node, a service, or an instance or
 /// check of this agent. The endpoint checks the caller's rights.

@@ -11,31 +11,31 @@ mod plan;
 
 use super::catalog::datacenter_name;
 use super::params::read_options;
-use super::shapes::{BareCheck, BareService, KvPair, NodeShape};
+use super::types::{BareCheck, BareService, KvPair, NodeShape};
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use catalog::{
-    AnyRow, Authorizer, Command, Failure, Held, Operation, Outcome, Refusal, Reply, Shown, View,
+    AnyRow, Authorizer, Command, Failure, Held, Operation, Outcome, Rejection, Reply, Shown, View,
 };
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
-use httpapi::answer::{Answer, Content, json};
-use httpapi::blocked::{Data, reject_if};
-use httpapi::call::Call;
-use httpapi::context::Settings;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadOptions, ReadOutput};
-use httpapi::scheduler::{OnOverload, RequestInfo, Work};
 use model::{Index, KvEntry, KvKey, Owner, Row};
 use net::http::BodyError;
 use ops::{Op, Subject};
+use rutter_http::answer::{Answer, Content, json};
+use rutter_http::blocked::{Data, reject_if};
+use rutter_http::call::Call;
+use rutter_http::context::Settings;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadOptions, ReadOutput};
+use rutter_http::scheduler::{OnOverload, RequestInfo, Work};
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The most operations in a transaction.
-pub const MOST_OPERATIONS: usize = 128;
+pub const MAX_OPERATIONS: usize = 128;
 
 /// `PUT txn`.
 pub async fn txn(mut call: Call) -> Result<Answer, Problem> {
@@ -69,9 +69,9 @@ async fn read(call: &mut Call) -> Result<(Vec<Op>, u64), Problem> {
     })?;
     let (ops, given) = ops::read(&body)?;
     call.request.put_back(body.clone());
-    if given > MOST_OPERATIONS {
+    if given > MAX_OPERATIONS {
         return Err(Problem::TooLarge(format!(
-            "Transaction contains too many operations ({given} > {MOST_OPERATIONS})"
+            "Transaction contains too many operations ({given} > {MAX_OPERATIONS})"
         )));
     }
     for op in &ops {
@@ -80,7 +80,7 @@ async fn read(call: &mut Call) -> Result<(Vec<Op>, u64), Problem> {
         if kv.value.len() > largest {
             return Err(Problem::TooLarge(format!(
                 "Value for key {} is too large ({} > {largest} bytes)",
-                lang::quote(&kv.key),
+                gocompat::quote(&kv.key),
                 kv.value.len()
             )));
         }
@@ -159,7 +159,7 @@ async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
     let command = Command::Transact(operations(&ops, &auth));
     let outcome = match call.propose(&access, &auth, vec![command]).await? {
         Outcome::Done(replies) => Ok(shown(replies)),
-        Outcome::Refused(Refusal::Failed(failures)) => Err(failures),
+        Outcome::Refused(Rejection::Failed(failures)) => Err(failures),
         Outcome::Refused(refusal) => {
             return Err(Problem::Refused { prefix: "", refusal: Box::new(refusal) });
         }
@@ -212,7 +212,7 @@ async fn read_only(call: &Call, mut ops: Vec<Op>, fingerprint: u64) -> Result<An
     let attempt = |view: Arc<View>| async move {
         Stop::held(renderer.evaluate(call, fingerprint, || view.evaluate(tenant, operations)).await)
     };
-    Ok(meta.headers(seams::evaluate_async(&*access.reader, view, limits, attempt).await??))
+    Ok(meta.headers(rutter_core::evaluate_async(&*access.reader, view, limits, attempt).await??))
 }
 
 /// What is needed to render an outcome.

@@ -4,14 +4,14 @@
 
 use super::catalog::datacenter;
 use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
-use super::shapes::{BareCheck, BareService, NodeShape, Pairs, id};
+use super::types::{BareCheck, BareService, NodeShape, Pairs, id};
 use catalog::{Authorizer, Interest, NodeKey, View, Watch};
-use httpapi::answer::{append, json};
-use httpapi::long::{self, Rows};
-use httpapi::problem::Stop;
-use httpapi::read::{Body, ReadInput, ReadOutput};
-use lang::filter::{Fields, Kind, List, Schema, Value as Field};
+use gocompat::filter::{Fields, Kind, List, Schema, Value as Field};
 use model::{Check, Index, Instance, Node, NodeName, Row, Status};
+use rutter_http::answer::{append, json};
+use rutter_http::problem::Stop;
+use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use serde::Serialize;
 use serde_json::{Value, json as object};
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,7 +151,7 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let render = move |row: &Arc<Row<Node>>, out: &mut Vec<u8>| {
         append(out, &dump(&view, &auth, row).ok().and_then(|(shown, _)| shown));
     };
-    let body = long::body(input.call, Rows::list(rows, render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput { body, index: index(input)?, watches: watches(input), filtered })
 }
 

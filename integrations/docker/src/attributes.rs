@@ -78,7 +78,7 @@ impl Attribute<'_> {
 
     /// Whether it switches something on. As in Registrator any text does, but not one that means "false".
     pub fn is_on(&self) -> bool {
-        lang::number::parse_bool(self.value).unwrap_or(true)
+        gocompat::number::parse_bool(self.value).unwrap_or(true)
     }
 
     /// Its words, which commas separate unless a backslash precedes them.

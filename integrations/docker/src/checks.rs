@@ -102,7 +102,7 @@ fn defined(service: &Service<'_>, rules: &Rules) -> Result<Option<Check>, String
         None => Status::Critical,
     };
     let shown = |nanos: Nanos| {
-        nanos.positive().map_or(Text::EMPTY, |_| lang::duration::format(nanos.0).into())
+        nanos.positive().map_or(Text::EMPTY, |_| gocompat::duration::format(nanos.0).into())
     };
     let (interval, timeout) = (shown(definition.interval), shown(definition.timeout));
     Ok(Some(Check {
@@ -167,6 +167,6 @@ fn target(
 }
 
 fn duration(attribute: &Attribute<'_>) -> Result<Nanos, String> {
-    let nanos = lang::duration::parse(attribute.value).ok().filter(|nanos| *nanos > 0);
+    let nanos = gocompat::duration::parse(attribute.value).ok().filter(|nanos| *nanos > 0);
     nanos.map(Nanos).ok_or_else(|| attribute.error("use a duration such as 10s"))
 }

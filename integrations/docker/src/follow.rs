@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use net::client::Limits;
 use net::docker::{Daemon, DockerError};
-use seams::{BoxFuture, Complaint, Publisher, Source};
+use rutter_core::{BoxFuture, Diagnostic, Publisher, Source};
 use serde_json::Value;
 use sources::upstream::Backoff;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,11 +29,11 @@ const MAX_LIST: usize = 64 << 20;
 /// The most bytes of the inspection of a container.
 const MAX_OBJECT: usize = 4 << 20;
 /// The longest wait after a failure. The daemon has only this client, so it can be short.
-const LONGEST_WAIT: Duration = Duration::from_secs(3);
+const MAX_WAIT: Duration = Duration::from_secs(3);
 /// When a container is inspected again that could not be, or whose health is not known yet, in case that no event reports it.
 const SOON: Duration = Duration::from_secs(1);
 /// How long an end waits for the inspections of new containers, which may replace it.
-const PATIENCE: Duration = Duration::from_millis(700);
+const TIMEOUT: Duration = Duration::from_millis(700);
 
 /// The source for one daemon.
 pub struct Containers {
@@ -74,7 +74,7 @@ struct Work {
     /// Whether a read of all was published.
     is_complete: bool,
     /// Why there are no events.
-    silence: Option<Complaint>,
+    silence: Option<Diagnostic>,
 }
 
 impl Source for Containers {
@@ -87,8 +87,8 @@ impl Source for Containers {
             loop {
                 let Err(error) = self.follow(&mut known, &publisher, &mut backoff, began).await;
                 let detail = format!("{}: {error}", self.daemon);
-                publisher.fail(Complaint { cause: "daemon cannot be read", detail });
-                sleep(backoff.next_wait().min(LONGEST_WAIT)).await;
+                publisher.fail(Diagnostic { cause: "daemon cannot be read", detail });
+                sleep(backoff.next_wait().min(MAX_WAIT)).await;
             }
         })
     }
@@ -201,7 +201,7 @@ impl Work {
             }
             News::Opened => None,
             News::Closed(error) => {
-                Some(Complaint { cause: "events cannot be received", detail: error.to_string() })
+                Some(Diagnostic { cause: "events cannot be received", detail: error.to_string() })
             }
         };
         // Changes may have been missed.
@@ -213,10 +213,8 @@ impl Work {
     fn is_due(&mut self, is_changed: bool, known: &Known, now: Instant) -> bool {
         if self.unread.is_some() || is_changed && self.is_complete {
             // The first set waits as long as inspections end.
-            self.publish_at = self
-                .publish_at
-                .filter(|_| self.is_complete || !is_changed)
-                .or(Some(now + PATIENCE));
+            self.publish_at =
+                self.publish_at.filter(|_| self.is_complete || !is_changed).or(Some(now + TIMEOUT));
         }
         self.starting
             .retain(|id| !known.has(id) && (self.due.contains(id) || self.under_way.contains(id)));

@@ -7,7 +7,7 @@ use super::container::Container;
 use super::endpoints::{Port, endpoint};
 use super::{Rules, checks};
 use model::{Instance, Registration, Text, TextMap, is_sink_label};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -22,9 +22,9 @@ const MAX_META: (usize, usize, usize) = (64, 128, 512);
 #[derive(Debug, Default)]
 pub struct Converted {
     pub registrations: Vec<Registration>,
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     /// The ports that cannot be reached, with the service of the first.
-    pub fault: Option<(Text, Complaint)>,
+    pub fault: Option<(Text, Diagnostic)>,
     /// The services that are named after its image.
     pub named_by_image: Vec<Text>,
 }
@@ -51,7 +51,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
     let mut converted = Converted::default();
     let mut complain = |cause, what: String| {
         let detail = format!("container {}: {what}", container.name);
-        converted.complaints.push(Complaint { cause, detail });
+        converted.complaints.push(Diagnostic { cause, detail });
     };
     if ports.is_empty() && is_wanted(&attributes.of_port(None)) {
         complain(
@@ -83,7 +83,7 @@ pub fn convert(container: &Container, network: &Container, rules: &Rules) -> Con
         let detail = format!("container {}: port {ports}: {fix}", container.name);
         (
             name.unwrap_or(default_name(container)).into(),
-            Complaint { cause: "port cannot be reached", detail },
+            Diagnostic { cause: "port cannot be reached", detail },
         )
     });
     if services.len() > MAX_INSTANCES {

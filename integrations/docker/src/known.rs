@@ -4,7 +4,7 @@ use super::Rules;
 use super::container::Container;
 use super::instances::{Converted, convert, repository};
 use model::{Folded, Instance, InstanceId, Text};
-use seams::{Complaint, Item, Listed, Part, Set, Unread};
+use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -124,7 +124,7 @@ impl Known {
             let detail = format!(
                 "service {service}: the images {names} have this one name; set SERVICE_NAME"
             );
-            (service.clone(), Complaint { cause: "several things have one name", detail })
+            (service.clone(), Diagnostic { cause: "several things have one name", detail })
         });
         self.set.put(
             &format!("service {service}").into(),
@@ -153,7 +153,7 @@ impl Known {
                     let detail = format!(
                         "container {name}: {claimed} is the id of container {first}; give it another SERVICE_ID"
                     );
-                    item.complaints.push(Complaint { cause: "id is listed twice", detail });
+                    item.complaints.push(Diagnostic { cause: "id is listed twice", detail });
                 }
             }
         }
@@ -165,7 +165,7 @@ impl Known {
         for (id, (name, error)) in &self.failures {
             let unread = (!self.has(id))
                 .then(|| Unread::new([format!("{}:{name}", rules.node).into()], may_be_of));
-            let complaint = |why| Complaint {
+            let complaint = |why| Diagnostic {
                 cause: "container cannot be read",
                 detail: format!("container {name}: {why}"),
             };

@@ -22,13 +22,13 @@ mod instances;
 mod known;
 
 use follow::Containers;
+use gocompat::settings::{Key, Settings};
 use integration::Integration;
-use lang::settings::{Key, Settings};
 use model::NodeName;
 use net::docker::Daemon;
-use seams::Source;
+use rutter_core::Source;
 use sources::tokens::TOKEN;
-use sources::{Plug, Scope, Tools};
+use sources::{Scope, SourceFactory, Tools};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -66,10 +66,11 @@ const TIMEOUT: Key = Key::duration(
 );
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration { sources: &[PLUG], ..Integration::new("docker") };
+pub const INTEGRATION: Integration =
+    Integration { sources: &[FACTORY], ..Integration::new("docker") };
 
 /// The source.
-const PLUG: Plug = Plug {
+const FACTORY: SourceFactory = SourceFactory {
     kind: "docker",
     about: "the containers of a Docker daemon",
     scope: Scope::Node,

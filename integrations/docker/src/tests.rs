@@ -4,7 +4,7 @@ use super::container::Container;
 use super::follow::Containers;
 use super::known::Known;
 use super::*;
-use seams::{Listed, Published, Set, publishing};
+use rutter_core::{Listed, Published, Set, publishing};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex};
 use testkit::stand_in::{Exchange, StandIn};

@@ -8,12 +8,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, StatusCode};
-use httpapi::act;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::dialect::{Class::Write, Route, Verb::Post};
-use httpapi::problem::Problem;
-use seams::EventError;
+use rutter_core::EventError;
+use rutter_http::act;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::dialect::{Class::Write, Route, Verb::Post};
+use rutter_http::problem::Problem;
 
 /// The endpoints on the agent's port.
 pub const ROUTES: &[Route] =

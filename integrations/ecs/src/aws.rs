@@ -8,7 +8,7 @@
 //! |---|---|
 //! | repeated | throttling, status 500 and above, timeouts, broken connections |
 //! | attempts | [`ATTEMPTS`], after random waits of up to [`FIRST_BACKOFF`], doubled each time |
-//! | response | at most [`LARGEST_RESPONSE`] bytes, within [`ATTEMPT_LIMIT`] |
+//! | response | at most [`MAX_RESPONSE`] bytes, within [`ATTEMPT_LIMIT`] |
 //! | all attempts of a call | within the deadline of its bucket |
 
 mod convert;
@@ -29,20 +29,20 @@ use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
 use aws_sdk_ecs::config::{IdentityCache, StalledStreamProtectionConfig};
 use credentials::CredentialCache;
 use endpoints::Endpoints;
-use lang::xml;
+use gocompat::xml;
 use limiter::Limiter;
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::time::Duration;
 use url::Url;
 
 const ATTEMPTS: u32 = 3;
 const FIRST_BACKOFF: Duration = Duration::from_millis(500);
-const LONGEST_BACKOFF: Duration = Duration::from_secs(20);
+const MAX_BACKOFF: Duration = Duration::from_secs(20);
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Longer than the 20 seconds for which SQS delays an empty response.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(30);
-const LARGEST_RESPONSE: usize = 32 << 20;
+const MAX_RESPONSE: usize = 32 << 20;
 /// EC2's responses have about 10 levels, and about 200 elements for each machine.
 const XML_LIMITS: xml::Limits = xml::Limits { depth: 32, elements: 2_000_000 };
 /// The most characters of an error's message that are shown.
@@ -102,12 +102,12 @@ pub enum Failure {
 
 impl Aws {
     /// Finds the region. Credentials are loaded by the first call.
-    pub async fn open(access: &Access, interval: Duration) -> Result<Aws, Complaint> {
+    pub async fn open(access: &Access, interval: Duration) -> Result<Aws, Diagnostic> {
         let loader = loader(access).no_credentials().identity_cache(IdentityCache::no_cache());
         let config = loader.load().await;
         let Some(region) = config.region().cloned() else {
             let detail = "set region in the block, or AWS_REGION in the environment".to_owned();
-            return Err(Complaint { cause: "region is unknown", detail });
+            return Err(Diagnostic { cause: "region is unknown", detail });
         };
         let credentials = (access.login != Login::Anonymous).then(|| {
             CredentialCache::new(Access { region: Some(region.to_string()), ..access.clone() })
@@ -115,7 +115,7 @@ impl Aws {
         let variant = [config.use_fips(), config.use_dual_stack()].map(Option::unwrap_or_default);
         let endpoints = Endpoints::of(region.as_ref(), variant)
             .await
-            .map_err(|detail| Complaint { cause: "region has no such endpoint", detail })?;
+            .map_err(|detail| Diagnostic { cause: "region has no such endpoint", detail })?;
         Ok(Aws {
             endpoints,
             region: region.as_ref().into(),
@@ -142,7 +142,7 @@ fn loader(access: &Access) -> ConfigLoader {
     let retries = RetryConfig::standard()
         .with_max_attempts(ATTEMPTS)
         .with_initial_backoff(FIRST_BACKOFF)
-        .with_max_backoff(LONGEST_BACKOFF);
+        .with_max_backoff(MAX_BACKOFF);
     let limits = TimeoutConfig::builder().connect_timeout(CONNECT_LIMIT);
     let mut loader = aws_config::defaults(BehaviorVersion::latest())
         .retry_config(retries)
@@ -183,8 +183,8 @@ impl AwsError {
     }
 }
 
-impl From<AwsError> for Complaint {
-    fn from(error: AwsError) -> Complaint {
+impl From<AwsError> for Diagnostic {
+    fn from(error: AwsError) -> Diagnostic {
         let cause = match error.failure {
             Failure::Credentials => "no credentials for AWS",
             Failure::Transport => "AWS cannot be read",
@@ -200,7 +200,7 @@ impl From<AwsError> for Complaint {
             Failure::Service(_, code) => format!("{call}: {code}: {message}"),
             _ => format!("{call}: {message}"),
         };
-        Complaint { cause, detail }
+        Diagnostic { cause, detail }
     }
 }
 

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The most tasks of a cluster, with those that are gone. Events about further ones are ignored.
-pub const MOST_TASKS: usize = 100_000;
+pub const MAX_TASKS: usize = 100_000;
 /// How long a task that is gone is remembered.
 const REMEMBERED: Duration = Duration::from_secs(600);
 /// How long after its event a task may still be missing in the list of tasks.
@@ -182,7 +182,7 @@ impl Cluster {
         let id = Text::new(task.id());
         let is_foreign = !self.arn.is_empty() && self.arn != task.cluster_arn;
         let is_old = task.version > 0 && task.version <= self.version(&id);
-        let is_full = self.tasks.len() + self.gone.len() >= MOST_TASKS;
+        let is_full = self.tasks.len() + self.gone.len() >= MAX_TASKS;
         if is_foreign || is_old || (is_full && !self.tasks.contains_key(&id)) {
             return false;
         }

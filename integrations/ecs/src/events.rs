@@ -6,7 +6,7 @@ use super::documents::{Task, last_segment};
 use serde_json::Value;
 
 /// The longest task id that is accepted: that of an instance in Cloud Map.
-const LONGEST_ID: usize = 64;
+const MAX_ID: usize = 64;
 
 /// What a message means.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,7 +71,7 @@ fn task(mut detail: Value) -> Result<Event, String> {
         return Err(format!("detail.{name} is missing"));
     }
     let fits = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
-    if task.id().len() > LONGEST_ID || !task.id().chars().all(fits) {
+    if task.id().len() > MAX_ID || !task.id().chars().all(fits) {
         return Err("detail.taskArn does not end with the id of a task".to_owned());
     }
     Ok(Event::Task(Box::new(task)))

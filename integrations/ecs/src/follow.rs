@@ -22,7 +22,7 @@ use super::{queue, task};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::{Tenant, Text};
-use seams::{BoxFuture, Complaint, Publisher, Reader, Set, Source};
+use rutter_core::{BoxFuture, Diagnostic, Publisher, Reader, Set, Source};
 use sources::upstream::Backoff;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,8 +34,8 @@ use tracing::{debug, info, warn};
 /// After making a set, the next one waits so many times as long as that took. A deployment sends hundreds of events in a second.
 const REST: u32 = 4;
 /// How long a set waits for what its new tasks need, since they may replace others; and how long the first one does.
-const PATIENCE: Duration = Duration::from_millis(800);
-const FIRST_PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_millis(800);
+const FIRST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The source before it runs.
 pub struct Ecs {
@@ -55,10 +55,10 @@ struct State {
     known: Known,
     schedule: Schedule,
     /// Why the queue and the file with the secret cannot be read.
-    queue_failure: Option<Complaint>,
-    secret_failure: Option<Complaint>,
+    queue_failure: Option<Diagnostic>,
+    secret_failure: Option<Diagnostic>,
     /// The result of the last attempt to list the clusters.
-    listed: Option<Result<(), Complaint>>,
+    listed: Option<Result<(), Diagnostic>>,
 }
 
 struct Follower {
@@ -146,7 +146,7 @@ impl Shared {
     }
 
     /// Records the result of an exchange with the queue.
-    pub fn queue_was_read(&self, result: Result<(), Complaint>) {
+    pub fn queue_was_read(&self, result: Result<(), Diagnostic>) {
         let mut state = self.lock();
         match result {
             Ok(()) => state.schedule.push_works(self.now()),
@@ -179,7 +179,7 @@ impl Follower {
     async fn changes(&self) {
         let (mut lookups, mut under_way) = (FuturesUnordered::new(), BTreeSet::new());
         let (mut patience, mut patient_until, mut rests_until) =
-            (FIRST_PATIENCE, None, Instant::now());
+            (FIRST_TIMEOUT, None, Instant::now());
         let mut due: Option<Instant> = None;
         loop {
             tokio::select! {
@@ -206,7 +206,7 @@ impl Follower {
                 .filter(|until| began < *until && state.known.is_pending());
             patient_until = due;
             if due.is_none() && self.publish(&state, set) {
-                patience = PATIENCE;
+                patience = TIMEOUT;
             }
             rests_until = Instant::now() + began.elapsed() * REST;
         }

@@ -6,7 +6,7 @@ use super::events;
 use super::follow::Shared;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{Digest, SHA256, digest};
-use seams::{Complaint, EventError, Inbox};
+use rutter_core::{Diagnostic, EventError, Inbox};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -25,7 +25,7 @@ impl Mailbox {
     }
 
     /// Reads the secret again, so that it can be replaced at any time. After an error, no secret is valid.
-    pub async fn read_secret(&self) -> Result<(), Complaint> {
+    pub async fn read_secret(&self) -> Result<(), Diagnostic> {
         let Some(file) = &self.secret_file else { return Ok(()) };
         let secret = match tokio::fs::read(file).await {
             Ok(bytes) if bytes.trim_ascii().is_empty() => Err("it is empty".to_owned()),
@@ -33,7 +33,7 @@ impl Mailbox {
             Err(error) => Err(error.to_string()),
         };
         *self.secret.lock().unwrap_or_else(PoisonError::into_inner) = secret.as_ref().ok().copied();
-        secret.map(drop).map_err(|why| Complaint {
+        secret.map(drop).map_err(|why| Diagnostic {
             cause: "secret cannot be read",
             detail: format!("{}: {why}; events by HTTP are refused", file.display()),
         })

@@ -8,15 +8,15 @@ use super::settings::{Alias, Mode};
 use super::task::{Described, given_addresses};
 use model::cloud_map::{RecordType, attribute};
 use model::{Phase, Text, is_sink_label};
-use seams::{CloudMapInstance, ServiceRef};
+use rutter_core::{CloudMapInstance, ServiceRef};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The most attributes `PORT_name`. With the others they stay below Cloud Map's limit of 30.
-const MOST_NAMED_PORTS: usize = 20;
+const MAX_NAMED_PORTS: usize = 20;
 
 /// The most labels for HAProxy and virtual IPs of one task: more than all labels that exist for one port.
-const MOST_SINK_LABELS: usize = 100;
+const MAX_SINK_LABELS: usize = 100;
 
 /// An instance in a service.
 #[derive(Debug, Clone, PartialEq)]
@@ -162,7 +162,7 @@ fn of_task(
             let number = of.port(&owner.name, port.container_port)?;
             Some((format!("PORT_{}", port.name).into(), shown(number)))
         });
-        attributes.extend(named.take(MOST_NAMED_PORTS));
+        attributes.extend(named.take(MAX_NAMED_PORTS));
     }
     attributes.extend(sink_labels(mapper, of));
     let member = CloudMapInstance {
@@ -185,9 +185,9 @@ fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
             found.entry(Text::from(key.to_ascii_uppercase())).or_insert_with(|| value.clone());
         }
     }
-    if found.len() > MOST_SINK_LABELS {
+    if found.len() > MAX_SINK_LABELS {
         let why = format!(
-            "it has more than {MOST_SINK_LABELS} labels for HAProxy and virtual IPs; remove some"
+            "it has more than {MAX_SINK_LABELS} labels for HAProxy and virtual IPs; remove some"
         );
         mapper.complain(of, "labels for HAProxy are ignored", &why);
         return Vec::new();

@@ -10,7 +10,7 @@ use super::mapping::{Mapper, origin};
 use super::settings::Rules;
 use super::task::is_ending;
 use model::{Instance, InstanceId, Phase, Text};
-use seams::{CloudMapSet, Complaint, Item, Part, ServiceInstances, Set, Unread};
+use rutter_core::{CloudMapSet, Diagnostic, Item, Part, ServiceInstances, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub struct Known {
 pub struct Followed {
     pub cluster: Cluster,
     /// The results of the last attempts to read its tasks and its services.
-    reads: [Option<Result<(), Complaint>>; 2],
+    reads: [Option<Result<(), Diagnostic>>; 2],
     /// When its last successful poll ended.
     pub ended_at: Option<Duration>,
     /// Whether it was unreadable for longer than `stale_after`.
@@ -119,7 +119,7 @@ impl Known {
     }
 
     /// Why clusters cannot be read.
-    pub fn failures(&self) -> impl Iterator<Item = &Complaint> {
+    pub fn failures(&self) -> impl Iterator<Item = &Diagnostic> {
         self.clusters.values().filter_map(Followed::failure)
     }
 
@@ -171,7 +171,7 @@ impl Known {
     pub fn apply_poll(
         &mut self,
         cluster: &str,
-        polled: Result<Polled, Complaint>,
+        polled: Result<Polled, Diagnostic>,
         [began, ended]: [Duration; 2],
     ) {
         let Some(it) = self.clusters.get_mut(cluster) else { return };
@@ -186,7 +186,7 @@ impl Known {
     }
 
     /// Applies a read of the services of a cluster.
-    pub fn apply_services(&mut self, cluster: &str, services: Result<Vec<Service>, Complaint>) {
+    pub fn apply_services(&mut self, cluster: &str, services: Result<Vec<Service>, Diagnostic>) {
         let Some(it) = self.clusters.get_mut(cluster) else { return };
         it.reads[1] = Some(services.map(|services| it.cluster.replace_services(services)));
         it.is_outdated = true;
@@ -200,7 +200,7 @@ impl Known {
     }
 
     /// Applies a lookup that began at this time.
-    pub fn record(&mut self, lookup: &Lookup, result: Result<Found, Complaint>, at: Duration) {
+    pub fn record(&mut self, lookup: &Lookup, result: Result<Found, Diagnostic>, at: Duration) {
         self.due.remove(lookup);
         self.has_results = true;
         if self.lookups.record(lookup.clone(), result, at) {
@@ -318,7 +318,7 @@ impl Known {
 }
 
 impl Followed {
-    fn failure(&self) -> Option<&Complaint> {
+    fn failure(&self) -> Option<&Diagnostic> {
         self.reads.iter().flatten().find_map(|read| read.as_ref().err())
     }
 

@@ -37,15 +37,15 @@ mod schedule;
 mod settings;
 mod task;
 
+use gocompat::settings::Settings;
 use integration::{Command, Integration};
-use lang::settings::Settings;
-use seams::Source;
+use rutter_core::Source;
 use settings::Config;
-use sources::{Plug, Scope, Tools};
+use sources::{Scope, SourceFactory, Tools};
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {
-    sources: &[PLUG],
+    sources: &[FACTORY],
     commands: &[Command::of::<register::RegisterEcsTask>(
         "register-ecs-task",
         "Register the ECS task that this runs in, in a service of Cloud Map",
@@ -55,7 +55,7 @@ pub const INTEGRATION: Integration = Integration {
 };
 
 /// The source.
-const PLUG: Plug = Plug {
+const FACTORY: SourceFactory = SourceFactory {
     kind: "ecs",
     about: "the tasks of Amazon ECS",
     scope: Scope::Cluster,
@@ -81,7 +81,7 @@ fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
     // `check` has reported what is wrong.
     let (mut config, _) = Config::read(settings);
     config.rules.consul_name =
-        tools.blocks.get().map_or("{service}".into(), |it: &seams::ConsulName| it.0.clone());
+        tools.blocks.get().map_or("{service}".into(), |it: &rutter_core::ConsulName| it.0.clone());
     Box::new(follow::Ecs { config, catalog: tools.catalog })
 }
 

@@ -4,7 +4,7 @@
 
 use super::documents::{Addresses, Definition, Host, Target};
 use model::Text;
-use seams::{Complaint, NamedService};
+use rutter_core::{Diagnostic, NamedService};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -73,7 +73,7 @@ struct Entry {
     /// When the last attempt began.
     at: Duration,
     found: Option<Found>,
-    failure: Option<Complaint>,
+    failure: Option<Diagnostic>,
     /// The attempts that failed in a row.
     failures: u32,
 }
@@ -131,7 +131,7 @@ impl Lookups {
     pub fn record(
         &mut self,
         lookup: Lookup,
-        result: Result<Found, Complaint>,
+        result: Result<Found, Diagnostic>,
         at: Duration,
     ) -> bool {
         let is_other = self.0.get(&lookup).is_some_and(|known| {
@@ -154,7 +154,7 @@ impl Lookups {
     }
 
     /// Why the last attempts failed.
-    pub fn failures(&self) -> impl Iterator<Item = &Complaint> {
+    pub fn failures(&self) -> impl Iterator<Item = &Diagnostic> {
         self.0.values().filter_map(|entry| entry.failure.as_ref())
     }
 }

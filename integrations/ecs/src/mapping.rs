@@ -4,11 +4,11 @@
 
 use super::documents::{Connect, Network, Registry, Service, last_segment};
 use super::lookups::{Finder, Found, Lookup, Unknown};
-use super::settings::{LONGEST_TTL, Mode, Rules, is_domain, label};
+use super::settings::{MAX_TTL, Mode, Rules, is_domain, label};
 use super::task::Described;
 use model::Text;
 use model::cloud_map::{NamespaceKind, RecordType};
-use seams::{Complaint, Item, NamedService, ServiceRef};
+use rutter_core::{Diagnostic, Item, NamedService, ServiceRef};
 use std::collections::BTreeSet;
 
 /// A service that a task belongs to.
@@ -139,7 +139,7 @@ impl Mapper<'_, '_> {
         let namespace = labels.parse("discovery.namespace", "a DNS name", domain)?;
         let number = |text: &str| text.parse().ok().filter(|port| *port > 0);
         let number = labels.parse("discovery.port", "a port", number)?;
-        let seconds = |text: &str| text.parse().ok().filter(|ttl| i64::from(*ttl) <= LONGEST_TTL);
+        let seconds = |text: &str| text.parse().ok().filter(|ttl| i64::from(*ttl) <= MAX_TTL);
         let ttl = labels.parse("discovery.ttl", "a number of seconds", seconds)?;
         let types = labels.parse("discovery.records", "a list of A, AAAA and SRV", parse_types)?;
         let container =
@@ -262,7 +262,7 @@ impl Mapper<'_, '_> {
     /// Complains once for all tasks of a group.
     pub fn complain(&mut self, of: Described<'_>, cause: &'static str, why: &str) {
         let detail = format!("{} in cluster {}: {why}", of.task.group, self.cluster);
-        self.item.complaints.push(Complaint { cause, detail });
+        self.item.complaints.push(Diagnostic { cause, detail });
     }
 }
 

@@ -5,7 +5,7 @@
 use super::aws::{Aws, AwsError, Message};
 use super::events;
 use super::follow::Shared;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sources::upstream::Backoff;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -13,7 +13,7 @@ use tracing::warn;
 use url::Url;
 
 /// How often a message that cannot be parsed is received before it is deleted, so that a dead-letter queue can get it.
-const MOST_RECEIVES: u32 = 3;
+const MAX_RECEIVES: u32 = 3;
 /// The shortest time between two calls without a message, for servers that do not wait.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -31,9 +31,9 @@ pub async fn follow(aws: &Aws, queue: &Url, shared: &Shared) {
                 }
             }
             Err(error) => {
-                let Complaint { cause, detail } = error.into();
+                let Diagnostic { cause, detail } = error.into();
                 let detail = format!("{queue}: {cause}: {detail}; changes are found by polls");
-                shared.queue_was_read(Err(Complaint { cause: "queue cannot be read", detail }));
+                shared.queue_was_read(Err(Diagnostic { cause: "queue cannot be read", detail }));
                 sleep(backoff.next_wait()).await;
             }
         }
@@ -54,7 +54,7 @@ fn is_done(message: &Message, shared: &Shared) -> bool {
     let Err(error) = events::parse(message.body.as_bytes()).map(|event| shared.apply(event)) else {
         return true;
     };
-    let is_deleted = message.receives >= MOST_RECEIVES;
+    let is_deleted = message.receives >= MAX_RECEIVES;
     warn!(error, is_deleted, "message in the queue of ECS cannot be parsed");
     is_deleted
 }

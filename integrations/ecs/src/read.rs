@@ -7,14 +7,14 @@ use super::lookups::{Found, Lookup};
 use super::settings::Rules;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::time::Duration;
 
 /// How long the name of a load balancer may take to resolve.
 const RESOLVE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The most calls of one read that are under way, or wait for the rate limit, before those for a task that waits.
-const MOST_AT_ONCE: usize = 4;
+const MAX_AT_ONCE: usize = 4;
 
 /// What a batch of lookups has found.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ async fn describe(aws: &Aws, cluster: &str, arns: &[Text]) -> Result<Description
     let calls: Vec<_> =
         arns.chunks(TASKS_PER_CALL).map(|arns| aws.describe_tasks(cluster, arns)).collect();
     let (mut calls, mut all) =
-        (stream::iter(calls).buffer_unordered(MOST_AT_ONCE), Descriptions::default());
+        (stream::iter(calls).buffer_unordered(MAX_AT_ONCE), Descriptions::default());
     while let Some(Descriptions { tasks, missing }) = calls.try_next().await? {
         all.tasks.extend(tasks);
         all.missing.extend(missing);
@@ -60,7 +60,7 @@ pub async fn services(aws: &Aws, cluster: &str) -> Result<Vec<Service>, AwsError
     let listed = aws.list_services(cluster).await?;
     let calls: Vec<_> =
         listed.chunks(SERVICES_PER_CALL).map(|arns| aws.describe_services(cluster, arns)).collect();
-    stream::iter(calls).buffer_unordered(MOST_AT_ONCE).try_concat().await
+    stream::iter(calls).buffer_unordered(MAX_AT_ONCE).try_concat().await
 }
 
 /// Divides sorted lookups into those that one call performs.
@@ -84,7 +84,7 @@ pub async fn look_up(
     batch: &[Lookup],
     cluster: &str,
     rules: &Rules,
-) -> Result<Results, Complaint> {
+) -> Result<Results, Diagnostic> {
     let keys: Vec<Text> = batch.iter().map(|lookup| lookup.key().clone()).collect();
     let mut results = Results { found: vec![Found::Nothing; keys.len()], ..Results::default() };
     let (key, first) = (keys[0].as_str(), &mut results.found[0]);
@@ -124,12 +124,12 @@ pub async fn look_up(
     Ok(results)
 }
 
-async fn resolve(host: &str) -> Result<Found, Complaint> {
+async fn resolve(host: &str) -> Result<Found, Diagnostic> {
     match tokio::time::timeout(RESOLVE_LIMIT, net::dial::lookup("tcp", host, 0)).await {
         Ok(Ok(found)) => Ok(Found::Alias(found.iter().map(|address| address.ip()).collect())),
         _ => {
             let detail = format!("{host} has no address; check via_load_balancer");
-            Err(Complaint { cause: "load balancer cannot be resolved", detail })
+            Err(Diagnostic { cause: "load balancer cannot be resolved", detail })
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The keys of the block `source "ecs"`, and their values in the form in which they are used.
 
 use super::documents::{Addresses, last_segment};
-use lang::settings::{Key, Settings};
+use gocompat::settings::{Key, Settings};
 use model::Text;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -52,7 +52,7 @@ const MAP: Key = Key::texts_or(
 const NAMESPACE: Key =
     Key::text_or("namespace", "the namespace of the services that are created", "{cluster}.local");
 const VPC: Key = Key::text_or("vpc", "the VPC of the namespaces that are created", "vpc-ecs");
-const TTL: Key = Key::whole("ttl", "the TTL of their records, in seconds", 10, 0, LONGEST_TTL);
+const TTL: Key = Key::whole("ttl", "the TTL of their records, in seconds", 10, 0, MAX_TTL);
 const REGISTRIES: Key = Key::texts_by_name(
     "registries",
     "`\"NAMESPACE/SERVICE\"` for each ARN or id in `serviceRegistries`",
@@ -148,10 +148,10 @@ pub const KEYS: &[Key] = &[
 ];
 
 /// The largest TTL that Cloud Map accepts.
-pub const LONGEST_TTL: i64 = i32::MAX as i64;
-const LONGEST_VPC: usize = 64;
-const LONGEST_LABEL: usize = 63;
-const LONGEST_DOMAIN: usize = 253;
+pub const MAX_TTL: i64 = i32::MAX as i64;
+const MAX_VPC: usize = 64;
+const MAX_LABEL: usize = 63;
+const MAX_DOMAIN: usize = 253;
 
 /// The values of a block.
 #[derive(Debug, Clone)]
@@ -282,8 +282,8 @@ impl Block<'_> {
         if settings.texts(&MAP).is_empty() && !settings.truth(&SERVICE_CONNECT) {
             self.wrong.push("map must not be empty unless service_connect is true".to_owned());
         }
-        if !(1..=LONGEST_VPC).contains(&settings.text(&VPC).len()) {
-            self.wrong.push(format!("vpc must have 1 to {LONGEST_VPC} characters"));
+        if !(1..=MAX_VPC).contains(&settings.text(&VPC).len()) {
+            self.wrong.push(format!("vpc must have 1 to {MAX_VPC} characters"));
         }
         let registries = self.each_named(&REGISTRIES, registry).into_iter();
         Rules {
@@ -441,10 +441,9 @@ fn is_label_letter(letter: char) -> bool {
 
 /// Whether a text consists of labels that DNS can carry, without a dot at its end.
 pub fn is_domain(text: &str) -> bool {
-    let is_label = |label: &str| {
-        (1..=LONGEST_LABEL).contains(&label.len()) && label.chars().all(is_label_letter)
-    };
-    text.len() <= LONGEST_DOMAIN && text.split('.').all(is_label)
+    let is_label =
+        |label: &str| (1..=MAX_LABEL).contains(&label.len()) && label.chars().all(is_label_letter);
+    text.len() <= MAX_DOMAIN && text.split('.').all(is_label)
 }
 
 /// A name of ECS as one DNS label.
@@ -453,7 +452,7 @@ pub fn label(name: &str) -> Text {
         true => letter.to_ascii_lowercase(),
         false => '-',
     };
-    name.chars().map(letter).take(LONGEST_LABEL).collect()
+    name.chars().map(letter).take(MAX_LABEL).collect()
 }
 
 #[cfg(test)]
@@ -462,7 +461,7 @@ pub mod tests {
 
     /// The values of a block, and what is wrong with it.
     pub fn read(block: &str) -> (Config, Vec<String>) {
-        Config::read(&Settings::read("source", lang::hcl::parse(block).unwrap(), KEYS).unwrap())
+        Config::read(&Settings::read("source", gocompat::hcl::parse(block).unwrap(), KEYS).unwrap())
     }
 
     #[test]

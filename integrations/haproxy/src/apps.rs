@@ -21,13 +21,13 @@ use super::settings::Options;
 use catalog::{Held, NodeKey, View};
 use endpoints::Host;
 use model::{Index, Instance, Mesos, Row, Tenant, Text, TextMap, is_haproxy_label};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use standing::{NodeChecks, Standing};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most instances that are reported because they cannot be reached.
-const MOST_UNREACHABLE: usize = 100;
+const MAX_UNREACHABLE: usize = 100;
 
 /// The apps of a view.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -35,7 +35,7 @@ pub struct Apps {
     /// By id. An app whose tasks get no traffic now is among them.
     pub apps: Vec<App>,
     /// What is wrong with others.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// The apps of a view. If it does not hold them, the configuration must stay as it is.
@@ -72,7 +72,7 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
             drafts.entry(id).or_insert_with(|| Draft::new(row)).add(row, standing, task);
         }
     }
-    complaints.truncate(MOST_UNREACHABLE);
+    complaints.truncate(MAX_UNREACHABLE);
     let mut apps = Vec::with_capacity(drafts.len());
     for (id, draft) in drafts {
         apps.push(draft.finish(id, &mut complaints));
@@ -107,11 +107,11 @@ fn own_labels(row: &Instance) -> impl Iterator<Item = (&str, &str)> {
 fn labels_of<'l>(
     app: &str,
     pairs: impl Iterator<Item = (&'l str, &'l str)>,
-    complaints: &mut Vec<Complaint>,
+    complaints: &mut Vec<Diagnostic>,
 ) -> TextMap {
     let mut ignored = Vec::new();
     let labels = labels::normalised(pairs, &mut ignored);
-    complaints.extend(ignored.into_iter().map(|why| Complaint {
+    complaints.extend(ignored.into_iter().map(|why| Diagnostic {
         cause: "label has no effect",
         detail: format!("app {}: {why}", app.escape_debug()),
     }));
@@ -174,7 +174,7 @@ impl<'v> Draft<'v> {
         self.tasks.push(task);
     }
 
-    fn finish(mut self, id: Text, complaints: &mut Vec<Complaint>) -> groups::Member<'v> {
+    fn finish(mut self, id: Text, complaints: &mut Vec<Diagnostic>) -> groups::Member<'v> {
         let is_ready = |(at, task): (usize, &Task)| {
             task.condition == Condition::Ready && self.yielding.binary_search(&at).is_err()
         };

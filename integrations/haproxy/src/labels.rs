@@ -19,7 +19,7 @@ use std::fmt;
 use table::Meaning;
 
 /// The most characters of a value that a message contains.
-const MOST_SHOWN: usize = 60;
+const MAX_SHOWN: usize = 60;
 
 /// The labels of a port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -188,12 +188,12 @@ fn key_in(rest: &str) -> Option<&str> {
 
 /// A value in a message: quoted, without control characters, and not too long.
 fn shown(value: &str) -> String {
-    let short: String = value.chars().take(MOST_SHOWN).collect();
+    let short: String = value.chars().take(MAX_SHOWN).collect();
     if short.len() < value.len() { format!("{short:?}…") } else { format!("{short:?}") }
 }
 
 fn escaped(name: &str) -> String {
-    name.chars().take(MOST_SHOWN).flat_map(char::escape_debug).collect()
+    name.chars().take(MAX_SHOWN).flat_map(char::escape_debug).collect()
 }
 
 /// The labels among these names and values, with the names in capitals. People write them in small letters, too.

@@ -35,18 +35,18 @@ mod standalone;
 mod templates;
 
 use integration::{Command, Integration};
-use sinks::Plug;
+use sinks::SinkFactory;
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {
-    sinks: &[PLUG],
+    sinks: &[FACTORY],
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>("haproxy", "Show a HAProxy that the agent controls")],
     ..Integration::new("haproxy")
 };
 
 /// `sink "haproxy"`.
-const PLUG: Plug = Plug {
+const FACTORY: SinkFactory = SinkFactory {
     kind: "haproxy",
     about: "routes to the instances whose labels select it, by a HAProxy that is changed without reloads",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],

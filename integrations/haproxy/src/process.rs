@@ -45,7 +45,7 @@ use nix::sys::resource::{Resource, getrlimit};
 use pace::Pace;
 use reload::Launch;
 use renewal::Loaded;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sinks::mutex::lock;
 use status::LastReload;
 use std::path::{Path, PathBuf};
@@ -76,7 +76,7 @@ pub struct Deployed {
     pub configuration: Configuration,
 
     /// What else is wrong, such as ports that another process uses.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     /// How long it took, without the time until the reload was allowed.
     pub took: Duration,
 }
@@ -121,9 +121,9 @@ struct State {
 
 impl Process {
     /// Creates the directory for sockets. Does not look for HAProxy yet.
-    pub fn open(setup: Setup) -> Result<Process, Complaint> {
+    pub fn open(setup: Setup) -> Result<Process, Diagnostic> {
         let run_directory = run_directory::create(setup.run_dir.as_deref(), &setup.config)
-            .map_err(|detail| Complaint { cause: "HAProxy's directory cannot be used", detail })?;
+            .map_err(|detail| Diagnostic { cause: "HAProxy's directory cannot be used", detail })?;
         Ok(Process(Arc::new(Inner {
             copies: Copies::new(run_directory.join("certificates")),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
@@ -173,7 +173,7 @@ impl Process {
         &self,
         mut subject: S,
         reason: String,
-    ) -> Result<(Deployed, S), Complaint> {
+    ) -> Result<(Deployed, S), Diagnostic> {
         loop {
             let wait = lock(&self.0.pace).wait(Instant::now());
             if wait.is_zero() {
@@ -201,20 +201,20 @@ impl Process {
 
     /// Starts HAProxy with the last configuration if it does not run, so that there is traffic before the newest one is
     /// known. Does nothing if there is none yet.
-    pub async fn start_last(&self) -> Result<(), Complaint> {
+    pub async fn start_last(&self) -> Result<(), Diagnostic> {
         let process = self.clone();
         let start = move || {
             let _changing = lock(&process.0.changing);
             process.0.start_last(false).unwrap_or(Ok(()))
         };
         let started = self.in_background(start).await?;
-        started.map_err(|detail| Complaint { cause: "HAProxy not started", detail })
+        started.map_err(|detail| Diagnostic { cause: "HAProxy not started", detail })
     }
 
     /// Writes the configuration without a reload, after its changes were made in the running HAProxy.
     ///
     /// Returns false if it has other changes too or a deploy runs; then the file is written by the next deploy.
-    pub async fn write(&self, configuration: Arc<Configuration>) -> Result<bool, Complaint> {
+    pub async fn write(&self, configuration: Arc<Configuration>) -> Result<bool, Diagnostic> {
         let process = self.clone();
         self.in_background(move || process.0.write(&configuration)).await?
     }
@@ -222,8 +222,8 @@ impl Process {
     async fn in_background<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Complaint> {
-        tokio::task::spawn_blocking(work).await.map_err(|error| Complaint {
+    ) -> Result<T, Diagnostic> {
+        tokio::task::spawn_blocking(work).await.map_err(|error| Diagnostic {
             cause: "HAProxy not updated",
             detail: format!("{}: {error}", self.0.launch.config.display()),
         })
@@ -280,7 +280,7 @@ impl Inner {
     }
 
     /// Creates the directory for sockets again if it was removed: without it, HAProxy ends at a reload.
-    fn restore_run_directory(&self) -> Result<(), Complaint> {
+    fn restore_run_directory(&self) -> Result<(), Diagnostic> {
         if self.launch.run_directory.is_dir() {
             return Ok(());
         }
@@ -291,17 +291,17 @@ impl Inner {
             Ok(_) => {
                 let directory = self.launch.run_directory.display();
                 let detail = format!("{directory}: it was removed; create it again");
-                Err(Complaint { cause, detail })
+                Err(Diagnostic { cause, detail })
             }
-            Err(detail) => Err(Complaint { cause, detail }),
+            Err(detail) => Err(Diagnostic { cause, detail }),
         }
     }
 
-    fn target(&self) -> Result<Target, Complaint> {
+    fn target(&self) -> Result<Target, Diagnostic> {
         Target::open(&self.launch.config).map_err(not_written)
     }
 }
 
-fn not_written(detail: String) -> Complaint {
-    Complaint { cause: "configuration file not written", detail }
+fn not_written(detail: String) -> Diagnostic {
+    Diagnostic { cause: "configuration file not written", detail }
 }

@@ -21,7 +21,7 @@ use super::settings::Options;
 use super::templates::Templates;
 use model::Text;
 use port::Port;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use shared::Shared;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use std::sync::Arc;
 const CAUSE: &str = "a port of an app is not published";
 
 /// The most labels without effect that are reported.
-const MOST_UNUSED: usize = 100;
+const MAX_UNUSED: usize = 100;
 
 /// A configuration, and what it does not contain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -38,11 +38,11 @@ pub struct Rendered {
     /// The configuration.
     pub configuration: Configuration,
     /// The apps with a port that is left out, and why.
-    pub refused: Vec<(Text, Complaint)>,
+    pub refused: Vec<(Text, Diagnostic)>,
     /// The labels that have no effect.
-    pub unused: Vec<Complaint>,
+    pub unused: Vec<Diagnostic>,
     /// What is wrong with the templates of all apps, or with the limits of this machine.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// Renders the routes, which are sorted by app and port.
@@ -58,13 +58,13 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
         match port {
             Ok(port) => {
                 users.push_str(&port.users);
-                unused.extend(port.unused.into_iter().take(MOST_UNUSED - unused.len()));
+                unused.extend(port.unused.into_iter().take(MAX_UNUSED - unused.len()));
                 frontends.extend(port.frontend.map(|text| (text, Some(&route.app))));
                 backends.push(port.backend);
             }
             Err(what) => {
                 let detail = format!("app {}: {what}", route.app.as_str().escape_debug());
-                refused.push((route.app.clone(), Complaint { cause: CAUSE, detail }));
+                refused.push((route.app.clone(), Diagnostic { cause: CAUSE, detail }));
             }
         }
     }

@@ -20,16 +20,16 @@ use claims::{Claim, Holders, claims_of};
 use memory::Held;
 use model::Text;
 use plan::{Plan, may_choose_ports, plan};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The most labels without effect that are reported, because each message suggests a similar name.
-const MOST_IGNORED: usize = 100;
+const MAX_IGNORED: usize = 100;
 
 /// How often the distribution is repeated for apps that cannot move; the rest follows with the next view.
-const MOST_ROUNDS: usize = 16;
+const MAX_ROUNDS: usize = 16;
 
 /// The routes of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -37,7 +37,7 @@ pub struct Routed {
     /// By app, then port.
     pub routes: Vec<Route>,
     /// What is wrong with apps: they are left out, or an earlier definition is used.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     /// The apps that are published, by id.
     used: Vec<Used>,
     /// The apps that are not published because something is wrong with them.
@@ -61,7 +61,7 @@ struct Used {
 pub fn routes(apps: &[App], options: &Options, memory: &Memory) -> Routed {
     let (mut memory, mut staying) = (Cow::Borrowed(memory), BTreeSet::new());
     let mut routed = distribute(apps, options, &memory, &staying);
-    for _ in 0..MOST_ROUNDS {
+    for _ in 0..MAX_ROUNDS {
         // An app that cannot move may have lost what its last good definition needs, so it now keeps all that it has.
         let known = staying.len();
         let has_any = |app: &&Text| !memory.held(app).claims.is_empty();
@@ -140,7 +140,7 @@ fn is_router(id: &str, options: &Options) -> bool {
 struct Router<'a> {
     options: &'a Options,
     memory: &'a Memory,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
     left_out: BTreeSet<Text>,
 }
 
@@ -164,16 +164,16 @@ impl Router<'_> {
         &self,
         app: &'a App,
         definition: &Arc<Definition>,
-    ) -> Result<Plan<'a>, Complaint> {
+    ) -> Result<Plan<'a>, Diagnostic> {
         let assigned = self.memory.assigned(&app.id);
         let mut plan = plan(app, definition, self.options, assigned).map_err(|errors| {
-            Complaint { cause: "label cannot be used", detail: errors.join("; ") }
+            Diagnostic { cause: "label cannot be used", detail: errors.join("; ") }
         })?;
         if let Some(reason) = self.memory.refusal(&app.id, definition)
             && !plan.ports.is_empty()
         {
             let detail = reason.replace(char::is_control, " ");
-            return Err(Complaint { cause: "app is refused", detail });
+            return Err(Diagnostic { cause: "app is refused", detail });
         }
         plan.finish();
         Ok(plan)
@@ -186,13 +186,13 @@ impl Router<'_> {
     }
 
     /// Reports why the newest definition of an app is not used.
-    fn complain(&mut self, app: &App, why: Complaint, is_published: bool) {
+    fn complain(&mut self, app: &App, why: Diagnostic, is_published: bool) {
         let result = match is_published {
             true => "until this is fixed, its last good definition is used",
             false => "until this is fixed, it is not published",
         };
         let detail = format!("app {}: {}; {result}", app.id.escape_debug(), why.detail);
-        self.complaints.push(Complaint { cause: why.cause, detail });
+        self.complaints.push(Diagnostic { cause: why.cause, detail });
         if !is_published {
             self.left_out.insert(app.id.clone());
         }
@@ -269,9 +269,9 @@ impl Router<'_> {
         for (plan, claims) in given {
             for label in &plan.ignored {
                 ignored += 1;
-                if ignored <= MOST_IGNORED {
+                if ignored <= MAX_IGNORED {
                     let detail = format!("app {}: {label}", plan.app.id.escape_debug());
-                    complaints.push(Complaint { cause: label.cause(), detail });
+                    complaints.push(Diagnostic { cause: label.cause(), detail });
                 }
             }
             let held = Arc::new(Held::new(&plan, claims));

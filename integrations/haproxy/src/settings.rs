@@ -7,7 +7,7 @@ mod options;
 pub use check::check;
 pub use options::{Dialect, Options, Runtime, Surroundings};
 
-use lang::settings::{Key, Settings};
+use gocompat::settings::{Key, Settings};
 use std::time::Duration;
 
 pub const GROUPS: Key = Key::texts(
@@ -170,7 +170,7 @@ pub const KEYS: &[Key] = &[
     RUN_DIR,
     HARD_STOP_AFTER,
     RELOAD_INTERVAL,
-    sinks::rights::TOKEN,
+    sinks::permissions::TOKEN,
 ];
 
 /// The keys whose values two sinks cannot share: the files that they write, and the ports that they open.

@@ -25,11 +25,11 @@ use super::templates;
 use access::Access;
 use catalog::{View, Watch};
 use edge::Edge;
-use lang::settings::Settings;
+use gocompat::settings::Settings;
 use model::Tenant;
-use seams::{Applied, BoxFuture, Complaint, Sink, SinkAccess};
+use rutter_core::{Applied, BoxFuture, Diagnostic, Sink, SinkAccess};
 use sinks::outside::Outside;
-use sinks::{Meters, Tools};
+use sinks::{Metrics, Tools};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -56,7 +56,7 @@ pub struct Block {
     name: String,
     settings: Settings,
     http: Option<SocketAddr>,
-    meters: Meters,
+    metrics: Metrics,
     outside: Outside,
 }
 
@@ -66,7 +66,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         name: name.to_owned(),
         settings: settings.clone(),
         http: tools.http,
-        meters: tools.meters.clone(),
+        metrics: tools.metrics.clone(),
         outside: Outside::new(tools, settings),
     };
     Box::new(HaproxySink { block, access: Arc::default(), edge: None })
@@ -79,7 +79,7 @@ impl Sink for HaproxySink {
     }
 
     /// Starts HAProxy with its last file, so that there is traffic before the sources have been read.
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
         Box::pin(async move {
             let started = match self.edge() {
                 Ok(edge) => edge.start_last().await,
@@ -118,7 +118,7 @@ impl Sink for HaproxySink {
 
 impl HaproxySink {
     /// HAProxy with its directory, which is made at the first call that succeeds.
-    fn edge(&mut self) -> Result<&mut Edge, Complaint> {
+    fn edge(&mut self) -> Result<&mut Edge, Diagnostic> {
         if self.edge.is_none() {
             let process = self.block.open()?;
             self.edge = Some(Edge::new(self.block.clone(), process, Arc::clone(&self.access)));
@@ -128,7 +128,7 @@ impl HaproxySink {
 }
 
 impl Block {
-    fn open(&self) -> Result<Process, Complaint> {
+    fn open(&self) -> Result<Process, Diagnostic> {
         let settings = &self.settings;
         let run_dir = settings.text(&settings::RUN_DIR);
         Process::open(Setup {
@@ -143,7 +143,7 @@ impl Block {
     }
 
     /// The options, with the environment and the templates as they are now, and the templates that cannot be read.
-    fn options(&self, process: &Process) -> (Options, Vec<Complaint>) {
+    fn options(&self, process: &Process) -> (Options, Vec<Diagnostic>) {
         let (template_files, unread) = match self.settings.text(&settings::TEMPLATES) {
             "" => Default::default(),
             directory => template_files(Path::new(directory)),
@@ -165,14 +165,14 @@ impl Block {
 }
 
 /// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
-pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Complaint>) {
+pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Diagnostic>) {
     let (mut files, mut complaints) = (BTreeMap::new(), Vec::new());
     let mut complain = |path: &Path, error: io::Error| {
         let detail = format!(
             "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",
             path.display()
         );
-        complaints.push(Complaint { cause: templates::CAUSE, detail });
+        complaints.push(Diagnostic { cause: templates::CAUSE, detail });
     };
     let entries = std::fs::read_dir(directory).map_err(|error| complain(directory, error));
     for entry in entries.into_iter().flatten().flatten() {

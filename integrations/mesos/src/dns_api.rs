@@ -22,18 +22,18 @@ use bytes::Bytes;
 use catalog::View;
 use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
-use httpapi::admission::Class;
-use httpapi::answer::{Answer, Content, indent, json};
-use httpapi::call::Call;
-use httpapi::context::Context;
-use httpapi::dialect::{Dialect, Hints, Matched, Routing};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
-use httpapi::routes::{Endpoint, Handler, Route, Routes, Verb::Get};
-use httpapi::target::{Query, decode};
 use model::Owner;
 use net::http::Request;
-use seams::Reader;
+use rutter_core::Reader;
+use rutter_http::admission::Class;
+use rutter_http::answer::{Answer, Content, indent, json};
+use rutter_http::call::Call;
+use rutter_http::context::Context;
+use rutter_http::dialect::{Dialect, Hints, Matched, Routing};
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
+use rutter_http::routes::{Endpoint, Handler, Route, Routes, Verb::Get};
+use rutter_http::target::{Query, decode};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -124,8 +124,8 @@ impl Dialect for MesosDns {
         Answer::text(status, format!("{}: {reason}", status.as_str()))
     }
 
-    fn token_use(&self) -> seams::TokenUse {
-        seams::TokenUse::Dns
+    fn token_use(&self) -> rutter_core::TokenUse {
+        rutter_core::TokenUse::Dns
     }
 
     /// Nothing is written through this API.

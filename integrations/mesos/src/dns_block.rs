@@ -10,10 +10,10 @@ mod report;
 pub use keys::KEYS;
 
 use crate::{Compat, IpSource};
+use gocompat::settings::{Diagnostic, Key, Settings};
+use gocompat::tree::{Member, Tree, Value};
 use integration::addresses;
 use integration::block::{self, Errors};
-use lang::settings::{Complaint, Key, Settings};
-use lang::tree::{Member, Tree, Value};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
@@ -37,7 +37,7 @@ pub struct MesosDns {
 
 impl MesosDns {
     /// Reads the block. The error is everything that is wrong with it.
-    pub fn read(block: Tree) -> Result<MesosDns, Vec<Complaint>> {
+    pub fn read(block: Tree) -> Result<MesosDns, Vec<Diagnostic>> {
         read(block).map(|(_, resolved)| resolved)
     }
 
@@ -52,19 +52,19 @@ impl MesosDns {
 }
 
 /// The lines of a block for all keys that differ from their defaults. The error is as for [`MesosDns::read`].
-pub fn changed(block: Tree) -> Result<Vec<String>, Vec<Complaint>> {
+pub fn changed(block: Tree) -> Result<Vec<String>, Vec<Diagnostic>> {
     read(block).map(|(settings, _)| settings.changed(KEYS))
 }
 
-fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Complaint>> {
+fn read(block: Tree) -> Result<(Settings, MesosDns), Vec<Diagnostic>> {
     let (place, members) = block::members(BLOCK, block)?;
     let (moved, members): (Vec<_>, Vec<_>) =
         members.into_iter().map(as_list).partition(|member| keys::elsewhere(&member.key).is_some());
     let moved = moved.iter().filter_map(|Member { key, place, .. }| {
         let what = format!("{BLOCK}: {key} has no effect here: {}", keys::elsewhere(key)?);
-        Some(Complaint { place: *place, what })
+        Some(Diagnostic { place: *place, what })
     });
-    let mut complaints: Vec<Complaint> = moved.collect();
+    let mut complaints: Vec<Diagnostic> = moved.collect();
     match block::read(BLOCK, (place, members), KEYS, resolve) {
         Ok(read) if complaints.is_empty() => return Ok(read),
         Ok(_) => {}
@@ -183,8 +183,8 @@ mod tests {
     use super::*;
 
     fn read_text(text: &str) -> Result<MesosDns, Vec<String>> {
-        let read = MesosDns::read(lang::hcl::parse(text).expect(text));
-        let line = |one: Complaint| format!("{}: {}", one.place.line, one.what);
+        let read = MesosDns::read(gocompat::hcl::parse(text).expect(text));
+        let line = |one: Diagnostic| format!("{}: {}", one.place.line, one.what);
         read.map_err(|all| all.into_iter().map(line).collect())
     }
 

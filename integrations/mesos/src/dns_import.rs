@@ -10,10 +10,10 @@ use anyhow::Context;
 use clap::Args;
 use client::failure::Outcome;
 use client::output;
+use gocompat::hcl::quote;
+use gocompat::settings::Diagnostic;
+use gocompat::tree::{Member, Place, Tree, Value};
 use integration::{Command, Run};
-use lang::hcl::quote;
-use lang::settings::Complaint;
-use lang::tree::{Member, Place, Tree, Value};
 use sources::Configured;
 use std::path::PathBuf;
 use typed::Typed;
@@ -89,7 +89,7 @@ fn convert(bytes: Vec<u8>, shown: &str) -> Result<String, String> {
         }
     }
     if !complaints.is_empty() {
-        let line = |one: &Complaint| format!("{shown}:{}: {}", one.place.line, one.what);
+        let line = |one: &Diagnostic| format!("{shown}:{}: {}", one.place.line, one.what);
         return Err(complaints.iter().map(line).collect::<Vec<_>>().join("\n"));
     }
     output.extend(notes(&typed));
@@ -121,7 +121,7 @@ fn dns_lines(typed: &Typed) -> Vec<String> {
 }
 
 /// The block of the source that reads the master.
-fn source_lines(typed: &Typed) -> Result<Vec<String>, Vec<Complaint>> {
+fn source_lines(typed: &Typed) -> Result<Vec<String>, Vec<Diagnostic>> {
     let config = &typed.config;
     let scheme = if config.mesos_https_on { "https" } else { "http" };
     let masters = config.masters.iter().map(|master| format!("{scheme}://{master}"));
@@ -152,7 +152,7 @@ fn source_lines(typed: &Typed) -> Result<Vec<String>, Vec<Complaint>> {
         Place::default(),
         block(members),
     )?;
-    Ok(read.settings.changed(read.plug.keys))
+    Ok(read.settings.changed(read.factory.keys))
 }
 
 /// The members of the block `mesos_dns`: the keys that Mesos-DNS has, too.

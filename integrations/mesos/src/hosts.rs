@@ -13,9 +13,9 @@ const FRESH: Duration = Duration::from_secs(300);
 /// How long to wait before a name that could not be resolved is looked up again.
 const RETRY: Duration = Duration::from_secs(5);
 /// The most names that are kept.
-const MOST_HOSTS: usize = 20_000;
+const MAX_HOSTS: usize = 20_000;
 /// The longest name that DNS can carry, without its last dot.
-const LONGEST_NAME: usize = 253;
+const MAX_NAME: usize = 253;
 
 /// The hosts that are known by name.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl Hosts {
         if let Ok(ip) = host.parse() {
             return vec![ip];
         }
-        if self.names.len() >= MOST_HOSTS && !self.names.contains_key(host) {
+        if self.names.len() >= MAX_HOSTS && !self.names.contains_key(host) {
             return Vec::new();
         }
         // Other text is never looked up, so that no resolver receives it.
@@ -136,7 +136,7 @@ impl Hosts {
 
 fn is_host_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    text.trim_end_matches('.').len() <= LONGEST_NAME && text.bytes().all(is_allowed)
+    text.trim_end_matches('.').len() <= MAX_NAME && text.bytes().all(is_allowed)
 }
 
 #[cfg(test)]
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn text_that_is_no_host_name_is_reported_and_never_looked_up() {
-        for name in ["a b", "db1\n", "<b>", "d\u{fc}", &"a".repeat(LONGEST_NAME + 1)] {
+        for name in ["a b", "db1\n", "<b>", "d\u{fc}", &"a".repeat(MAX_NAME + 1)] {
             let (mut hosts, name) = (Hosts::default(), Text::new(name));
             assert!(hosts.addresses(&name).is_empty() && !hosts.is_pending(), "{name}");
             assert_eq!(hosts.unresolved().count(), 1, "{name}");

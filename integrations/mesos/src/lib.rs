@@ -23,7 +23,7 @@ use integration::Integration;
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {
-    sources: &[marathon::PLUG, mesos::PLUG],
+    sources: &[marathon::FACTORY, mesos::FACTORY],
     block: Some(dns_block::extension::BLOCK),
     tls_name: Some(dns_block::BLOCK),
     extension: dns_block::extension::new,

@@ -3,7 +3,7 @@
 //! Events are hints, reads are the truth: `stream` receives events, `plan` decides what is read and when, `read`
 //! requests it, `known` merges both, and `follow` connects them. What an event proves is published at once.
 //!
-//! Pure are `sse` and `events` (the bytes of the stream and what each event means), `shapes`, `app`, `definition`,
+//! Pure are `sse` and `events` (the bytes of the stream and what each event means), `types`, `app`, `definition`,
 //! `ports` and `pods` (the JSON of all versions), `plan` and `known`.
 //!
 //! `client` and `balanced` read the same JSON for the commands that replace Marathon-LB, which have no catalog.
@@ -19,25 +19,25 @@ mod plan;
 pub mod pods;
 pub mod ports;
 mod read;
-mod shapes;
 pub mod sse;
 mod stream;
+mod types;
 
 pub use balanced::Configured as AppsConfigured;
 pub use client::{MarathonClient, MarathonEvents};
 
-use lang::settings::{Key, Settings};
-use seams::{BoxFuture, Publisher, Source};
+use gocompat::settings::{Key, Settings};
+use rutter_core::{BoxFuture, Publisher, Source};
 use sources::tokens::TOKEN;
 use sources::upstream::{self, KEYS, RESYNC, Upstream};
-use sources::{Plug, Scope, Tools};
+use sources::{Scope, SourceFactory, Tools};
 use std::time::Duration;
 use url::Url;
 
 const URLS: Key = Key::texts("urls", "the URLs of the Marathon servers, which are tried in order");
 
 /// The source.
-pub const PLUG: Plug = Plug {
+pub const FACTORY: SourceFactory = SourceFactory {
     kind: "marathon",
     about: "the apps and pods of Marathon",
     scope: Scope::Cluster,

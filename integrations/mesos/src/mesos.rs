@@ -28,13 +28,13 @@ mod tasks;
 mod tracker;
 pub mod zookeeper;
 
-use lang::settings::{Key, Settings};
+use gocompat::settings::{Key, Settings};
 use leader::Leaders;
 use masters::Masters;
-use seams::{BoxFuture, Publisher, Source};
+use rutter_core::{BoxFuture, Publisher, Source};
 use sources::tokens::TOKEN;
 use sources::upstream::{self, KEYS};
-use sources::{Plug, Scope, Tools};
+use sources::{Scope, SourceFactory, Tools};
 use tracker::Tracker;
 use url::Url;
 use zookeeper::Directory;
@@ -51,7 +51,7 @@ const ZK: Key = Key::text_or(
 );
 
 /// The source.
-pub const PLUG: Plug = Plug {
+pub const FACTORY: SourceFactory = SourceFactory {
     kind: "mesos",
     about: "the tasks of all frameworks of a Mesos cluster, its agents and masters",
     scope: Scope::Cluster,
@@ -134,8 +134,8 @@ mod tests {
             ),
             ("", "masters or zk must be given"),
         ] {
-            let tree = lang::hcl::parse(lines).expect(lines);
-            let settings = Settings::read("b", tree, PLUG.keys).expect(lines);
+            let tree = gocompat::hcl::parse(lines).expect(lines);
+            let settings = Settings::read("b", tree, FACTORY.keys).expect(lines);
             assert_eq!(check(&settings).join(", "), expected, "{lines}");
         }
     }

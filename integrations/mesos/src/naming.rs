@@ -21,7 +21,7 @@ use dns::{
 use dnswire::Name;
 use model::{Folded, Instance, Mesos, Phase, Tenant};
 use records::{Data, Record, records};
-use seams::RecordData;
+use rutter_core::RecordData;
 use std::net::IpAddr;
 use std::sync::Arc;
 

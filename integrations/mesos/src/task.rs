@@ -18,7 +18,7 @@ use model::{
     Check, CheckId, Instance, InstanceId, LabelRules, Mesos, MesosTask, NAMED_PORTS_MAX, NO_RESULT,
     NamedPort, Phase, PortPlace, Registration, ServiceName, Status, Text, TextMap,
 };
-use seams::Listed;
+use rutter_core::Listed;
 use std::borrow::Cow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

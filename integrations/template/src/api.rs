@@ -6,13 +6,13 @@
 
 use catalog::{Command, KvCondition, KvWrite};
 use http::StatusCode;
-use httpapi::blocked::{Data, reject_if};
-use httpapi::dialect::{
+use model::{KvKey, Owner};
+use rutter_core::Page;
+use rutter_http::blocked::{Data, reject_if};
+use rutter_http::dialect::{
     Answer, Call, Class, Content, Dialect, Handler, Problem, Route, Routes, Verb,
 };
-use httpapi::sink_pages;
-use model::{KvKey, Owner};
-use seams::Page;
+use rutter_http::sink_pages;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -204,7 +204,7 @@ async fn write(
     id: &str,
     command: impl FnOnce(KvKey) -> Command,
 ) -> Result<(), Problem> {
-    let (key, rights) = (format!("bamboo/{}", lang::url::query_escape(id)), call.authorizer());
+    let (key, rights) = (format!("bamboo/{}", gocompat::url::query_escape(id)), call.authorizer());
     reject_if(call.context.settings.blocked(Data::Keys).has(&key))?;
     Problem::unless(rights.key_write(&key), "key:write", &key)?;
     call.write(call.here(), &rights, vec![command(KvKey::new(key.as_bytes()))], "").await.map(drop)

@@ -3,7 +3,7 @@
 //! Source: Consul's Go client, `CARoot` and `LeafCert`.
 
 use super::reading::Reading;
-use lang::template::{Shape, Value, time};
+use gocompat::template::{Shape, Value, time};
 use serde_json::Value as Json;
 use sinks::outside::Need;
 

@@ -4,7 +4,7 @@
 
 use super::reading::Reading;
 use catalog::{Interest, KvRowKey, NodeKey, Offer, ServiceKey, View};
-use lang::template::{Arguments, Shape, Value};
+use gocompat::template::{Arguments, Shape, Value};
 use model::{Check, Instance, KvEntry, Node, NodeName, Row, Status, Tenant, Text, TextMap};
 use sinks::mutex::lock;
 use std::collections::{BTreeMap, BTreeSet};

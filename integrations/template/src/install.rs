@@ -13,7 +13,7 @@ use super::command;
 use super::settings::Options;
 use nix::unistd::{Group, User};
 use os::files::Draft;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
@@ -28,12 +28,12 @@ pub const NOT_RELOADED: &str = "reload failed";
 const PLACEHOLDER: &str = "{{.}}";
 
 /// The most symbolic links that are followed, as in Linux.
-const MOST_LINKS: usize = 40;
+const MAX_LINKS: usize = 40;
 
 /// The file that a path leads to; it need not exist. Links stay, and their target is replaced.
 pub fn resolved(path: &Path) -> PathBuf {
     let mut path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    for _ in 0..MOST_LINKS {
+    for _ in 0..MAX_LINKS {
         let Ok(target) = fs::read_link(&path) else { break };
         path.pop();
         path.push(target);
@@ -65,8 +65,8 @@ pub fn checks_in_place(options: &Options) -> bool {
 }
 
 /// Validates the text, replaces the file and reloads. The complaint says which file is in place.
-pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), Complaint> {
-    let unwritten = |error: io::Error| Complaint {
+pub fn install(file: &Path, options: &Options, text: &[u8]) -> Result<(), Diagnostic> {
+    let unwritten = |error: io::Error| Diagnostic {
         cause: NOT_WRITTEN,
         detail: format!("{}: {error}", file.display()),
     };
@@ -119,13 +119,13 @@ fn begin(file: &Path, options: &Options) -> io::Result<(File, bool)> {
     Ok((lock, was_pending))
 }
 
-fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(), Complaint>> {
+fn replace(file: &Path, options: &Options, text: &[u8]) -> io::Result<Result<(), Diagnostic>> {
     let (new, old) = (beside(file, "new"), beside(file, "old"));
     let run = |command: &str| {
         if command.is_empty() { Ok(()) } else { command::run(command, options.command_timeout) }
     };
     let failed = |cause, what: String, state| {
-        Ok(Err(Complaint { cause, detail: format!("{}: {what}; {state}", file.display()) }))
+        Ok(Err(Diagnostic { cause, detail: format!("{}: {what}; {state}", file.display()) }))
     };
     write(&new, file, options, text)?;
     if !checks_in_place(options) {

@@ -4,7 +4,7 @@
 use super::marathon::{bamboo, nixy};
 use super::reading::Reading;
 use super::source;
-use lang::template::{self as go, Arguments, Dialect, Host, Limits, Record};
+use gocompat::template::{self as go, Arguments, Dialect, Host, Limits, Record};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Enumerator, Object, Rest};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 const MAX_RECURSION: usize = 100;
 
 /// The most warnings of one rendering.
-const MOST_WARNINGS: usize = 100;
+const MAX_WARNINGS: usize = 100;
 
 /// The longest id of an app; nginx keeps the length of a part of a location in one byte.
 const MAX_APP_ID: usize = 255;
@@ -86,7 +86,7 @@ pub fn render(
     environment.add_function("warn", move |text: String| {
         let warnings = &mut sinks::mutex::lock(&warned.reads).warnings;
         warnings.extend(
-            (warnings.len() < MOST_WARNINGS)
+            (warnings.len() < MAX_WARNINGS)
                 .then(|| ("template warns", text.replace(char::is_control, " "))),
         );
         ""

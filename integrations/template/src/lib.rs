@@ -3,7 +3,7 @@
 //! | step | module |
 //! |---|---|
 //! | settings of the block | `settings` |
-//! | file → parsed template → text | `source`, `jinja`, `lang::template` |
+//! | file → parsed template → text | `source`, `jinja`, `gocompat::template` |
 //! | what a template reads, which decides when it is rendered again | `reading` |
 //! | rows → the data of consul-template, and of nixy and bamboo | `consul`, `certificates`, `marathon` |
 //! | text → a valid file, a reload | `install`, `command` |
@@ -36,11 +36,11 @@ use shared::{Agent, Identity, Shared};
 use std::sync::Arc;
 
 use integration::{Command, Integration};
-use sinks::Plug;
+use sinks::SinkFactory;
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {
-    sinks: &[PLUG],
+    sinks: &[FACTORY],
     commands: &[Command::of::<cli::Template>(
         "template",
         "Render a template once, into its file or to the standard output",
@@ -51,7 +51,7 @@ pub const INTEGRATION: Integration = Integration {
 };
 
 /// `sink "template"`.
-pub const PLUG: Plug = Plug {
+pub const FACTORY: SinkFactory = SinkFactory {
     kind: "template",
     about: "renders a file from the catalog, and runs a command when it changes",
     holds: &[],
@@ -73,7 +73,7 @@ impl Extension for Templates {
             block: format!("sink {sink:?}"),
             keys: &["listen"],
             dialects: vec![Arc::new(match dialect {
-                lang::template::Dialect::Bamboo => ForTemplate::bamboo(sink),
+                gocompat::template::Dialect::Bamboo => ForTemplate::bamboo(sink),
                 _ => ForTemplate::nixy(sink),
             })],
             banner: None,
@@ -81,7 +81,7 @@ impl Extension for Templates {
         settings::apis(&setup.sinks).map(port).collect()
     }
 
-    fn start(&self, setup: &Setup, parts: Parts) -> Option<seams::BoxFuture<'static, ()>> {
+    fn start(&self, setup: &Setup, parts: Parts) -> Option<rutter_core::BoxFuture<'static, ()>> {
         let (node, datacenter) = (parts.agent.node.to_string(), setup.datacenter.clone());
         parts.for_sinks.insert(Shared::new(Agent {
             identity: Identity { node, datacenter },

@@ -9,7 +9,7 @@ pub mod nixy;
 use super::reading::Reading;
 use catalog::why::is_maintenance;
 use catalog::{Interest, NodeKey, drain};
-use lang::template::Value;
+use gocompat::template::Value;
 use model::{Instance, Mesos, MesosTask, Phase, PortScope, Row, Status, Tenant, Text};
 use std::collections::BTreeMap;
 use std::sync::Arc;

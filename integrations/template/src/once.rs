@@ -1,13 +1,13 @@
 //! One rendering outside of an agent, for `rutter template`.
 
-use super::reading::{self, MOST_FETCHES, Reading};
+use super::reading::{self, MAX_FETCHES, Reading};
 use super::settings::{KEYS, Options};
 use super::source::Source;
 use super::{Identity, install};
 use catalog::Interest;
-use lang::hcl::quote;
-use lang::settings::{Form, Settings};
-use seams::Complaint;
+use gocompat::hcl::quote;
+use gocompat::settings::{Form, Settings};
+use rutter_core::Diagnostic;
 use sinks::outside::{Known, Need, hosts};
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub struct Once {
     source: Source,
 }
 
-fn text(Complaint { cause, detail }: Complaint) -> String {
+fn text(Diagnostic { cause, detail }: Diagnostic) -> String {
     format!("Error: {cause}: {detail}")
 }
 
@@ -35,7 +35,7 @@ impl Once {
             }
         }
         block += &format!("variables = [{}]", variables.join(", "));
-        let tree = lang::hcl::parse(&block).map_err(|error| format!("Error: {error}"))?;
+        let tree = gocompat::hcl::parse(&block).map_err(|error| format!("Error: {error}"))?;
         let settings = Settings::read("Error", tree, KEYS)
             .map_err(|all| all.into_iter().map(|one| one.what).collect::<Vec<_>>().join("\n"))?;
         let options = Options::read(&settings).map_err(|what| format!("Error: {what}"))?;
@@ -66,7 +66,7 @@ impl Once {
         let mut reading =
             Reading::new(reading::without_rows(), &self.options, &identity, reading::now());
         let own = Need::Rows(identity.datacenter);
-        for _ in 0..MOST_FETCHES {
+        for _ in 0..MAX_FETCHES {
             let super::source::Rendered { text: bytes, reads } = self.source.render(&reading);
             if !reads.is_partial {
                 return Ok((
@@ -108,7 +108,7 @@ impl Once {
                 );
             }
         }
-        Err(format!("Error: the template still reads other rows after {MOST_FETCHES} requests"))
+        Err(format!("Error: the template still reads other rows after {MAX_FETCHES} requests"))
     }
 
     /// Replaces the destination and runs the commands, unless it has this text. Returns whether it did.

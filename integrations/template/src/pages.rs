@@ -14,12 +14,12 @@ use super::settings::{Options, Syntax};
 use super::source::{self, Rendered};
 use super::{Shared, sink};
 use catalog::InstanceKey;
-use lang::template::{Dialect, JsonStyle, Value, time};
-use seams::{BoxFuture, Complaint, Page, SinkAccess};
+use gocompat::template::{Dialect, JsonStyle, Value, time};
+use rutter_core::{BoxFuture, Diagnostic, Page, SinkAccess};
 use serde_json::json;
 use sinks::mutex::lock;
 use sinks::outside::{Follows, Outside};
-use sinks::rights::Rights;
+use sinks::permissions::Rights;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -27,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The most apps that are reported because of their labels.
-const MOST_WARNINGS: usize = 100;
+const MAX_WARNINGS: usize = 100;
 
 /// nixy's buckets for the duration of a reload, in seconds.
 const BUCKETS: [f64; 10] = [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6];
@@ -48,7 +48,7 @@ pub struct Pages {
 #[derive(Default)]
 pub struct Status {
     pub syntax: Option<Syntax>,
-    pub failure: Option<Complaint>,
+    pub failure: Option<Diagnostic>,
     pub warnings: Vec<(&'static str, String)>,
     warned: BTreeMap<&'static str, u64>,
     renderings: u64,
@@ -64,7 +64,7 @@ impl Status {
     pub fn rendered(&mut self, warnings: BTreeSet<(&'static str, String)>) {
         (self.renderings, self.rendered_at) = (self.renderings + 1, reading::now());
         warnings.iter().for_each(|(cause, _)| *self.warned.entry(cause).or_default() += 1);
-        self.warnings = warnings.into_iter().take(MOST_WARNINGS).collect();
+        self.warnings = warnings.into_iter().take(MAX_WARNINGS).collect();
     }
 
     pub fn installed(&mut self, has_succeeded: bool, took: Duration) {
@@ -126,9 +126,9 @@ impl Pages {
     }
 
     /// The complaint if its API was configured after the start.
-    pub fn unserved(&self) -> Option<Complaint> {
+    pub fn unserved(&self) -> Option<Diagnostic> {
         let (_, address) = self.options.listen.filter(|_| self.address.is_none())?;
-        Some(Complaint {
+        Some(Diagnostic {
             cause: "API is not served",
             detail: format!("restart the agent to listen at {address}"),
         })
@@ -144,7 +144,7 @@ impl Pages {
     }
 
     fn health(&self) -> serde_json::Value {
-        let part = |failure: Option<&Complaint>| {
+        let part = |failure: Option<&Diagnostic>| {
             let message =
                 failure.map_or("OK".to_owned(), |one| format!("{}: {}", one.cause, one.detail));
             json!({ "Healthy": failure.is_none(), "Message": message })
@@ -158,7 +158,7 @@ impl Pages {
         let endpoints: Vec<_> = endpoints.collect();
         let failure = lock(&self.status).failure.clone();
         let is_of_template =
-            |one: &&Complaint| [source::INVALID, source::FAILED].contains(&one.cause);
+            |one: &&Diagnostic| [source::INVALID, source::FAILED].contains(&one.cause);
         json!({
             "Config": part(failure.as_ref().filter(|one| !is_of_template(one))),
             "Template": part(failure.as_ref().filter(is_of_template)),
@@ -169,7 +169,7 @@ impl Pages {
     async fn json(
         &self,
         value: impl Fn(&Reading) -> Value + Clone + Send + 'static,
-    ) -> Result<String, Complaint> {
+    ) -> Result<String, Diagnostic> {
         let view =
             self.shared.agent.reader.as_ref().map(|reader| reader.view()).unwrap_or_default();
         let reading =
@@ -177,20 +177,20 @@ impl Pages {
         let follows = &mut Follows::new(self.outside.clone());
         let rendered =
             sink::with_rows((&self.shared, &self.rights), follows, reading, move |reading| {
-                let text = lang::template::json(
+                let text = gocompat::template::json(
                     &value(reading),
                     JsonStyle { is_pretty: false, escapes_html: true },
                 );
                 let text = text
                     .map(String::into_bytes)
-                    .map_err(|detail| Complaint { cause: "data is too large", detail });
+                    .map_err(|detail| Diagnostic { cause: "data is too large", detail });
                 Rendered { text, reads: reading.finish() }
             });
         Ok(String::from_utf8_lossy(&rendered.await.text?).into_owned())
     }
 
     /// nixy's data, with the times of its last steps.
-    async fn config(&self) -> Result<String, Complaint> {
+    async fn config(&self) -> Result<String, Diagnostic> {
         let data = self.json(nixy::config).await?;
         let status = lock(&self.status);
         let [rendered, installed] = [status.rendered_at, status.installed_at]
@@ -204,7 +204,7 @@ impl Pages {
 
 impl SinkAccess for Pages {
     /// The connections of the program that reads the file are not known.
-    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
+    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
         Box::pin(std::future::ready(Ok(None)))
     }
 
@@ -214,7 +214,7 @@ impl SinkAccess for Pages {
             .then_some(bamboo::PREFIX)
     }
 
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
         Box::pin(async move {
             let syntax = self.options.syntax.or(lock(&self.status).syntax);
             Some(match (page, syntax) {

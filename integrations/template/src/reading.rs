@@ -6,9 +6,9 @@
 use super::settings::Options;
 use super::{Identity, consul};
 use catalog::{Holdings, Interest, Interests, KvRowKey, View};
-use lang::template::{Arguments, Host, Value};
+use gocompat::template::{Arguments, Host, Value};
 use model::Tenant;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sha2::Digest;
 use sinks::mutex::lock;
 use sinks::outside::{Found, Known, Need, Needs, hosts};
@@ -22,13 +22,13 @@ use std::sync::{Arc, Mutex};
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// A template that reads more services, nodes or keys than this fetches all of the kind.
-const MOST_NARROW: usize = 256;
+const MAX_NARROW: usize = 256;
 
 /// The same if the agent holds more sets of rows than this, which is half of what it can.
-const MOST_HELD: usize = 4096;
+const MAX_HELD: usize = 4096;
 
 /// How often rows are fetched for one text: the name of a service can come from a key, and so on.
-pub const MOST_FETCHES: usize = 32;
+pub const MAX_FETCHES: usize = 32;
 
 /// What changes with the content of a file; `None` if there is no file.
 pub type Stamp = Option<[i64; 4]>;
@@ -55,7 +55,7 @@ pub struct Reads {
     /// Whether some of both are not here yet.
     pub is_partial: bool,
     /// Why one of the needs cannot be had.
-    pub unavailable: Option<Complaint>,
+    pub unavailable: Option<Diagnostic>,
     /// The first key or prefix without which nothing is written.
     pub awaited: Option<String>,
     pub files: BTreeMap<PathBuf, Stamp>,
@@ -67,15 +67,15 @@ pub struct Reads {
 impl Reads {
     /// What to fetch for the next rendering.
     pub fn wanted(&self, view: &View) -> Vec<Interest> {
-        let is_full = matches!(view.holdings(), Holdings::Only(held) if held.len() > MOST_HELD);
+        let is_full = matches!(view.holdings(), Holdings::Only(held) if held.len() > MAX_HELD);
         let is_key = |one: &Interest| matches!(one, Interest::Key(_) | Interest::Kv(_));
         let keys = self.rows.iter().filter(|one| is_key(one)).count();
         let widen = |one: &Interest| match is_key(one) {
             true if view.hides_unlisted_keys() => one.clone(),
-            true if is_full || keys > MOST_NARROW => {
+            true if is_full || keys > MAX_NARROW => {
                 Interest::Kv(KvRowKey::new(Tenant::DEFAULT, b""))
             }
-            false if is_full || self.rows.len() - keys > MOST_NARROW => one.clone().widened(),
+            false if is_full || self.rows.len() - keys > MAX_NARROW => one.clone().widened(),
             _ => one.clone(),
         };
         self.rows.iter().map(widen).collect::<BTreeSet<_>>().into_iter().collect()
@@ -178,7 +178,7 @@ impl Reading {
             Some(Known { error: Some(error), .. }) => {
                 reads
                     .unavailable
-                    .get_or_insert(Complaint { cause: need.cause(), detail: error.clone() });
+                    .get_or_insert(Diagnostic { cause: need.cause(), detail: error.clone() });
             }
             _ => reads.is_partial |= !is_here,
         }

@@ -1,7 +1,7 @@
 //! The keys of `sink "template"`, with consul-template's names where it has the same ones.
 
-use lang::settings::{Key, Settings};
-use lang::template::Dialect;
+use gocompat::settings::{Key, Settings};
+use gocompat::template::Dialect;
 use sinks::Configured;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -106,7 +106,7 @@ pub const KEYS: &[Key] = &[
     REALM,
     XPROXY,
     LISTEN,
-    sinks::rights::TOKEN,
+    sinks::permissions::TOKEN,
 ];
 
 /// The language of a template.
@@ -166,7 +166,7 @@ pub struct Api {
 
 /// The APIs that these sinks need.
 pub fn apis(sinks: &[Configured]) -> impl Iterator<Item = Api> {
-    sinks.iter().filter(|sink| sink.plug.kind == super::PLUG.kind).filter_map(|sink| {
+    sinks.iter().filter(|sink| sink.factory.kind == super::FACTORY.kind).filter_map(|sink| {
         let (dialect, address) = Options::read(&sink.settings).ok()?.listen?;
         Some(Api { sink: sink.name.clone(), dialect, address })
     })
@@ -234,7 +234,7 @@ fn syntax(name: &str) -> Result<Option<Syntax>, String> {
 
 fn wait(text: &str, has_reload: bool) -> Result<(Duration, Duration), String> {
     let read = |text: &str| {
-        let nanos = u64::try_from(lang::duration::parse(text.trim()).ok()?).ok()?;
+        let nanos = u64::try_from(gocompat::duration::parse(text.trim()).ok()?).ok()?;
         Some(Duration::from_nanos(nanos)).filter(|time| *time <= HOUR)
     };
     let both = match text.split_once(':') {

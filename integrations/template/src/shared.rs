@@ -1,7 +1,7 @@
 //! What all sinks for templates of one agent share.
 
 use super::Api;
-use seams::{Reader, Sources};
+use rutter_core::{Reader, Sources};
 use sinks::mutex::lock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 
 /// The most templates that are rendered at once; the others wait.
-const MOST_RENDERINGS: usize = 2;
+const MAX_RENDERINGS: usize = 2;
 
 /// The most files that are replaced at once, including their commands; the others wait.
-const MOST_INSTALLS: usize = 32;
+const MAX_INSTALLS: usize = 32;
 
 /// Where a template is rendered.
 #[derive(Debug, Clone, Default)]
@@ -53,8 +53,8 @@ impl Shared {
     pub fn new(agent: Agent) -> Shared {
         Shared {
             agent: Arc::new(agent),
-            renderings: Arc::new(Semaphore::new(MOST_RENDERINGS)),
-            installs: Arc::new(Semaphore::new(MOST_INSTALLS)),
+            renderings: Arc::new(Semaphore::new(MAX_RENDERINGS)),
+            installs: Arc::new(Semaphore::new(MAX_INSTALLS)),
             locks: Arc::default(),
             writers: Arc::default(),
         }

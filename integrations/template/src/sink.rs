@@ -3,18 +3,18 @@
 use super::Shared;
 use super::install;
 use super::pages::Pages;
-use super::reading::{self, MOST_FETCHES, Reading, Reads, Stamp};
+use super::reading::{self, MAX_FETCHES, Reading, Reads, Stamp};
 use super::settings::Options;
 use super::shared::blocking;
 use super::source::{self, Rendered, Source};
 use algorithms::Backoff;
 use catalog::{Interest, View, Watch};
-use lang::settings::Settings;
-use seams::{Applied, BoxFuture, Complaint, Sink, SinkAccess};
+use gocompat::settings::Settings;
+use rutter_core::{Applied, BoxFuture, Diagnostic, Sink, SinkAccess};
 use sinks::mutex::lock;
 use sinks::outside::{self, Follows, Outside};
-use sinks::rights::Rights;
-use sinks::{Meters, Reload, Tools, Way};
+use sinks::permissions::Rights;
+use sinks::{Metrics, Reload, Tools, Way};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ struct TemplateSink {
     name: Arc<str>,
     options: Arc<Options>,
     shared: Shared,
-    meters: Meters,
+    metrics: Metrics,
     pages: Arc<Pages>,
     /// `None` if it must be loaded.
     source: Option<Arc<Source>>,
@@ -53,7 +53,7 @@ struct TemplateSink {
     is_due: bool,
     installed_at: Option<Instant>,
     retry: Backoff,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
 }
 
 pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
@@ -69,7 +69,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         )),
         options,
         shared,
-        meters: tools.meters.clone(),
+        metrics: tools.metrics.clone(),
         source: None,
         watches: Vec::new(),
         follows: Follows::new(Outside::new(tools, settings)),
@@ -107,7 +107,7 @@ pub async fn with_rows(
                 rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
             {
                 let detail = format!("it needs {right} on {name:?}; the file stays as it is");
-                rendered.text = Err(Complaint { cause: "token lacks a permission", detail });
+                rendered.text = Err(Diagnostic { cause: "token lacks a permission", detail });
             }
             rendered
         };
@@ -118,14 +118,14 @@ pub async fn with_rows(
         }
         reading.outside = follows.fetch(&rendered.reads.needs).await;
         fetches += 1;
-        let fetched = match fetches < MOST_FETCHES {
+        let fetched = match fetches < MAX_FETCHES {
             true => fetch(shared, rendered.reads.wanted(&reading.view)).await,
-            false => Err(format!("it still reads other rows after {MOST_FETCHES} requests")),
+            false => Err(format!("it still reads other rows after {MAX_FETCHES} requests")),
         };
         match fetched {
             Ok(view) => reading.view = view,
             Err(detail) => {
-                rendered.text = Err(Complaint { cause: "rows cannot be fetched", detail });
+                rendered.text = Err(Diagnostic { cause: "rows cannot be fetched", detail });
                 return rendered;
             }
         }
@@ -146,7 +146,7 @@ impl Sink for TemplateSink {
         true
     }
 
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
         Box::pin(async {
             let options = Arc::clone(&self.options);
             let recover =
@@ -221,7 +221,7 @@ impl TemplateSink {
         std::future::pending().await
     }
 
-    async fn load(&mut self) -> Result<Arc<Source>, Complaint> {
+    async fn load(&mut self) -> Result<Arc<Source>, Diagnostic> {
         let file = source::file(&self.options).map(PathBuf::from);
         if let Some(source) = &self.source {
             return Ok(Arc::clone(source));
@@ -255,12 +255,12 @@ impl TemplateSink {
         let warnings = status
             .warnings
             .iter()
-            .map(|(cause, detail)| Complaint { cause, detail: detail.clone() });
+            .map(|(cause, detail)| Diagnostic { cause, detail: detail.clone() });
         self.complaints =
             status.failure.iter().cloned().chain(warnings).chain(self.pages.unserved()).collect();
     }
 
-    async fn render(&mut self, view: &Arc<View>) -> Result<(Vec<u8>, bool), Complaint> {
+    async fn render(&mut self, view: &Arc<View>) -> Result<(Vec<u8>, bool), Diagnostic> {
         let source = self.load().await?;
         let reading = Reading::new(
             Arc::clone(view),
@@ -286,7 +286,7 @@ impl TemplateSink {
     }
 
     /// Returns whether the file is current; if not, it waits for the interval between reloads.
-    async fn bring_up_to_date(&mut self, view: &Arc<View>) -> Result<bool, Complaint> {
+    async fn bring_up_to_date(&mut self, view: &Arc<View>) -> Result<bool, Diagnostic> {
         // With the time of the last text, so that the clock alone changes no file.
         let (mut text, has_time) = self.render(view).await?;
         let (options, compared) = (Arc::clone(&self.options), text.clone());
@@ -296,7 +296,7 @@ impl TemplateSink {
             (file, is_current)
         })
         .await;
-        self.shared.claim(&file, &self.name).map_err(|other| Complaint {
+        self.shared.claim(&file, &self.name).map_err(|other| Diagnostic {
             cause: "another sink writes this file",
             detail: format!(
                 "{} is the destination of {other:?}; give each its own",
@@ -315,7 +315,7 @@ impl TemplateSink {
         self.install(file, text).await.map(|()| true)
     }
 
-    async fn install(&mut self, file: PathBuf, text: Vec<u8>) -> Result<(), Complaint> {
+    async fn install(&mut self, file: PathBuf, text: Vec<u8>) -> Result<(), Diagnostic> {
         // A check of all files of a program must not see one that another sink is trying.
         let name = match install::checks_in_place(&self.options) {
             true => self.options.check.clone(),
@@ -330,12 +330,12 @@ impl TemplateSink {
         let cause = done.as_ref().err().map(|complaint| complaint.cause);
         match cause {
             None => {
-                self.meters.reloaded(Reload::Done);
-                self.meters.applied(Way::Reload, self.since.unwrap_or(began).elapsed());
+                self.metrics.reloaded(Reload::Done);
+                self.metrics.applied(Way::Reload, self.since.unwrap_or(began).elapsed());
                 info!(sink = format!("template/{}", self.name), "file replaced");
             }
-            Some(install::REJECTED) => self.meters.rejected(),
-            Some(_) => self.meters.reloaded(Reload::Failed),
+            Some(install::REJECTED) => self.metrics.rejected(),
+            Some(_) => self.metrics.reloaded(Reload::Failed),
         }
         if matches!(cause, None | Some(install::NOT_RELOADED)) {
             self.installed_at = Some(Instant::now());

@@ -4,8 +4,8 @@ use super::jinja;
 use super::marathon::{bamboo, nixy};
 use super::reading::{Reading, Reads, read_file};
 use super::settings::{Options, Syntax};
-use lang::template::{Dialect, Limits, MAX_SOURCE_BYTES, Template, Value};
-use seams::Complaint;
+use gocompat::template::{Dialect, Limits, MAX_SOURCE_BYTES, Template, Value};
+use rutter_core::Diagnostic;
 use std::path::Path;
 
 /// The templates that the program has, by what follows `builtin:`.
@@ -60,7 +60,7 @@ enum Parsed {
 
 /// The result of a rendering.
 pub struct Rendered {
-    pub text: Result<Vec<u8>, Complaint>,
+    pub text: Result<Vec<u8>, Diagnostic>,
     pub reads: Reads,
 }
 
@@ -75,13 +75,13 @@ pub fn decoded(bytes: Vec<u8>) -> Result<String, String> {
     if bytes.len() > MAX_SOURCE_BYTES {
         return Err(format!("the template is longer than {} MiB", MAX_SOURCE_BYTES >> 20));
     }
-    lang::text::decode(bytes).map_err(|error| format!("line {}: {error}", error.line()))
+    gocompat::text::decode(bytes).map_err(|error| format!("line {}: {error}", error.line()))
 }
 
 impl Source {
-    pub fn load(options: &Options) -> Result<Source, Complaint> {
+    pub fn load(options: &Options) -> Result<Source, Diagnostic> {
         let name = if options.source.is_empty() { "contents" } else { &options.source };
-        let wrong = |what: String| Complaint { cause: INVALID, detail: format!("{name}: {what}") };
+        let wrong = |what: String| Diagnostic { cause: INVALID, detail: format!("{name}: {what}") };
         let text = match (file(options), name.strip_prefix("builtin:")) {
             (Some(path), _) => read_file(path).map_err(|error| error.to_string()).and_then(decoded),
             (None, None) => Ok(options.contents.clone()),
@@ -102,8 +102,12 @@ impl Source {
             }
             Syntax::Go(dialect) => {
                 let (left, right) = &options.delimiters;
-                let how =
-                    lang::template::Options { dialect, left, right, is_strict: options.is_strict };
+                let how = gocompat::template::Options {
+                    dialect,
+                    left,
+                    right,
+                    is_strict: options.is_strict,
+                };
                 Template::parse(&text, &how)
                     .map(|parsed| Parsed::Go(parsed, dialect))
                     .map_err(|error| error.to_string())
@@ -151,7 +155,7 @@ impl Source {
             }
         };
         let reads = reading.finish();
-        let complaint = |cause, what: &str| Complaint {
+        let complaint = |cause, what: &str| Diagnostic {
             cause,
             detail: format!("{}: {what}; the file stays as it is", self.name),
         };

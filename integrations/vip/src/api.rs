@@ -6,16 +6,16 @@ use crate::table::Table;
 use catalog::vip::Range;
 use catalog::why::nearest;
 use catalog::{Authorizer, Interest, View};
-use httpapi::act;
-use httpapi::answer::Answer;
-use httpapi::blocked::Data::Services;
-use httpapi::call::Call;
-use httpapi::complaints::{ComplaintShape, by_cause, failure};
-use httpapi::dialect::{Class::Bulk, Route, Verb::Get};
-use httpapi::problem::Problem;
 use model::Tenant;
 use model::vip::{Host, Key, ZONE};
-use seams::{Complaint, LocalEndpoint, LocalFront, LocalVips};
+use rutter_core::{Diagnostic, LocalEndpoint, LocalFront, LocalVips};
+use rutter_http::act;
+use rutter_http::answer::Answer;
+use rutter_http::blocked::Data::Services;
+use rutter_http::call::Call;
+use rutter_http::diagnostics::{DiagnosticJson, by_cause, failure};
+use rutter_http::dialect::{Class::Bulk, Route, Verb::Get};
+use rutter_http::problem::Problem;
 use serde::Serialize;
 use serde_json::json;
 use std::net::{IpAddr, SocketAddr};
@@ -38,7 +38,7 @@ struct ListShape<'v> {
     ranges: Vec<String>,
     /// The names without instances that still have an address.
     held: Vec<HeldShape>,
-    complaints: Vec<ComplaintShape<'v>>,
+    complaints: Vec<DiagnosticJson<'v>>,
 }
 
 #[derive(Serialize)]
@@ -99,8 +99,8 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     let listing = Listing::of(&call).await?;
     let may_read = |service: &str| listing.authorizer.service_read(service);
     let findings = listing.table.findings().filter(|it| may_read(&it.service));
-    let findings: Vec<Complaint> =
-        findings.map(|it| Complaint { cause: it.cause, detail: it.detail.clone() }).collect();
+    let findings: Vec<Diagnostic> =
+        findings.map(|it| Diagnostic { cause: it.cause, detail: it.detail.clone() }).collect();
     let names =
         listing.local.ranges.iter().flat_map(|range| listing.view.vip_names(TENANT, *range));
     let held = names.filter(|(name, _)| may_read(name)).filter_map(|(name, row)| {

@@ -9,7 +9,7 @@ use super::planner::Planned;
 use super::routes::Routes;
 use super::settings::{Datapath, Options};
 use super::user::Proxy;
-use seams::{Complaint, LocalEndpoint, LocalFront};
+use rutter_core::{Diagnostic, LocalEndpoint, LocalFront};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
@@ -33,7 +33,7 @@ pub struct Datapaths {
     proxy: Option<Proxy>,
     planned: Arc<Planned>,
     /// The fronts that are not served.
-    errors: BTreeMap<Front, Complaint>,
+    errors: BTreeMap<Front, Diagnostic>,
     refused: u64,
 }
 
@@ -80,7 +80,7 @@ impl Datapaths {
 
     /// Applies a plan. The error means that the kernel's part is as before; fronts that fail alone are in
     /// [`Datapaths::complaints`].
-    pub fn apply(&mut self, planned: Arc<Planned>) -> Result<(), Complaint> {
+    pub fn apply(&mut self, planned: Arc<Planned>) -> Result<(), Diagnostic> {
         self.planned = Arc::clone(&planned);
         self.errors.clear();
         if self.options.datapath == Datapath::None {
@@ -92,11 +92,11 @@ impl Datapaths {
             planned.addresses.iter().filter(|ip| !ip.is_loopback()).copied().collect();
         let result = match &mut self.kernel {
             None => Ok(()),
-            Some(Ok(kernel)) => kernel.apply(&of_kernel, &addresses).map_err(|error| Complaint {
+            Some(Ok(kernel)) => kernel.apply(&of_kernel, &addresses).map_err(|error| Diagnostic {
                 cause: "kernel's table cannot be changed",
                 detail: format!("{error}; it stays as it is, and is tried again"),
             }),
-            Some(Err(error)) => Err(Complaint {
+            Some(Err(error)) => Err(Diagnostic {
                 cause: "kernel datapath cannot be used",
                 detail: format!("nftables: {error}; {RIGHTS}"),
             }),
@@ -117,11 +117,11 @@ impl Datapaths {
     }
 
     /// What is wrong with single fronts, and whether connections were refused since the last call.
-    pub fn complaints(&mut self) -> Vec<Complaint> {
+    pub fn complaints(&mut self) -> Vec<Diagnostic> {
         let refused = self.proxy.as_ref().map_or(0, Proxy::refused);
         let detail = "connections were refused; raise max_connections".to_owned();
         let full = (std::mem::replace(&mut self.refused, refused) < refused)
-            .then_some(Complaint { cause: "too many connections", detail });
+            .then_some(Diagnostic { cause: "too many connections", detail });
         self.errors.values().cloned().chain(full).collect()
     }
 
@@ -210,7 +210,7 @@ impl Datapaths {
         for front in self.planned.plan.keys() {
             if let Some(why) = failed.get(&front.address.ip()) {
                 let detail = format!("{}: {why}", describe(&self.planned, front));
-                self.errors.insert(*front, Complaint { cause: "address cannot be added", detail });
+                self.errors.insert(*front, Diagnostic { cause: "address cannot be added", detail });
             }
         }
     }
@@ -233,7 +233,7 @@ impl Datapaths {
                 _ => "",
             };
             let detail = format!("{}: {error}{fix}", describe(&self.planned, &front));
-            self.errors.insert(front, Complaint { cause: "port cannot be opened", detail });
+            self.errors.insert(front, Diagnostic { cause: "port cannot be opened", detail });
         }
     }
 }

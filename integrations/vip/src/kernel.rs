@@ -25,7 +25,7 @@ use super::plan::{Front, Plan, Protocol, Target};
 use sinks::netlink::Socket;
 
 /// `NFT_TABLE_MAXNAMELEN` without the final zero.
-const MOST_NAME_BYTES: usize = 255;
+const MAX_NAME_BYTES: usize = 255;
 
 /// One table of the family `inet`, in the network namespace of the thread that opened it. Dropping it changes nothing.
 #[derive(Debug)]
@@ -46,8 +46,8 @@ pub struct Kernel {
 impl Kernel {
     /// Changes nothing. Fails with `PermissionDenied` without `CAP_NET_ADMIN`, and otherwise without nftables.
     pub fn open(table: &str) -> io::Result<Self> {
-        if !(1..=MOST_NAME_BYTES).contains(&table.len()) || table.contains('\0') {
-            let message = format!("a table name must have 1 to {MOST_NAME_BYTES} non-zero bytes");
+        if !(1..=MAX_NAME_BYTES).contains(&table.len()) || table.contains('\0') {
+            let message = format!("a table name must have 1 to {MAX_NAME_BYTES} non-zero bytes");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
         }
         let mut socket = Socket::open(SockProtocol::NetlinkNetFilter)?;

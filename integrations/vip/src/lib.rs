@@ -30,11 +30,11 @@ mod user;
 
 use integration::{Command, Integration};
 use integration::{Extension, Setup};
-use sinks::Plug;
+use sinks::SinkFactory;
 
 /// What it adds to the program.
 pub const INTEGRATION: Integration = Integration {
-    sinks: &[PLUG],
+    sinks: &[FACTORY],
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
     routes: api::ROUTES,
     extension: |_| Some(Box::new(Names)),
@@ -42,7 +42,7 @@ pub const INTEGRATION: Integration = Integration {
 };
 
 /// `sink "vip"`.
-const PLUG: Plug = Plug {
+const FACTORY: SinkFactory = SinkFactory {
     kind: "vip",
     about: "balances connections to virtual IPs and service ports on this node, and serves their names",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
@@ -59,7 +59,7 @@ struct Names;
 
 impl Extension for Names {
     fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
-        for sink in setup.sinks.iter().filter(|sink| sink.plug.kind == PLUG.kind) {
+        for sink in setup.sinks.iter().filter(|sink| sink.factory.kind == FACTORY.kind) {
             let cluster_id = sink.settings.text(&settings::CLUSTER_ID).to_owned();
             let ranges = settings::Options::of(&sink.settings).0.ranges;
             let directory = naming::Directory { ranges, cluster_id, address: setup.advertise };

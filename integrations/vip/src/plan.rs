@@ -21,14 +21,14 @@ pub struct Front {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Target {
     pub address: SocketAddr,
-    /// Its share of new connections, at most [`MOST_WEIGHT`]. With 0 it only keeps those that it has.
+    /// Its share of new connections, at most [`MAX_WEIGHT`]. With 0 it only keeps those that it has.
     pub weight: u16,
     /// Whether it is preferred to those that are not near.
     pub is_near: bool,
 }
 
 /// The highest weight.
-pub const MOST_WEIGHT: u16 = 100;
+pub const MAX_WEIGHT: u16 = 100;
 
 impl fmt::Display for Front {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,13 +1,13 @@
 //! Makes the plan for the datapaths from a view. Pure: the caller has the clock.
 
-use super::plan::{Front, MOST_WEIGHT, Plan, Protocol, Target};
+use super::plan::{Front, MAX_WEIGHT, Plan, Protocol, Target};
 use super::settings::{Options, Prefer};
 use crate::endpoints::{Endpoint, Standing};
 use crate::table::Table;
 use catalog::{NodeKey, View};
 use model::vip::{Host, Key};
 use model::{NodeName, Tenant, Text};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -36,8 +36,8 @@ pub struct Planned {
     /// Removed endpoints whose connections go on, and until when.
     pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
     /// The virtual IPs that are not served, with the reason.
-    pub refused: Vec<(Key, Complaint)>,
-    pub complaints: Vec<Complaint>,
+    pub refused: Vec<(Key, Diagnostic)>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// Follows views.
@@ -97,7 +97,7 @@ impl Planner {
             self.add_leaving(&mut planned, now);
             let findings = self.table.findings();
             planned.complaints.extend(
-                findings.map(|it| Complaint { cause: it.cause, detail: it.detail.clone() }),
+                findings.map(|it| Diagnostic { cause: it.cause, detail: it.detail.clone() }),
             );
             self.planned = Arc::new(planned);
         }
@@ -116,7 +116,7 @@ impl Planner {
             let mut refuse = |cause, why: String| {
                 planned
                     .refused
-                    .push((key.clone(), Complaint { cause, detail: format!("{key}: {why}") }));
+                    .push((key.clone(), Diagnostic { cause, detail: format!("{key}: {why}") }));
             };
             let addresses: Vec<IpAddr> = match &key.host {
                 Host::Name(name) => {
@@ -195,7 +195,7 @@ impl Planner {
                     "app {app}: {} has the service port {port}; give it another one",
                     first.app()
                 );
-                planned.complaints.push(Complaint { cause: "service port is taken", detail });
+                planned.complaints.push(Diagnostic { cause: "service port is taken", detail });
             }
             let mut own: Vec<Endpoint> = own.into_iter().cloned().collect();
             own.sort_by_key(|it| (it.address, it.standing));
@@ -219,10 +219,10 @@ impl Planner {
         };
         let usable = || endpoints.iter().filter(fits).filter(|it| !is_front(it));
         let has_ready = usable().any(|it| it.standing == Standing::Ready);
-        let highest = usable().map(|it| it.weight).fold(u32::from(MOST_WEIGHT), u32::max);
+        let highest = usable().map(|it| it.weight).fold(u32::from(MAX_WEIGHT), u32::max);
         let target = |it: &Endpoint| Target {
             address: it.address,
-            weight: (it.weight_among(has_ready) * u32::from(MOST_WEIGHT)).div_ceil(highest) as u16,
+            weight: (it.weight_among(has_ready) * u32::from(MAX_WEIGHT)).div_ceil(highest) as u16,
             is_near: self.is_near(it),
         };
         Served {

@@ -2,7 +2,7 @@
 
 use super::user;
 use catalog::vip::Range;
-use lang::settings::{Key, Settings};
+use gocompat::settings::{Key, Settings};
 use model::Nanos;
 use net::Network;
 use std::net::IpAddr;
@@ -136,7 +136,7 @@ pub const KEYS: &[Key] = &[
     UDP_IDLE_TIMEOUT,
     MAX_CONNECTIONS,
     THREADS,
-    sinks::rights::TOKEN,
+    sinks::permissions::TOKEN,
 ];
 
 /// Which datapath serves the addresses outside of 127.0.0.0/8.
@@ -279,7 +279,7 @@ pub(super) mod tests {
     use super::*;
 
     pub fn read(block: &str) -> (Options, Vec<String>) {
-        let tree = lang::hcl::parse(block).expect("valid HCL");
+        let tree = gocompat::hcl::parse(block).expect("valid HCL");
         Options::of(&Settings::read("sink", tree, KEYS).expect("known keys"))
     }
 

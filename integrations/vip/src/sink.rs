@@ -4,16 +4,16 @@ use super::datapaths::Datapaths;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
 use super::settings::Options;
-use catalog::vip::MOST_RANGES;
+use catalog::vip::MAX_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
-use lang::settings::Settings;
+use gocompat::settings::Settings;
 use model::{Author, Origin, Owner, Tenant};
-use seams::{
-    Applied, BoxFuture, Complaint, Credential, LocalFront, LocalVips, Page, Proposal, Sink,
+use rutter_core::{
+    Applied, BoxFuture, Credential, Diagnostic, LocalFront, LocalVips, Page, Proposal, Sink,
     SinkAccess,
 };
 use sinks::mutex::lock;
-use sinks::{Meters, ServerState, Tools, Way};
+use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -43,7 +43,7 @@ struct VipSink {
     repaired: Option<Instant>,
     checked: Instant,
     /// The plan that was applied last, the result, and what is wrong with single fronts.
-    last: (Arc<Planned>, Result<(), Complaint>, Vec<Complaint>),
+    last: (Arc<Planned>, Result<(), Diagnostic>, Vec<Diagnostic>),
     /// When to apply again without a change of the catalog.
     next: Instant,
 }
@@ -86,7 +86,7 @@ impl Sink for VipSink {
         [Watch::Nodes, Watch::Services, Watch::Checks].map(|of| of(TENANT)).into()
     }
 
-    fn begin(&mut self) -> BoxFuture<'_, Vec<Complaint>> {
+    fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {
         Box::pin(async {
             self.monitor = self.access.with(Datapaths::open).await;
             Vec::new()
@@ -137,7 +137,7 @@ impl VipSink {
         if repairs {
             self.repaired = Some(now);
         }
-        let (plan, meters) = (Arc::clone(&planned), self.tools.meters.clone());
+        let (plan, metrics) = (Arc::clone(&planned), self.tools.metrics.clone());
         let apply = move |datapaths: &mut Datapaths| {
             let is_new = !Arc::ptr_eq(&datapaths.planned(), &plan);
             if checks {
@@ -145,8 +145,8 @@ impl VipSink {
             }
             let result = datapaths.apply(plan);
             if is_new && result.is_ok() {
-                meters.applied(Way::Runtime, now.elapsed());
-                count(&meters, &datapaths.planned());
+                metrics.applied(Way::Runtime, now.elapsed());
+                count(&metrics, &datapaths.planned());
             }
             (datapaths.planned(), result, datapaths.complaints())
         };
@@ -170,13 +170,13 @@ impl VipSink {
             let detail =
                 "another program changed the table `inet rutter`, and it was written again"
                     .to_owned();
-            complaints.push(Complaint { cause: "kernel's table was changed", detail });
+            complaints.push(Diagnostic { cause: "kernel's table was changed", detail });
         }
         Applied { is_complete, complaints }
     }
 
     /// Adds the ranges that the catalog lacks, and sets their hold time once.
-    async fn add_ranges(&mut self, view: &View) -> Result<(), Complaint> {
+    async fn add_ranges(&mut self, view: &View) -> Result<(), Diagnostic> {
         let (hold, known) =
             (self.options.address_hold, BTreeMap::from_iter(view.vip_ranges(TENANT)));
         let is_missing =
@@ -200,10 +200,10 @@ impl VipSink {
             commands,
         };
         let full = format!(
-            "the catalog has {MOST_RANGES} ranges; use one of them, see `rutter vip list -format=json`"
+            "the catalog has {MAX_RANGES} ranges; use one of them, see `rutter vip list -format=json`"
         );
         let is_new = |range| !known.contains_key(range);
-        let detail = if known.len() >= MOST_RANGES && self.options.ranges.iter().any(is_new) {
+        let detail = if known.len() >= MAX_RANGES && self.options.ranges.iter().any(is_new) {
             full
         } else {
             match tokio::time::timeout(WRITE_LIMIT, writer.propose(proposal)).await {
@@ -219,7 +219,7 @@ impl VipSink {
                 Err(_) => "the servers do not respond; it is tried again".to_owned(),
             }
         };
-        Err(Complaint { cause: "range cannot be added to the catalog", detail })
+        Err(Diagnostic { cause: "range cannot be added to the catalog", detail })
     }
 }
 
@@ -229,9 +229,9 @@ impl Drop for VipSink {
     }
 }
 
-fn count(meters: &Meters, planned: &Planned) {
+fn count(metrics: &Metrics, planned: &Planned) {
     let targets = || planned.plan.values().flat_map(|targets| targets.iter());
-    meters.set_servers(|state| match state {
+    metrics.set_servers(|state| match state {
         ServerState::Up => targets().filter(|it| it.weight > 0).count(),
         ServerState::Draining => targets().filter(|it| it.weight == 0).count(),
         _ => 0,
@@ -258,10 +258,10 @@ impl Access {
 
     async fn fronts(
         &self,
-    ) -> Result<(Arc<Planned>, BTreeMap<super::plan::Front, LocalFront>), Complaint> {
+    ) -> Result<(Arc<Planned>, BTreeMap<super::plan::Front, LocalFront>), Diagnostic> {
         let read =
             self.with(|datapaths| datapaths.fronts().map(|fronts| (datapaths.planned(), fronts)));
-        read.await.map_err(|error| Complaint {
+        read.await.map_err(|error| Diagnostic {
             cause: "kernel's flows cannot be read",
             detail: error.to_string(),
         })
@@ -269,7 +269,7 @@ impl Access {
 }
 
 impl SinkAccess for Access {
-    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
         Box::pin(async move {
             let (planned, fronts) = self.fronts().await?;
             let all = planned
@@ -286,11 +286,11 @@ impl SinkAccess for Access {
         })
     }
 
-    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
+    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
         Box::pin(std::future::ready(None))
     }
 
-    fn vips(&self) -> BoxFuture<'_, Option<Result<LocalVips, Complaint>>> {
+    fn vips(&self) -> BoxFuture<'_, Option<Result<LocalVips, Diagnostic>>> {
         let local = |(planned, fronts): (Arc<Planned>, BTreeMap<_, LocalFront>)| {
             let mut local =
                 LocalVips { ranges: self.options.ranges.clone(), ..LocalVips::default() };

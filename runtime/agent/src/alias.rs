@@ -117,7 +117,7 @@ pub fn evaluate_in_catalog(
 fn failing(alias: &CheckId, check: &Check) -> Observation {
     // Its own output is omitted, because it would grow with every evaluation.
     let output = if check.id.fold() == alias.fold() { "" } else { check.output.as_str() };
-    let text = format!("Aliased check {} failing: {output}", lang::quote(&check.name));
+    let text = format!("Aliased check {} failing: {output}", gocompat::quote(&check.name));
     observation(check.status.clone(), text)
 }
 

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 /// Counts since the agent started.
 #[derive(Debug, Default)]
-pub struct Meters {
+pub struct Metrics {
     /// Accepted registrations and deregistrations.
     pub changes: AtomicU64,
     /// Accepted reports on TTL checks.
@@ -43,7 +43,7 @@ pub fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-impl Meters {
+impl Metrics {
     /// Records a successful pass of anti-entropy.
     pub fn synced(&self) {
         count(&self.sync_passes);
@@ -78,13 +78,13 @@ impl Meters {
 /// Reports the counts and the registered checks to a metrics registry.
 #[derive(Debug)]
 pub(crate) struct AgentCollector {
-    pub meters: Arc<Meters>,
+    pub metrics: Arc<Metrics>,
     pub published: watch::Receiver<Local>,
 }
 
 impl Collector for AgentCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        for (name, help, total) in self.meters.totals() {
+        for (name, help, total) in self.metrics.totals() {
             let counter = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
             ConstCounter::new(total.load(Ordering::Relaxed)).encode(counter)?;
         }
@@ -94,8 +94,8 @@ impl Collector for AgentCollector {
             None,
             MetricType::Gauge,
         )?;
-        ConstGauge::new(self.meters.conflicts.load(Ordering::Relaxed)).encode(conflicts)?;
-        if let Some(ago) = self.meters.synced_ago() {
+        ConstGauge::new(self.metrics.conflicts.load(Ordering::Relaxed)).encode(conflicts)?;
+        if let Some(ago) = self.metrics.synced_ago() {
             let help = "Time since the last successful pass of anti-entropy";
             let unit = Some(&Unit::Seconds);
             let gauge =

@@ -11,18 +11,18 @@ mod observations;
 
 use crate::alias::Aliases;
 use crate::checks::{Checks, Input};
-use crate::counters::Meters;
+use crate::counters::Metrics;
 use crate::handle::{Config, Definitions, MAX_QUEUED};
 use crate::local::{Local, Operation};
 use crate::probe::Observation;
 use crate::store::{Done, Store};
-use crate::sync::{self, CatalogTags, Failure, LONGEST_RETRY, Report, Syncer, is_wanted};
+use crate::sync::{self, CatalogTags, Failure, MAX_RETRY, Report, Syncer, is_wanted};
 use crate::time::Moment;
 use algorithms::backoff::Jitter;
 use aliases::{Round, TargetRows};
 use model::{Author, CheckId, Folded, Status};
 use reconcile::Conflict;
-use seams::{CatalogAccess, RegisterError, Restores, Surroundings};
+use rutter_core::{CatalogAccess, RegisterError, Restores, Surroundings};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -116,7 +116,7 @@ pub struct EventLoop {
     syncer: Syncer,
     store: Store,
     publish: watch::Sender<Local>,
-    meters: Arc<Meters>,
+    metrics: Arc<Metrics>,
     jitter: Jitter,
     started: Instant,
     tickets: u64,
@@ -168,7 +168,7 @@ impl EventLoop {
         local: Local,
         store: Store,
         publish: watch::Sender<Local>,
-        meters: Arc<Meters>,
+        metrics: Arc<Metrics>,
         fatal: watch::Sender<Option<String>>,
     ) -> EventLoop {
         let now = Moment::default();
@@ -183,7 +183,7 @@ impl EventLoop {
             alias_round: None,
             store,
             publish,
-            meters,
+            metrics,
             jitter: Jitter::default(),
             started: Instant::now(),
             tickets: 0,
@@ -292,7 +292,7 @@ impl EventLoop {
         }
         if let Some(pass) = self.syncer.begin(self.now()) {
             let (access, local) = (self.access.clone(), self.local.clone());
-            let of_files = self.config.tokens.get(seams::TokenUse::Registration);
+            let of_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
             self.tasks
                 .spawn(async move { Task::Synced(sync::run(access, local, pass, of_files).await) });
         }
@@ -360,7 +360,7 @@ impl EventLoop {
             // All other tasks are passes of anti-entropy.
             (None, None) => {
                 let now = self.now();
-                self.syncer.failed(now, &mut self.jitter, LONGEST_RETRY);
+                self.syncer.failed(now, &mut self.jitter, MAX_RETRY);
             }
             (Some(Task::Probed(_)), None) => {}
         }
@@ -370,8 +370,8 @@ impl EventLoop {
         let now = self.now();
         match result {
             Ok(report) => {
-                self.meters.synced();
-                self.meters.sync_entries.fetch_add(report.entries as u64, Ordering::Relaxed);
+                self.metrics.synced();
+                self.metrics.sync_entries.fetch_add(report.entries as u64, Ordering::Relaxed);
                 debug!(commands = report.commands, "catalog synced");
                 let has_new_conflicts = self.note_conflicts(report.conflicts, report.everything);
                 self.copy_tags(report.tags);
@@ -387,7 +387,7 @@ impl EventLoop {
                 }
             }
             Err(failure) => {
-                self.meters.sync_failures.fetch_add(1, Ordering::Relaxed);
+                self.metrics.sync_failures.fetch_add(1, Ordering::Relaxed);
                 debug!(error = %failure, "catalog not synced");
                 self.syncer.failed(now, &mut self.jitter, failure.longest_retry());
             }
@@ -418,7 +418,7 @@ impl EventLoop {
             let local = &self.local;
             self.conflicts.retain(|conflict| is_wanted(conflict, local));
         }
-        self.meters.conflicts.store(self.conflicts.len() as u64, Ordering::Relaxed);
+        self.metrics.conflicts.store(self.conflicts.len() as u64, Ordering::Relaxed);
         has_new
     }
 

@@ -1,7 +1,7 @@
 //! The public interface of the agent: start, register, read, shut down.
 
 use crate::checks::MAX_PROBES;
-use crate::counters::{AgentCollector, Meters};
+use crate::counters::{AgentCollector, Metrics};
 use crate::event_loop::{EventLoop, Request};
 use crate::local::{Local, Operation};
 use crate::store::{Done, StartError, Store};
@@ -9,7 +9,7 @@ use crate::time::WallTime;
 use model::acl::Secret;
 use model::{Author, Check, CheckId, Folded, Instance, InstanceId, NodeName, Registration, Status};
 use prometheus_client::registry::Registry;
-use seams::{
+use rutter_core::{
     AgentTokens, BoxFuture, CatalogAccess, ExistingChecks, RegisterError, Registrar, Surroundings,
 };
 use std::collections::BTreeMap;
@@ -155,10 +155,10 @@ fn launch(
     let (requests, request_receiver) = mpsc::channel(MAX_QUEUED);
     let (reports, report_receiver) = mpsc::channel(MAX_QUEUED);
     let (publish, published) = watch::channel(local.clone());
-    let meters = Arc::new(Meters::default());
+    let metrics = Arc::new(Metrics::default());
     let stop = CancellationToken::new();
     let (died, fatal) = watch::channel(None);
-    let counted = Arc::clone(&meters);
+    let counted = Arc::clone(&metrics);
     let event_loop = EventLoop::new(config, access, local, store, publish, counted, died.clone());
     let work = tokio::spawn(event_loop.run(request_receiver, report_receiver, done, stop.clone()));
     let task = tokio::spawn(async move {
@@ -167,13 +167,13 @@ fn launch(
         }
     });
     let registrar = Arc::new(Handle { requests, reports, published });
-    Agent { registrar, meters, stop, fatal, task: Mutex::new(Some(task)) }
+    Agent { registrar, metrics, stop, fatal, task: Mutex::new(Some(task)) }
 }
 
 /// A running agent.
 pub struct Agent {
     registrar: Arc<Handle>,
-    meters: Arc<Meters>,
+    metrics: Arc<Metrics>,
     stop: CancellationToken,
     fatal: watch::Receiver<Option<String>>,
     task: Mutex<Option<JoinHandle<()>>>,
@@ -193,7 +193,7 @@ impl Agent {
     /// Registers the agent's metrics; `docs/manual/metrics.md` lists them.
     pub fn register(&self, registry: &mut Registry) {
         let published = self.registrar.published.clone();
-        let collector = AgentCollector { meters: Arc::clone(&self.meters), published };
+        let collector = AgentCollector { metrics: Arc::clone(&self.metrics), published };
         registry.register_collector(Box::new(collector));
     }
 

@@ -12,13 +12,13 @@ use model::{
     Check, CheckDefinition, CheckId, Folded, Instance, InstanceId, NodeName, Registration, Status,
     Text, empty_tags,
 };
-use seams::{ExistingChecks, RegisterError};
+use rutter_core::{ExistingChecks, RegisterError};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long after its TTL a report still counts when the agent starts again. A longer time keeps services
 /// healthy that ended with their machine; a shorter one turns healthy ones critical after an outage.
-const LONGEST_OUTAGE: Duration = Duration::from_secs(300);
+const MAX_OUTAGE: Duration = Duration::from_secs(300);
 
 /// A change, as clients request it and the store keeps it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -232,7 +232,7 @@ impl Local {
     /// they have one.
     ///
     /// A TTL check keeps its last report, also if that has expired since: while the agent was down, it
-    /// accepted none. Only after [`LONGEST_OUTAGE`] it becomes critical. So does one that only has an
+    /// accepted none. Only after [`MAX_OUTAGE`] it becomes critical. So does one that only has an
     /// initial status (recorded Consul behaviour), unless the status comes from a file, which still has
     /// it. For a probe or an alias, the catalog keeps the last known status until the first result.
     pub fn restored(&mut self, now: WallTime) {
@@ -241,7 +241,7 @@ impl Local {
             .iter()
             .filter(|(_, held)| match held.kind() {
                 Kind::Ttl(_) => match held.expires {
-                    Some(expires) => now.until(expires + LONGEST_OUTAGE).is_none(),
+                    Some(expires) => now.until(expires + MAX_OUTAGE).is_none(),
                     None => !held.defined,
                 },
                 Kind::Probe(_) | Kind::Alias => true,

@@ -16,7 +16,7 @@ mod udp;
 
 use crate::handle::Config;
 use model::{CheckDefinition, Status};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 

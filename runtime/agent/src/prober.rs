@@ -11,7 +11,7 @@ use crate::time::Moment;
 use algorithms::backoff::Jitter;
 use imbl::OrdMap;
 use model::{Check, CheckDefinition, Folded, Owner, Status, Text};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,7 +82,7 @@ impl Prober {
     }
 }
 
-impl seams::Prober for Prober {
+impl rutter_core::Prober for Prober {
     fn run(&self, owner: &Owner, checks: Vec<Check>) -> Vec<(Check, &'static str)> {
         let (mut accepted, mut rejected) = (BTreeMap::new(), Vec::new());
         for check in checks {
@@ -241,7 +241,7 @@ impl Runner {
 mod tests {
     use super::*;
     use model::{Nanos, Text};
-    use seams::Prober as _;
+    use rutter_core::Prober as _;
     use std::net::TcpListener;
 
     fn check(id: &str, definition: CheckDefinition) -> Check {

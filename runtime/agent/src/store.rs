@@ -93,7 +93,7 @@ pub struct Store {
     jobs: Option<mpsc::Sender<Job>>,
     thread: Option<JoinHandle<()>>,
     answers: Answers,
-    meters: Arc<writer::Meters>,
+    metrics: Arc<writer::Metrics>,
 }
 
 /// Who sends the store's messages.
@@ -109,7 +109,7 @@ impl Store {
     pub fn memory() -> (Store, UnboundedReceiver<Done>) {
         let (answers, done) = unbounded_channel();
         let answers = Answers::AtOnce(answers);
-        (Store { jobs: None, thread: None, answers, meters: Arc::default() }, done)
+        (Store { jobs: None, thread: None, answers, metrics: Arc::default() }, done)
     }
 
     /// Opens or creates the store in a directory. Returns the operations in it.
@@ -139,8 +139,8 @@ impl Store {
             operations.extend(decoded.ok_or_else(|| StartError::Newer { path: path.clone() })?);
         }
         let whole = contents.whole as u64;
-        let meters = Arc::new(writer::Meters::default());
-        let writer = Writer::new(location, file.handle, whole, Arc::clone(&meters));
+        let metrics = Arc::new(writer::Metrics::default());
+        let writer = Writer::new(location, file.handle, whole, Arc::clone(&metrics));
         let writer = writer.map_err(failed)?;
         let (jobs, waiting) = mpsc::channel();
         let (answers, done) = unbounded_channel();
@@ -149,7 +149,7 @@ impl Store {
             .spawn(move || writer.run(&waiting, &answers))
             .map_err(failed)?;
         let store =
-            Store { jobs: Some(jobs), thread: Some(thread), answers: Answers::Thread, meters };
+            Store { jobs: Some(jobs), thread: Some(thread), answers: Answers::Thread, metrics };
         Ok((store, operations, done))
     }
 
@@ -178,12 +178,12 @@ impl Store {
 
     /// Whether the store should be compacted.
     pub fn needs_compaction(&self) -> bool {
-        self.meters.needs_compaction()
+        self.metrics.needs_compaction()
     }
 
     /// How many times it was synced.
     pub fn syncs(&self) -> u64 {
-        self.meters.syncs()
+        self.metrics.syncs()
     }
 
     fn send(&self, job: Job, done: impl FnOnce() -> Done) {

@@ -16,14 +16,14 @@ use crate::local::Touched;
 use crate::time::Moment;
 use algorithms::backoff::{Backoff, Jitter};
 use model::{Author, Folded, Origin};
-use seams::Surroundings;
+use rutter_core::Surroundings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The delay after a failed pass; doubled after each further failure, up to [`LONGEST_RETRY`].
+/// The delay after a failed pass; doubled after each further failure, up to [`MAX_RETRY`].
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 /// The longest delay after a failed pass.
-pub const LONGEST_RETRY: Duration = Duration::from_secs(15);
+pub const MAX_RETRY: Duration = Duration::from_secs(15);
 
 /// The longest delay of a new change after failed passes, and of any pass while there is no leader.
 const FRESH_RETRY: Duration = Duration::from_secs(1);
@@ -177,7 +177,7 @@ impl Syncer {
     /// Compares everything again soon, because a row was rejected. Changes are still sent
     /// meanwhile.
     pub fn compare_soon(&mut self, now: Moment) {
-        self.full_due = self.full_due.min(now + LONGEST_RETRY);
+        self.full_due = self.full_due.min(now + MAX_RETRY);
     }
 
     /// Compares everything again soon, because another reconciler owns rows that are registered

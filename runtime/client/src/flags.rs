@@ -205,14 +205,17 @@ pub fn read_token(file: &Path) -> Result<String, String> {
 fn parse_env_bool(name: &str, text: &str) -> Option<bool> {
     let read = go_bool(text);
     if read.is_err() {
-        output::eprint(&format!("could not parse {name}: {} is not a boolean", lang::quote(text)));
+        output::eprint(&format!(
+            "could not parse {name}: {} is not a boolean",
+            gocompat::quote(text)
+        ));
     }
     read.ok()
 }
 
 /// Parses a boolean as Go does (`1`, `t`, `TRUE` …).
 pub fn go_bool(text: &str) -> Result<bool, String> {
-    lang::number::parse_bool(text).map_err(|error| error.to_string())
+    gocompat::number::parse_bool(text).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

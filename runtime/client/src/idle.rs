@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 
 /// The most connections that are kept; further ones are closed.
-const MOST_IDLE: usize = 32;
+const MAX_IDLE: usize = 32;
 
 /// How long a connection is reused. Servers close theirs later, so a request does not meet a closing one.
 const IDLE_FOR: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ impl Idle {
     /// Keeps a connection whose response was read to its end.
     pub fn keep(&self, connection: Connection) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() < MOST_IDLE {
+        if all.len() < MAX_IDLE {
             all.push((connection, Instant::now()));
         }
     }

@@ -1,6 +1,6 @@
 //! URL paths and query strings, encoded as in Go: parameters sorted, spaces as `+`.
 
-use lang::url::{path_escape, query_escape};
+use gocompat::url::{path_escape, query_escape};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

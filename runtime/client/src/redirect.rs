@@ -58,10 +58,13 @@ impl Target {
         let uri = match location.parse::<Uri>() {
             Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) => uri,
             Ok(_) => {
-                return Some(Err(format!("unsupported protocol scheme {}", lang::quote(scheme))));
+                return Some(Err(format!(
+                    "unsupported protocol scheme {}",
+                    gocompat::quote(scheme)
+                )));
             }
             Err(error) => {
-                let location = lang::quote(&location);
+                let location = gocompat::quote(&location);
                 return Some(Err(format!("failed to parse Location header {location}: {error}")));
             }
         };

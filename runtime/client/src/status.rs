@@ -51,7 +51,7 @@ pub fn reason(error: ClientError) -> String {
 
 /// Parses the value of a flag such as `-timeout=30s`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let nanos = lang::duration::parse(text).map_err(|error| error.to_string())?;
+    let nanos = gocompat::duration::parse(text).map_err(|error| error.to_string())?;
     let nanos = u64::try_from(nanos).map_err(|_| "it must not be negative".to_owned())?;
     Ok(Duration::from_nanos(nanos))
 }

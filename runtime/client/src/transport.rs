@@ -53,7 +53,7 @@ impl Transport {
                 format!("{}://{address}{prefix}{target}", self.scheme())
             }
             Transport::Unix(path) => {
-                format!("http://{}{target}", lang::url::path_escape(path).replace('/', "%2F"))
+                format!("http://{}{target}", gocompat::url::path_escape(path).replace('/', "%2F"))
             }
         }
     }

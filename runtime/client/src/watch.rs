@@ -63,16 +63,16 @@ impl fmt::Display for Subject {
 }
 
 /// Decides from the responses of a watch which results are new.
-pub struct Follower {
+pub struct Watcher {
     plan: Plan,
     position: Position,
     last: Option<Value>,
 }
 
-impl Follower {
+impl Watcher {
     /// A watch without any result yet.
-    pub fn new(plan: Plan) -> Follower {
-        Follower { plan, position: Position::default(), last: None }
+    pub fn new(plan: Plan) -> Watcher {
+        Watcher { plan, position: Position::default(), last: None }
     }
 
     /// The parameters of the next request, which waits for a change.

@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use consensus::Server;
 use gossip::{Member, Status};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;

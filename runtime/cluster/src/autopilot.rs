@@ -1,11 +1,11 @@
 //! The configuration of autopilot that is in effect, and since when each server has been healthy.
 //!
 //! The configuration is the one that an operator has stored, otherwise this server's own. That is never written to the
-//! log, so that it does not raise the format of the data. `duties/servers` acts on both.
+//! log, so that it does not raise the format of the data. `leader/servers` acts on both.
 
 use catalog::AUTOPILOT_CREATED;
 use model::{Autopilot, Index};
-use seams::{Consistency, MembershipError, Reader};
+use rutter_core::{Consistency, MembershipError, Reader};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};

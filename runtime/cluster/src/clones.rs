@@ -22,7 +22,7 @@ use consensus::{Consensus, Server};
 use futures_util::future::{Either, select};
 use gossip::{Gossip, Status};
 use prost::Message;
-use seams::{BoxFuture, Condition, ConditionKind};
+use rutter_core::{BoxFuture, Condition, ConditionKind};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

@@ -11,7 +11,7 @@ use consensus::Server;
 use futures_util::future::join_all;
 use gossip::{Gossip, Notice, NoticeKind};
 use net::peers::Obstacle;
-use seams::{Condition, ConditionKind};
+use rutter_core::{Condition, ConditionKind};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

@@ -8,7 +8,7 @@ use crate::tags::ServerTags;
 use catalog::{Command, NodeKey};
 use gossip::{Coordinate, Gossip, Member, Status};
 use model::{Author, Index, NodeCoordinate, NodeName, Origin, Owner, Tenant, Text};
-use seams::{CatalogAccess, Proposal, evaluate};
+use rutter_core::{CatalogAccess, Proposal, evaluate};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -40,7 +40,7 @@ pub fn publish_coordinate(
     gossip: &Gossip,
     access: CatalogAccess,
     node: NodeName,
-) -> seams::BoxFuture<'static, ()> {
+) -> rutter_core::BoxFuture<'static, ()> {
     gossip.enable_coordinates();
     let publisher = Publisher { access, node, members: gossip.members(), last: None, writes: 0 };
     Box::pin(publisher.run(gossip.coordinate()))

@@ -1,15 +1,15 @@
 //! Follows the members: what each server does with them, as the leader or not.
 //!
 //! A server publishes its cluster, remembers where the others are, and, as long as it has no cluster, decides whether
-//! to create one (`founding`). Without a leader it searches the others.
+//! to create one (`bootstrap`). Without a leader it searches the others.
 
 use crate::addresses::Addresses;
-use crate::founding::{Candidate, Step, next_step};
+use crate::bootstrap::{Candidate, Step, next_step};
 use crate::joining::{Attempt, FIRST_PAUSE, pauses};
 use crate::members::Members;
 use crate::tags::{ServerTags, server_address, servers};
 use gossip::{Gossip, Member, Status};
-use seams::Join;
+use rutter_core::Join;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::members::Members;
 use crate::network::Kind;
 use crate::protocol::operator::State;
 use bytes::Bytes;
-use seams::{DiskSpace, MembershipError, ServerHealth};
+use rutter_core::{DiskSpace, MembershipError, ServerHealth};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | it is a server without a leader, or without any other member | `following` |
 //! | it is a client agent without a server | `client/search` |
-//! | it is a server, and another datacenter is lost or was never reached | `sites/search` |
+//! | it is a server, and another datacenter is lost or was never reached | `federation/search` |
 //!
 //! All addresses are tried in each attempt, and names are resolved again for it.
 //!
@@ -13,12 +13,12 @@
 //!
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
-use crate::sites::order::datacenter;
+use crate::federation::order::datacenter;
 use algorithms::Backoff;
 use futures_util::future::join_all;
 use gossip::{Expected, Gossip, JoinError, Member};
-use seams::Join;
-use seams::{Condition, ConditionKind};
+use rutter_core::Join;
+use rutter_core::{Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

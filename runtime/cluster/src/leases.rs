@@ -6,7 +6,7 @@
 //! | the catalog has | a server that configures the source |
 //! |---|---|
 //! | no lease, and there is no other server | runs it without a lease |
-//! | no lease, but several servers | takes it; the leader at once, the others after [`PATIENCE`] |
+//! | no lease, but several servers | takes it; the leader at once, the others after [`TIMEOUT`] |
 //! | the lease that this process took | runs it |
 //! | the lease of another server that is alive | is on standby |
 //! | a lease that was freed, or whose holder has failed, left or been restarted | takes it |
@@ -14,10 +14,12 @@
 //! A server is alive if its check `serfHealth` is passing, which the leader derives from gossip. If two
 //! servers take the same lease, the catalog gives it to one of them.
 
-use crate::duties::members::LIVENESS;
+use crate::leader::members::LIVENESS;
 use catalog::{Command, Interest, Lease, NodeKey, Outcome, Reply, TakeLease, View};
 use model::{Author, CheckId, Index, NodeName, Origin, Owner, Status, Tenant};
-use seams::{BoxFuture, Candidacy, Consistency, Proposal, Reader, RunsOn, WriteError, Writer};
+use rutter_core::{
+    BoxFuture, Candidacy, Consistency, Proposal, Reader, RunsOn, WriteError, Writer,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -29,7 +31,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// How long a server that does not lead waits before it takes the first lease of a source. Meanwhile, a
 /// server that has run the source alone can take it.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a freed lease waits for another server before the source counts as removed everywhere. It
 /// must be longer than the time between reloading the configurations of two servers.
@@ -81,7 +83,7 @@ impl Leases {
                     }
                     let may_take = expected.is_some()
                         || self.reader.leadership().is_leader
-                        || began.elapsed() >= PATIENCE;
+                        || began.elapsed() >= TIMEOUT;
                     if may_take && is_alive(&view, &self.node) {
                         taken = self.take(&owner, expected).await;
                         if taken.is_some() {
@@ -184,8 +186,8 @@ impl Leases {
     }
 }
 
-impl seams::Leases for Leases {
-    fn written_by(&self, writer: Arc<dyn Writer>) -> Option<Arc<dyn seams::Leases>> {
+impl rutter_core::Leases for Leases {
+    fn written_by(&self, writer: Arc<dyn Writer>) -> Option<Arc<dyn rutter_core::Leases>> {
         Some(Arc::new(Leases { writer, ..self.clone() }))
     }
 

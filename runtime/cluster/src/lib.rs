@@ -7,9 +7,9 @@
 //! | how a write becomes an entry, and what is retried | `writer` |
 //! | how a read gets an up-to-date view | `reader` |
 //! | what happens to a request if another server leads | `forward/` |
-//! | how a cluster is created, and how nodes are joined | `founding`, `joining` |
+//! | how a cluster is created, and how nodes are joined | `bootstrap`, `joining` |
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
-//! | what a server does with the members: as the leader, and otherwise | `duties/servers`, `duties/roster`; `following` |
+//! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
 //! | two servers with one identity; faults between nodes, for operators | `clones`; `conditions` |
 //! | the time of day and that of the log | `clock` |
@@ -18,10 +18,10 @@
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |
 //! | servers of different versions | `formats` |
 //! | the certificate authority | `authority/` |
-//! | other datacenters | `sites/` |
-//! | metrics | `meters`, `member_counts`, `margins` |
+//! | other datacenters | `federation/` |
+//! | metrics | `metrics`, `member_counts`, `margins` |
 //! | on which server a source runs | `leases` |
-//! | sessions' expiry, tombstones, the servers' own rows | `duties/`, one file each |
+//! | sessions' expiry, tombstones, the servers' own rows | `leader/`, one file each |
 //!
 //! Decisions 0001, 0004, 0006, 0022, 0026, 0037, 0038.
 
@@ -30,30 +30,30 @@ mod agents;
 mod authority;
 mod autopilot;
 mod backups;
+mod bootstrap;
 mod client;
 mod clock;
 mod clones;
 mod conditions;
 mod coordinates;
-mod duties;
 mod error;
+mod federation;
 mod following;
 mod formats;
 mod forward;
-mod founding;
 mod health;
 mod in_flight;
 mod joining;
-mod kept;
+mod leader;
 mod leases;
+mod local_state;
 mod log;
 mod machine;
 mod margins;
 mod member_counts;
 mod members;
 mod membership;
-mod meters;
-mod neighbours;
+mod metrics;
 mod network;
 mod options;
 mod peers_file;
@@ -63,20 +63,20 @@ mod protocol;
 mod reader;
 #[cfg(test)]
 mod sim;
-mod sites;
 mod sizes;
 mod start;
 mod tags;
+mod transport;
 mod writer;
 
 pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
 pub use client::{Client, start_client};
 pub use coordinates::publish_coordinate;
-pub use duties::acl::AclSetup;
-pub use duties::members::ServerRow;
 pub use error::StartError;
-pub use meters::Meters;
+pub use leader::acl::AclSetup;
+pub use leader::members::ServerRow;
+pub use metrics::Metrics;
 pub use options::WanOptions;
 pub use options::{ClientOptions, Expect, Join, Network, Options};
 pub use options::{SiteOptions, SiteProjection};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use consensus::{Applied, Consensus, Leadership, Priority, ProposeError, ReadError};
-use seams::{BoxFuture, LogPosition};
+use rutter_core::{BoxFuture, LogPosition};
 use std::time::Duration;
 use tokio::sync::watch;
 

@@ -7,14 +7,14 @@
 
 use crate::clock::Clock;
 use crate::in_flight::InFlight;
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use catalog::{Acl, Entry, State, Touched, View, apply, format, replay};
 use consensus::planted::{self, Bug};
 use consensus::{Command, Fsm, FsmError, FsmSnapshot};
 use model::Index;
-use seams::{Consumers, Marks, Projection, Waiters};
+use rutter_core::{Consumers, KeyVersions, Projection, Waiters};
 use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,7 +27,7 @@ pub(crate) struct Published {
     pub clock: Arc<Clock>,
     pub projections: Vec<Arc<dyn Projection>>,
     pub waiters: Waiters,
-    pub marks: Marks,
+    pub marks: KeyVersions,
     pub consumers: Consumers,
     /// Whether this server has never had the whole catalog.
     pub is_incomplete: AtomicBool,
@@ -42,7 +42,7 @@ impl Published {
     pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>, waiters: Waiters) -> Published {
         let view = ArcSwap::from_pointee(View::new(acl));
         let replay = Mutex::new(Some(State::default()));
-        let (marks, consumers) = (Marks::default(), Consumers::default());
+        let (marks, consumers) = (KeyVersions::default(), Consumers::default());
         let (is_incomplete, is_recovering) = Default::default();
         Published {
             view,
@@ -97,7 +97,7 @@ pub(crate) struct Machine {
     pub published: Arc<Published>,
     /// Entries proposed by this server, which need no decoding.
     pub in_flight: Arc<InFlight>,
-    pub meters: Meters,
+    pub metrics: Metrics,
 }
 
 impl Machine {
@@ -123,7 +123,7 @@ impl Fsm for Machine {
             let outcomes = replay(state, entries);
             return Ok(outcomes.iter().map(format::encode_outcome).collect());
         }
-        self.meters.batch.observe(entries.len() as f64);
+        self.metrics.batch.observe(entries.len() as f64);
         let began = Instant::now();
         let is_restore = |command: &_| matches!(command, catalog::Command::Restore(_));
         let is_long =
@@ -135,7 +135,7 @@ impl Fsm for Machine {
             self.published.clock.begin_again(applied.view.time());
         }
         self.published.publish(applied.view, &applied.touched);
-        self.meters.publish.observe(began.elapsed().as_secs_f64());
+        self.metrics.publish.observe(began.elapsed().as_secs_f64());
         self.published.waiters.wake(&applied.touched);
         Ok(applied.outcomes.iter().map(format::encode_outcome).collect())
     }
@@ -207,7 +207,7 @@ mod tests {
         let projections: Vec<Arc<dyn Projection>> = vec![Arc::clone(&counted) as _];
         let published = Published::new(Acl::default(), projections, Waiters::default());
         let (published, in_flight) = (Arc::new(published), Arc::default());
-        (Machine { published, in_flight, meters: Meters::default() }, counted)
+        (Machine { published, in_flight, metrics: Metrics::default() }, counted)
     }
 
     fn put_node(index: u64) -> Command {

@@ -15,7 +15,7 @@ use crate::autopilot::has_majority_without;
 use crate::clock::Clock;
 use crate::clones::Clones;
 use crate::joining::SearchState;
-use crate::kept::Kept;
+use crate::local_state::LocalState;
 use crate::log::all;
 use crate::network::{Kind, Messenger, OwnIdentity};
 use crate::port::Port;
@@ -24,7 +24,7 @@ use crate::tags::ServerTags;
 use consensus::{ChangeError, Consensus, Server, Status};
 use gossip::{Affiliation, Gossip};
 use net::peers::Identity;
-use seams::{LogServer, MembershipError, ServerRef};
+use rutter_core::{LogServer, MembershipError, ServerRef};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -62,12 +62,12 @@ pub(crate) struct Members {
     /// `None` if this server is always alone.
     pub clones: Option<Arc<Clones>>,
     pub search: SearchState,
-    pub kept: Kept,
+    pub kept: LocalState,
     pub port: Port,
     /// What this server has found about its agents.
     pub agents: crate::agents::findings::Findings,
     /// Executes the requests that they pass on, once the HTTP API runs.
-    pub api: std::sync::OnceLock<Arc<dyn seams::ServerApi>>,
+    pub api: std::sync::OnceLock<Arc<dyn rutter_core::ServerApi>>,
     pub autopilot: Arc<Settings>,
     /// Held during a change of the log's servers, also by the leader's duty.
     pub changing: Arc<tokio::sync::Mutex<()>>,
@@ -135,7 +135,7 @@ impl Members {
     async fn try_at_leader(&self, request: &Request) -> Result<(), MembershipError> {
         let now = self.consensus.leadership().borrow().clone();
         if now.is_leader {
-            return self.carry_out(request).await;
+            return self.execute(request).await;
         }
         let (Some(leader), Some(messenger)) = (now.leader, &self.messenger) else {
             return Err(MembershipError::NoLeader);
@@ -161,7 +161,7 @@ impl Members {
         }
     }
 
-    pub async fn carry_out(&self, request: &Request) -> Result<(), MembershipError> {
+    pub async fn execute(&self, request: &Request) -> Result<(), MembershipError> {
         match request {
             Request::Remove(id) => self.remove(*id, false).await,
             Request::Leave(id) => self.remove(*id, true).await,

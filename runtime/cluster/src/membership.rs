@@ -8,7 +8,7 @@ use crate::{conditions, health};
 use bytes::Bytes;
 use gossip::Gossip;
 use model::{Autopilot, Index};
-use seams::{
+use rutter_core::{
     BoxFuture, Condition, Credential, LogServer, Member, Membership, MembershipError, ServerHealth,
     ServerRef,
 };
@@ -152,9 +152,9 @@ impl Handler for Operator {
             let cluster = members.consensus.status().cluster_id;
             encode(match Request::decode(&request) {
                 Some((of, request)) if Some(of) == cluster => match request {
-                    Request::Removed => members.carry_out(&request).await,
+                    Request::Removed => members.execute(&request).await,
                     _ if members.consensus.leadership().borrow().is_leader => {
-                        members.carry_out(&request).await
+                        members.execute(&request).await
                     }
                     _ => Err(MembershipError::NoLeader),
                 },

@@ -8,13 +8,13 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use consensus::{Server, Transport};
 use net::peers::{Identity, Peer, Peers, Secrets, Target};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
 
 // The largest log entry must fit into a message.
-const _: () = assert!(consensus::LARGEST_MESSAGE_BYTES <= net::peers::LARGEST_MESSAGE_BYTES);
+const _: () = assert!(consensus::MAX_MESSAGE_BYTES <= net::peers::MAX_MESSAGE_BYTES);
 
 /// Sends requests to other servers.
 ///

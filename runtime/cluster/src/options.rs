@@ -1,12 +1,12 @@
 //! The configuration of a server and of a client agent.
 
-use crate::duties::members::ServerRow;
+use crate::leader::members::ServerRow;
 use catalog::{Acl, Interests};
 use consensus::Limits;
 use model::Node;
 use net::connections::Connections;
-use seams::Projection;
-pub use seams::{Expect, Join};
+use rutter_core::Projection;
+pub use rutter_core::{Expect, Join};
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub struct ClientOptions {
     /// Projections, which are updated with each view before waiting requests are woken.
     pub projections: Vec<Arc<dyn Projection>>,
     /// Its own tokens.
-    pub tokens: seams::AgentTokens,
+    pub tokens: rutter_core::AgentTokens,
     /// Its part in gossip. The keys are also those of the servers' port.
     pub gossip: gossip::Options,
     /// The port for gossip.

@@ -5,7 +5,7 @@ use crate::tags::shown;
 use catalog::Watch;
 use gossip::{Gossip, Key, KeyChange, Keyring};
 use model::Tenant;
-use seams::{BoxFuture, GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats, Reader};
+use rutter_core::{BoxFuture, GossipPool, KeyAction, KeyReport, PoolEvent, PoolStats, Reader};
 use std::sync::Arc;
 
 /// The pool of which this node is a member.

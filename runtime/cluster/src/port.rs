@@ -9,7 +9,7 @@ use consensus::Consensus;
 use net::connections::Connections;
 use net::peers::{Answer, Identity, Peer, Secrets, Server};
 use net::tls::Role;
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::io;
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

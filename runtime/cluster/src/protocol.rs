@@ -1,4 +1,4 @@
-//! All messages between nodes, which servers and client agents both use. `docs/protocols/nodes.md` describes them.
+//! All messages between nodes, which servers and client agents both use. `docs/node-messages.md` describes them.
 //!
 //! Nothing here sends or handles a message. Numbers of kinds and fields never change, and are not used again.
 
@@ -6,11 +6,11 @@ pub mod agents;
 pub mod authority;
 pub mod conditions;
 mod failure;
+pub mod federation;
 mod forwarded;
 pub mod leader;
 pub mod operator;
 pub mod servers;
-pub mod sites;
 mod values;
 
 /// The kinds of requests. Their numbers are part of the protocol between servers.

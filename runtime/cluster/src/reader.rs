@@ -10,8 +10,9 @@ use crate::machine::Published;
 use catalog::{Interest, View, Watch};
 use consensus::planted::{self, Bug};
 use model::{Index, Timestamp};
-use seams::{
-    BoxFuture, Consistency, Consumers, Leadership, LogPosition, Marks, ReadError, Subscription,
+use rutter_core::{
+    BoxFuture, Consistency, Consumers, KeyVersions, Leadership, LogPosition, ReadError,
+    Subscription,
 };
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Acquire;
@@ -65,7 +66,7 @@ impl Reader {
     }
 }
 
-impl seams::Reader for Reader {
+impl rutter_core::Reader for Reader {
     fn view(&self) -> Arc<View> {
         self.published.view.load_full()
     }
@@ -74,7 +75,7 @@ impl seams::Reader for Reader {
         !self.published.is_incomplete.load(Acquire)
     }
 
-    fn marks(&self) -> Option<&Marks> {
+    fn marks(&self) -> Option<&KeyVersions> {
         Some(&self.published.marks)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::agents::Feeds;
 use crate::machine::Published;
-use crate::meters::{counter, encode_gauges, encode_rows, gauge};
+use crate::metrics::{counter, encode_gauges, encode_rows, gauge};
 use consensus::{Consensus, Status};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;

@@ -1,7 +1,7 @@
 //! Starts and stops a server of the catalog.
 //!
 //! The simulation runs `Core`, too. The rest has sockets and tokio's timers: gossip, the port for other servers
-//! (`neighbours`), and the duties.
+//! (`transport`), and the duties.
 
 use crate::addresses::{Addresses, Located};
 use crate::agents::{Feeds, Findings};
@@ -11,31 +11,31 @@ use crate::backups::ServerBackups;
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
 use crate::clones::Clones;
-use crate::duties::Duties;
-use crate::duties::damping::Damping;
-use crate::duties::roster::Roster;
 use crate::error::StartError;
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
 use crate::joining::failure_of;
-use crate::kept::Kept;
+use crate::leader::Duties;
+use crate::leader::damping::Damping;
+use crate::leader::member_sync::MemberSync;
+use crate::local_state::LocalState;
 use crate::machine::{Machine, Published};
 use crate::member_counts::MemberCounts;
 use crate::members::Members;
-use crate::meters::Meters;
-use crate::neighbours::Neighbours;
+use crate::metrics::Metrics;
 use crate::network::secrets;
 use crate::network::{Direct, LogTransport, Messenger, OwnIdentity};
 use crate::options::{Expect, Network, Options};
 use crate::peers_file::{self};
 use crate::protocol::servers::Claim;
 use crate::sizes::Sizes;
+use crate::transport::Transport;
 use catalog::{Acl, format};
 use consensus::{Consensus, Limits, Origin, Timing};
 use model::NodeName;
 use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
-use seams::{Backups, BoxFuture, CatalogAccess, Membership, Projection, Waiters};
+use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Projection, Waiters};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub struct Cluster {
     members: Arc<Members>,
     feeds: Arc<Feeds>,
     certificates: Arc<Local>,
-    wan: Arc<crate::sites::pool::ServerWan>,
+    wan: Arc<crate::federation::pool::ServerWan>,
     signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
     /// Why the configured nodes were not joined, or that this server is a clone.
@@ -71,7 +71,7 @@ pub fn start(options: Options) -> BoxFuture<'static, Result<Cluster, StartError>
 struct Opened {
     consensus: Consensus,
     core: Core,
-    kept: Kept,
+    kept: LocalState,
     addresses: Arc<Addresses>,
     messenger: Option<Arc<dyn Messenger>>,
     identity: OwnIdentity,
@@ -86,7 +86,7 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
             network.tags.retain(|name, _| name != "expect" && name != "bootstrap");
         }
     }
-    let kept = Kept::open(data.clone())?;
+    let kept = LocalState::open(data.clone())?;
     if let Some(original) = kept.original() {
         return Err(StartError::Clone(original));
     }
@@ -161,7 +161,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let signer = Signer::new(authority, data, catalog, consensus.clone(), messenger.clone());
     let certificates = signer.local(server.node.name.to_string());
     let feeds = Arc::new(Feeds::new(Arc::clone(&connected.access.reader), consensus.clone()));
-    let neighbours = Neighbours {
+    let transport = Transport {
         agents: Findings::new(Arc::clone(&connected.access.reader), Arc::clone(&feeds)),
         signer: Arc::clone(&signer),
         consensus: &consensus,
@@ -177,19 +177,25 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         backups: Arc::clone(&backups),
     };
 
-    let (wan, mut tasks, failure) = neighbours.start(network, &connected, &feeds)?;
+    let (wan, mut tasks, failure) = transport.start(network, &connected, &feeds)?;
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.extend(comparison.map(|it| tokio::spawn(it.run())));
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
     tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
-    tasks.push(tokio::spawn(core.meters.clone().count_leaders(consensus.leadership())));
-    let roster = Roster::new(server, acl_setup, &members, forgotten_after);
+    tasks.push(tokio::spawn(core.metrics.clone().count_leaders(consensus.leadership())));
+    let member_sync = MemberSync::new(server, acl_setup, &members, forgotten_after);
     let (access, leadership) = (connected.access, consensus.leadership());
     let (timers, damping) = (connected.timers, Damping::new(options.damping));
-    let duties =
-        Duties::start(access.clone(), leadership, timers, roster, core.clock(), damping.clone());
+    let duties = Duties::start(
+        access.clone(),
+        leadership,
+        timers,
+        member_sync,
+        core.clock(),
+        damping.clone(),
+    );
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster {
         wan,
@@ -239,7 +245,7 @@ fn below_dedup(limits: Limits) -> Limits {
 pub(crate) struct Core {
     pub published: Arc<Published>,
     pub waiters: Waiters,
-    pub meters: Meters,
+    pub metrics: Metrics,
     in_flight: Arc<InFlight>,
 }
 
@@ -248,7 +254,7 @@ impl Core {
         let waiters = Waiters::default();
         let published = Published::new(acl, projections, waiters.clone());
         let published = Arc::new(Published { clock: Arc::new(clock), ..published });
-        Core { published, waiters, meters: Meters::default(), in_flight: Arc::default() }
+        Core { published, waiters, metrics: Metrics::default(), in_flight: Arc::default() }
     }
 
     /// The server's clock.
@@ -261,7 +267,7 @@ impl Core {
         Machine {
             published: Arc::clone(&self.published),
             in_flight: Arc::clone(&self.in_flight),
-            meters: self.meters.clone(),
+            metrics: self.metrics.clone(),
         }
     }
 
@@ -280,7 +286,7 @@ impl Core {
             messenger,
             published: Arc::clone(&self.published),
             in_flight: Arc::clone(&self.in_flight),
-            meters: self.meters.clone(),
+            metrics: self.metrics.clone(),
             max_entry_bytes,
             client: Uuid::new_v4(),
         })
@@ -299,12 +305,12 @@ impl Cluster {
     }
 
     /// The other datacenters.
-    pub fn wan(&self) -> Arc<dyn seams::Wan> {
+    pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
         Arc::clone(&self.wan) as _
     }
 
     /// The certificate authority.
-    pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
+    pub fn certificates(&self) -> Arc<dyn rutter_core::Certificates> {
         Arc::<Local>::clone(&self.certificates)
     }
 
@@ -319,7 +325,7 @@ impl Cluster {
     }
 
     /// Has this API execute the requests that agents pass on.
-    pub fn serve_api(&self, api: Arc<dyn seams::ServerApi>) {
+    pub fn serve_api(&self, api: Arc<dyn rutter_core::ServerApi>) {
         self.members.api.get_or_init(|| api);
     }
 
@@ -343,7 +349,7 @@ impl Cluster {
         let published = Arc::clone(&self.core.published);
         let (consensus, feeds) = (self.consensus.clone(), Arc::clone(&self.feeds));
         let sizes = Sizes { published, consensus, feeds };
-        self.core.meters.register(registry, sizes);
+        self.core.metrics.register(registry, sizes);
         self.damping.register(registry);
         self.certificates.register(registry, Some(Arc::clone(&self.signer)));
         registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));

@@ -13,7 +13,7 @@
 //! Tags with the prefix `rutter_` are not shown to clients.
 
 use gossip::{Member, Tags};
-use seams::MemberStatus;
+use rutter_core::MemberStatus;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
@@ -113,9 +113,9 @@ pub(crate) fn servers(members: &[Member]) -> impl Iterator<Item = (&Member, Serv
 }
 
 /// A member without the tags that only servers use.
-pub(crate) fn shown(member: &Member) -> seams::Member {
+pub(crate) fn shown(member: &Member) -> rutter_core::Member {
     let tags: Tags = member.tags.clone();
-    seams::Member {
+    rutter_core::Member {
         name: member.name.clone(),
         address: member.address.ip(),
         port: member.address.port(),

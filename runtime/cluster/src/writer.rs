@@ -9,15 +9,15 @@ pub(crate) mod waiting;
 
 use crate::forward::leading::{Leading, priority};
 use crate::forward::route::{Attempts, Leader, Route};
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 use crate::network::Kind;
 use crate::protocol::leader::Failure;
 use bytes::Bytes;
-use catalog::{Entry, Outcome, Refusal, format};
+use catalog::{Entry, Outcome, Rejection, format};
 use consensus::ProposeError;
 use consensus::planted::{self, Bug};
 use model::{Index, Origin, RequestKey, Timestamp};
-use seams::{BoxFuture, Committed, Proposal, WriteError};
+use rutter_core::{BoxFuture, Committed, Proposal, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -34,7 +34,7 @@ pub(crate) struct Writer {
     client: Uuid,
     sequence: AtomicU64,
     max_entry_bytes: usize,
-    meters: Meters,
+    metrics: Metrics,
 }
 
 /// An entry that may have been proposed before.
@@ -55,10 +55,10 @@ impl Writer {
         route: Arc<Route>,
         client: Uuid,
         max_entry_bytes: usize,
-        meters: Meters,
+        metrics: Metrics,
     ) -> Writer {
         let (waiting, sequence) = (Waiting::default(), AtomicU64::new(0));
-        Writer { leading, route, waiting, client, sequence, max_entry_bytes, meters }
+        Writer { leading, route, waiting, client, sequence, max_entry_bytes, metrics }
     }
 
     async fn propose_counted(&self, entry: Entry) -> Result<Committed, WriteError> {
@@ -68,10 +68,10 @@ impl Writer {
         match &done {
             Ok(committed) => {
                 debug!(index = committed.index.0, %request, ?origin, "entry committed");
-                self.meters.commit.observe(began.elapsed().as_secs_f64());
+                self.metrics.commit.observe(began.elapsed().as_secs_f64());
             }
             Err(_) => {
-                self.meters.failed.inc();
+                self.metrics.failed.inc();
             }
         }
         done
@@ -170,7 +170,7 @@ impl Writer {
         if bytes > limit {
             return Err(ProposeError::TooLarge { bytes, limit }.into());
         }
-        self.meters.forwarded.inc();
+        self.metrics.forwarded.inc();
         let call = self.route.call(server, Kind::Write, &entry.bytes);
         let done = match attempts.run(call).await {
             Some(Ok(done)) => done,
@@ -206,7 +206,7 @@ impl Writer {
     }
 }
 
-impl seams::Writer for Writer {
+impl rutter_core::Writer for Writer {
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
         let time = self.leading.published.clock.now();
         Box::pin(self.propose_counted(entry_of(proposal, time, || self.request())))
@@ -243,7 +243,7 @@ pub(crate) fn committed(index: u64, outcome: &[u8]) -> Result<Committed, WriteEr
     let outcome =
         format::decode_outcome(outcome).map_err(|error| WriteError::Unknown(error.to_string()))?;
     match outcome {
-        Outcome::Refused(refusal @ Refusal::TooLateToKnow) => {
+        Outcome::Refused(refusal @ Rejection::TooLateToKnow) => {
             Err(WriteError::Unknown(refusal.to_string()))
         }
         outcome => Ok(Committed { index: Index(index), outcome }),

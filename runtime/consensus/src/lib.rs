@@ -74,4 +74,4 @@ pub use options::{Limits, Options, Origin, Timing};
 pub use queue::Priority;
 pub use recover::recover;
 pub use start::start;
-pub use wire::LARGEST_MESSAGE_BYTES;
+pub use wire::MAX_MESSAGE_BYTES;

@@ -42,7 +42,7 @@ const SLOWEST_BYTES_PER_MS: usize = 1 << 10;
 /// Carries messages to other servers.
 ///
 /// It may lose, repeat and reorder them. A message has at most
-/// [`LARGEST_MESSAGE_BYTES`](crate::LARGEST_MESSAGE_BYTES).
+/// [`MAX_MESSAGE_BYTES`](crate::MAX_MESSAGE_BYTES).
 pub trait Transport: fmt::Debug + Send + Sync {
     /// Delivers a request to [`Consensus::answer`](crate::Consensus::answer) of a server, and
     /// returns its response. The caller limits the time by dropping the future.

@@ -13,7 +13,7 @@ use crate::network::Transport;
 /// the log.
 ///
 /// A greater length in a record is treated as corruption and not as a torn tail.
-pub(crate) const LARGEST_ENTRY_BYTES: usize = 16 << 20;
+pub(crate) const MAX_ENTRY_BYTES: usize = 16 << 20;
 
 /// The configuration of a server.
 #[derive(Debug, Clone)]

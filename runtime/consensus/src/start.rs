@@ -17,7 +17,7 @@ use crate::error::StartError;
 use crate::fsm::Fsm;
 use crate::handle::Consensus;
 use crate::log::{Chunks, Mark, Memory, inspect};
-use crate::options::{LARGEST_ENTRY_BYTES, Options, Origin};
+use crate::options::{MAX_ENTRY_BYTES, Options, Origin};
 use crate::shared::Shared;
 use crate::snapshot::Snapshots;
 use crate::space::Space;
@@ -49,7 +49,7 @@ pub fn start(
     Box::pin(async move {
         let mut options = options;
         let limits = &mut options.limits;
-        limits.max_entry_bytes = limits.max_entry_bytes.min(LARGEST_ENTRY_BYTES);
+        limits.max_entry_bytes = limits.max_entry_bytes.min(MAX_ENTRY_BYTES);
         limits.queue_bytes = limits.queue_bytes.max(limits.max_entry_bytes);
         let parts = Tokio::offload(move || match options.data.clone() {
             Some(directory) => open_files(&directory, options, fsm),

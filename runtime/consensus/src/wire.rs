@@ -22,7 +22,7 @@ use crate::codec::{
     Input, decode_membership, decode_payload, encode_membership, encode_payload, invalid,
     put_count, put_position, put_u64,
 };
-use crate::options::LARGEST_ENTRY_BYTES;
+use crate::options::MAX_ENTRY_BYTES;
 use crate::types::{Entry, SnapshotMeta, StoredMembership, Types, Vote, log_id, term_of};
 
 /// The version of the messages.
@@ -30,7 +30,7 @@ const VERSION: u8 = 1;
 
 /// The most bytes of a message: the largest entry after a full slice of smaller ones, and room for
 /// the positions. A transport may reject larger frames.
-pub const LARGEST_MESSAGE_BYTES: usize = LARGEST_ENTRY_BYTES + (2 << 20);
+pub const MAX_MESSAGE_BYTES: usize = MAX_ENTRY_BYTES + (2 << 20);
 
 /// The bytes of a snapshot in one message.
 pub(crate) const PIECE_BYTES: usize = 1 << 20;

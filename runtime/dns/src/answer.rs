@@ -35,7 +35,7 @@ use crate::pick::Scratch;
 use crate::recurse::Hosts;
 use crate::zone::{Apex, Viewer, Zone, ZoneMatch};
 use dnswire::{Edns, Head, Mark, Name, Owner, Question, Section, Verdict, Writer, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::net::IpAddr;
 
 /// The transport of a query, which limits the size of the response.

@@ -16,8 +16,8 @@ use catalog::why::{Cause, Causes, Family};
 use catalog::{InstanceKey, Offer, View};
 use dnswire::{Name, Question, rtype};
 use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
-use seams::Absence;
-use seams::{
+use rutter_core::Absence;
+use rutter_core::{
     BoxFuture, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names, Presence,
     ZoneRecord,
 };

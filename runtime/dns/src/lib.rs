@@ -38,7 +38,7 @@ mod recurse;
 mod explain;
 mod listing;
 mod live;
-mod meters;
+mod metrics;
 mod presence;
 mod record_text;
 mod resolve;
@@ -52,7 +52,7 @@ mod tcp;
 pub use answer::{Channel, Cut, DetourReason, Outcome, Reply, Why};
 pub use config::{Config, Limits, Prefer, Recursors, Soa, Strategy};
 pub use live::Live;
-pub use meters::{Answers, Count, Meters, Path, Snapshot, Transport};
+pub use metrics::{Answers, Count, Metrics, Path, Snapshot, Transport};
 pub use naming::{
     Entry, Listed, Lookup, Renewal, ResponseRules, RowInput, Rows, Scheme, Selection, Served, Srv,
     Subject, Ttl,
@@ -62,4 +62,4 @@ pub use responder::{Responder, Round};
 pub use server::{Server, Sockets, StartError, bind, start};
 pub use slow::plain;
 pub use table::{Table, table};
-pub use zone::{Apex, Audience, BadDomain, Labels, MOST_NAME_SERVERS};
+pub use zone::{Apex, Audience, BadDomain, Labels, MAX_NAME_SERVERS};

@@ -6,7 +6,7 @@ use crate::naming::Lookup;
 use crate::zone::{Apex, Zone, ZoneMatch};
 use catalog::View;
 use dnswire::{Name, rtype};
-use seams::{RecordData, ZoneRecord};
+use rutter_core::{RecordData, ZoneRecord};
 use std::net::IpAddr;
 
 impl Live {

@@ -78,7 +78,7 @@ impl Live {
     /// Replaces the other datacenters, the nearest first. Names in unknown ones do not exist.
     pub fn set_datacenters(
         &self,
-        all: Vec<(String, Arc<dyn seams::Reader>)>,
+        all: Vec<(String, Arc<dyn rutter_core::Reader>)>,
     ) -> Result<(), BadDomain> {
         let _changing = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
         let other = |(name, reader): (String, _)| Other {

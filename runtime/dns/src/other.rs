@@ -1,7 +1,7 @@
 //! Another datacenter, whose names are answered from a table of its own.
 
 use crate::table::Table;
-use seams::Reader;
+use rutter_core::Reader;
 use std::fmt;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use crate::live::Live;
 use catalog::{InstanceKey, View};
-use seams::Presence;
+use rutter_core::Presence;
 use std::time::Duration;
 
 impl Live {

@@ -29,7 +29,7 @@ pub fn answer_lines(response: &[u8]) -> Option<BTreeSet<String>> {
 pub(crate) fn data_text(data: &AllRecordData<&[u8], ParsedName<&[u8]>>) -> Option<String> {
     let name = |name: &ParsedName<&[u8]>| {
         let labels = name.iter().filter(|label| !label.is_root());
-        labels.map(|label| seams::escaped_name(label.as_slice()) + ".").collect::<String>()
+        labels.map(|label| rutter_core::escaped_name(label.as_slice()) + ".").collect::<String>()
     };
     Some(match data {
         AllRecordData::A(a) => a.addr().to_string(),

@@ -12,7 +12,7 @@
 //! | `message` | the query and the response as they are passed on |
 //! | `cache` | responses, for their TTL |
 //! | `hosts` | the addresses of instances that are registered with a host name |
-//! | `meters` | the metrics |
+//! | `metrics` | the metrics |
 //!
 //! NOERROR and NXDOMAIN are passed on; after any other response the next recursor is queried. Identical queries share
 //! a flight. So a recursor that forwards our queries to us waits for its own query, and the loop ends with the
@@ -22,13 +22,13 @@ mod cache;
 mod health;
 mod hosts;
 mod message;
-mod meters;
+mod metrics;
 mod recursor;
 mod routes;
 mod transport;
 
 pub(crate) use hosts::{HostRecord, Hosts};
-pub(crate) use meters::Meters;
+pub(crate) use metrics::Metrics;
 pub(crate) use routes::{Route, Routes};
 
 use crate::answer::{Channel, Reply};
@@ -36,7 +36,7 @@ use crate::config::Limits;
 use cache::{Cache, Found};
 use dnswire::{ExtendedError, Head, Name, Question, Writer};
 use message::{Age, Key, Query, Response};
-use meters::Result as Counted;
+use metrics::Result as Counted;
 use net::connections::Connections;
 use recursor::{Failure, PROBE};
 use std::collections::HashMap;
@@ -47,7 +47,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, watch};
 
 /// How long a client waits if there is an expired response for it (RFC 8767 §5).
-const PATIENCE: Duration = Duration::from_millis(1800);
+const TIMEOUT: Duration = Duration::from_millis(1800);
 
 /// The size of a response that every client accepts.
 const SMALL: usize = 512;
@@ -70,7 +70,7 @@ pub(crate) struct Recursion {
     waiting: Connections,
     /// Permits for queries to recursors.
     sent: Semaphore,
-    meters: Meters,
+    metrics: Metrics,
 }
 
 /// A response for a client.
@@ -85,13 +85,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Recursion {
-    pub fn new(limits: &Limits, meters: Meters) -> Recursion {
+    pub fn new(limits: &Limits, metrics: Metrics) -> Recursion {
         Recursion {
             cache: Mutex::new(Cache::new(limits.recursor_cache_bytes)),
             flights: Mutex::default(),
             waiting: Connections::new(limits.waiting_per_client, limits.waiting_for_recursors),
             sent: Semaphore::new(limits.sent_to_recursors),
-            meters,
+            metrics,
         }
     }
 
@@ -134,14 +134,14 @@ impl Recursion {
         };
         let stale = match found {
             Found::Fresh(response, age) => {
-                self.meters.count(Counted::Cached);
+                self.metrics.count(Counted::Cached);
                 return Ok((response, age));
             }
             Found::Failed(reason, stale) => return self.or_stale(stale, reason),
             Found::Nothing(stale) => stale,
         };
         let Ok(_permit) = self.waiting.acquire(client) else {
-            self.meters.count(Counted::Shed);
+            self.metrics.count(Counted::Shed);
             return Err("too many queries are waiting for recursors".into());
         };
         let mut flight = self.join(route, query);
@@ -149,11 +149,11 @@ impl Recursion {
             async { flight.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
         let outcome = match &stale {
             None => landed.await,
-            Some(_) => tokio::time::timeout(PATIENCE, landed).await.unwrap_or_default(),
+            Some(_) => tokio::time::timeout(TIMEOUT, landed).await.unwrap_or_default(),
         };
         match outcome.unwrap_or_else(|| Err("no recursor responded in time".into())) {
             Ok(response) => {
-                self.meters.count(Counted::Forwarded);
+                self.metrics.count(Counted::Forwarded);
                 Ok((response, Age::New))
             }
             Err(reason) => self.or_stale(stale, reason),
@@ -165,7 +165,7 @@ impl Recursion {
         stale: Option<Arc<Response>>,
         reason: Reason,
     ) -> Result<(Arc<Response>, Age), Reason> {
-        self.meters.count(if stale.is_some() { Counted::Stale } else { Counted::Failed });
+        self.metrics.count(if stale.is_some() { Counted::Stale } else { Counted::Failed });
         stale.map(|response| (response, Age::Stale)).ok_or(reason)
     }
 
@@ -206,7 +206,7 @@ impl Recursion {
             let begun = Instant::now();
             let received = recursor.exchange(query, route.timeout).await;
             let result = received.as_ref().map_or_else(|failure| failure.name(), |_| "answered");
-            self.meters.responded(recursor.address, result, begun.elapsed());
+            self.metrics.responded(recursor.address, result, begun.elapsed());
             let mut failure = match received {
                 Ok(response) => {
                     recursor.note(None);

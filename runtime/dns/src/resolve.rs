@@ -12,7 +12,7 @@ use crate::zone::Viewer;
 use dnswire::Question;
 use domain::base::Message;
 use domain::rdata::AllRecordData;
-use seams::{HostedAnswer, HostedQuestion, NameQuestion};
+use rutter_core::{HostedAnswer, HostedQuestion, NameQuestion};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The hot path's loop: one pinned thread, one socket, two pointer loads per batch.
 
 use crate::answer::{Channel, Outcome};
-use crate::meters::{Count, Tally};
+use crate::metrics::{Count, Tally};
 use crate::responder::Responder;
 use crate::slow::Job;
 use net::udp::{Batch, Socket};
@@ -15,10 +15,10 @@ use tokio::sync::mpsc;
 const SLOTS: usize = 64;
 
 /// The longest accepted query; longer ones are dropped and counted.
-const LONGEST_QUESTION: usize = 4096;
+const MAX_QUESTION: usize = 4096;
 
 /// The largest UDP payload. Memory pages are allocated only when responses need them.
-const LONGEST_ANSWER: usize = 65_507;
+const MAX_ANSWER: usize = 65_507;
 
 /// The state of one thread.
 pub(crate) struct Worker {
@@ -50,7 +50,7 @@ impl Worker {
     }
 
     fn serve(&mut self) {
-        let mut batch = Batch::new(SLOTS, LONGEST_QUESTION, LONGEST_ANSWER);
+        let mut batch = Batch::new(SLOTS, MAX_QUESTION, MAX_ANSWER);
         while !self.stop.load(Ordering::Relaxed) {
             match self.socket.receive(&mut batch) {
                 Ok(0) => {}

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::live::{Live, Settings};
-use crate::meters::{Meters, Path, Snapshot, Transport};
+use crate::metrics::{Metrics, Path, Snapshot, Transport};
 use crate::options::Options;
 use crate::recurse::Recursion;
 use crate::responder::Responder;
@@ -15,7 +15,7 @@ use crate::zone::BadDomain;
 use net::connections::Connections;
 use net::tls::Tls;
 use net::udp::{BindError, Bound, Socket};
-use seams::Reader;
+use rutter_core::Reader;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -47,12 +47,12 @@ pub struct Server {
     threads: Vec<JoinHandle<()>>,
     stop: Arc<AtomicBool>,
     stop_tasks: watch::Sender<bool>,
-    meters: Meters,
+    metrics: Metrics,
     live: Live,
 }
 
 /// The most threads if the configuration sets no number, to leave CPUs for everything else.
-const MOST_THREADS: usize = 4;
+const MAX_THREADS: usize = 4;
 
 /// Addresses that are bound but not served yet.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ pub fn bind(listen: &[SocketAddr], config: &Config) -> Result<Sockets, StartErro
 
 fn threads(config: &Config) -> usize {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-    if config.threads == 0 { cpus.min(MOST_THREADS) } else { config.threads }
+    if config.threads == 0 { cpus.min(MAX_THREADS) } else { config.threads }
 }
 
 /// Serves DNS on bound addresses.
@@ -91,12 +91,12 @@ pub fn start(
     config: &Config,
     table: &Arc<Table>,
     reader: Arc<dyn Reader>,
-    meters: &Meters,
+    metrics: &Metrics,
 ) -> Result<Server, StartError> {
     let Sockets(bound, with_tls) = sockets;
     let own: Vec<SocketAddr> = bound.iter().map(|bound| bound.address).collect();
     let options = Options::new(config, Vec::new(), &own)?;
-    let recursion = Arc::new(Recursion::new(&config.limits, meters.recursion()));
+    let recursion = Arc::new(Recursion::new(&config.limits, metrics.recursion()));
     let live = Live {
         settings: Arc::new(Settings::new(options)),
         table: Arc::clone(table),
@@ -111,7 +111,7 @@ pub fn start(
         threads: Vec::new(),
         stop: Arc::new(AtomicBool::new(false)),
         stop_tasks,
-        meters: meters.clone(),
+        metrics: metrics.clone(),
         live: live.clone(),
     };
     let staleness = staleness::follow(Arc::clone(&live.settings), Arc::clone(&reader));
@@ -119,15 +119,15 @@ pub fn start(
     let slow = Arc::new(slow(config, &live, reader, recursion));
     let limits = config.limits;
     let (jobs, taken) = mpsc::channel(limits.slow_questions);
-    let tally = meters.tally(Transport::Udp, Path::Slow);
+    let tally = metrics.tally(Transport::Udp, Path::Slow);
     let run = Arc::clone(&slow).run(taken, limits.slow_questions, tally);
     spawn_until(stopped.clone(), run);
     let acceptor = Arc::new(Acceptor {
         slow,
         connections: Connections::new(limits.tcp_connections_per_client, limits.tcp_connections),
         idle: limits.tcp_idle,
-        tally: meters.tally(Transport::Tcp, Path::Hot),
-        slow_tally: meters.tally(Transport::Tcp, Path::Slow),
+        tally: metrics.tally(Transport::Tcp, Path::Hot),
+        slow_tally: metrics.tally(Transport::Tcp, Path::Slow),
         stop: stopped,
     });
     for (listener, tls) in with_tls {
@@ -175,7 +175,7 @@ impl Server {
             socket: Arc::clone(&socket),
             nth,
             slow: slow.clone(),
-            tally: self.meters.tally(Transport::Udp, Path::Hot),
+            tally: self.metrics.tally(Transport::Udp, Path::Hot),
             stop: Arc::clone(&self.stop),
         };
         let name = format!("dns-{nth}");
@@ -196,7 +196,7 @@ impl Server {
 
     /// The metrics so far.
     pub fn counters(&self) -> Snapshot {
-        self.meters.snapshot()
+        self.metrics.snapshot()
     }
 
     /// Stops the server. All threads have ended when this returns; connections end shortly after.

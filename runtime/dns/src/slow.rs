@@ -7,7 +7,7 @@
 use crate::answer::{self, Channel, Context, Detour, DetourReason, Outcome, Reply, Why};
 use crate::encoded::{EncodedView, QueryRequest};
 use crate::live::Settings;
-use crate::meters::{Count, Tally};
+use crate::metrics::{Count, Tally};
 use crate::options::Options;
 use crate::other::Other;
 use crate::pick::Scratch;
@@ -20,7 +20,7 @@ use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
 use net::udp::{Peer, Socket};
-use seams::{Consistency, Reader};
+use rutter_core::{Consistency, Reader};
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -62,7 +62,7 @@ struct Buffers {
 }
 
 /// The most buffers that are kept for reuse. More are allocated if more tasks need them at once.
-const MOST_POOLED: usize = 16;
+const MAX_POOLED: usize = 16;
 
 impl BufferPool {
     fn with<T>(&self, work: impl FnOnce(&mut Buffers) -> T) -> T {
@@ -71,7 +71,7 @@ impl BufferPool {
         let mut buffers = free.unwrap_or_else(new);
         let result = work(&mut buffers);
         let mut pool = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if pool.len() < MOST_POOLED {
+        if pool.len() < MAX_POOLED {
             pool.push(buffers);
         }
         result
@@ -334,7 +334,7 @@ impl Slow {
             }
             Ok(encoded)
         };
-        let added = seams::evaluate(&**reader, reader.view(), self.hold, add);
+        let added = rutter_core::evaluate(&**reader, reader.view(), self.hold, add);
         match (tokio::time::timeout(self.hold, added).await, &missing) {
             (Ok(Ok(encoded)), Missing::Query(request))
                 if encoded.query.as_ref().is_some_and(|it| it.is_empty) =>
@@ -372,7 +372,7 @@ impl Slow {
         let execute = |nth: usize, view: &View| {
             others[nth].table.encoder().failed_over(&query, view, base, request)
         };
-        seams::fail_over(&query, &readers, execute).await.0
+        rutter_core::fail_over(&query, &readers, execute).await.0
     }
 
     fn context<'a>(

@@ -6,7 +6,7 @@
 //! threads read only a flag and a number.
 
 use crate::live::Settings;
-use seams::Reader;
+use rutter_core::Reader;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// The longest time between two decisions, and so until responses state their age.
-const LONGEST_PERIOD: Duration = Duration::from_secs(1);
+const MAX_PERIOD: Duration = Duration::from_secs(1);
 
 /// The latest decision.
 #[derive(Debug, Default)]
@@ -68,5 +68,5 @@ fn decide(settings: &Settings, reader: &dyn Reader) -> Duration {
     let (has_leader, age) = reader.contact();
     let age_s = if has_leader { 0 } else { u32::try_from(age.as_secs()).unwrap_or(u32::MAX) };
     settings.staleness.age_s.store(age_s, Relaxed);
-    if age_s > 0 { PERIOD } else { fresh_for.clamp(PERIOD, LONGEST_PERIOD) }
+    if age_s > 0 { PERIOD } else { fresh_for.clamp(PERIOD, MAX_PERIOD) }
 }

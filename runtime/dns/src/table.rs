@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::encoded::{EncodedView, Encoder};
 use arc_swap::{ArcSwap, Guard};
 use catalog::{Touched, View};
-use seams::Projection;
+use rutter_core::Projection;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The encoded rows of one datacenter, as current as the catalog.

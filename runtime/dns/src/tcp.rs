@@ -1,7 +1,7 @@
 //! TCP, also with TLS (RFC 7858): answers pipelined queries in order, and closes idle and slow connections.
 
 use crate::answer::Channel;
-use crate::meters::{Count, Tally};
+use crate::metrics::{Count, Tally};
 use crate::slow::{Client, Slow};
 use net::connections::Connections;
 use net::tls::{Connection, HANDSHAKE_LIMIT, Tls};
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 /// The longest accepted query, as for UDP.
-const LONGEST_QUESTION: usize = 4096;
+const MAX_QUESTION: usize = 4096;
 
 /// Accepts and serves TCP connections.
 pub(crate) struct Acceptor {
@@ -153,7 +153,7 @@ async fn receive(
         done => done?,
     };
     let length = usize::from(u16::from_be_bytes(length));
-    if length > LONGEST_QUESTION {
+    if length > MAX_QUESTION {
         return Err(io::ErrorKind::InvalidData.into());
     }
     packet.resize(length, 0);

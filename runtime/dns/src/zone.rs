@@ -60,7 +60,7 @@ pub(crate) struct Host {
 }
 
 /// The most NS records of a zone that names its servers itself.
-pub const MOST_NAME_SERVERS: usize = 8;
+pub const MAX_NAME_SERVERS: usize = 8;
 
 /// The domain is invalid, or so long that `HEX.addr` names would not fit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -72,12 +72,12 @@ pub struct BadDomain(pub String);
 pub struct Labels(pub(crate) Box<[u8]>);
 
 /// Length in wire form of `hostmaster`, the longest label that the SOA record has below the apex.
-const LONGEST_OF_SOA: usize = 11;
+const MAX_OF_SOA: usize = 11;
 
 impl Apex {
     /// The apex of the zone `domain`, with or without a trailing dot.
     pub fn new(domain: &str, soa: Soa) -> Result<Apex, BadDomain> {
-        Apex::with_room(domain, soa, LONGEST_OF_SOA)
+        Apex::with_room(domain, soa, MAX_OF_SOA)
     }
 
     /// The same, for a zone whose names need up to `room` more bytes below the apex.
@@ -116,14 +116,14 @@ impl Apex {
     ) -> Result<Apex, BadDomain> {
         let (all, primary, mailbox) = (vec![name.to_owned()], name.to_owned(), mailbox.to_owned());
         let ttl = self.min_ttl;
-        self.with_servers(&seams::Authority { all, primary, mailbox }, ttl, addresses)
+        self.with_servers(&rutter_core::Authority { all, primary, mailbox }, ttl, addresses)
     }
 
     /// The same for several name servers, whose NS records have the TTL `ttl`. The first
-    /// [`MOST_NAME_SERVERS`] are used.
+    /// [`MAX_NAME_SERVERS`] are used.
     pub fn with_servers(
         mut self,
-        authority: &seams::Authority,
+        authority: &rutter_core::Authority,
         ttl: u32,
         addresses: &[IpAddr],
     ) -> Result<Apex, BadDomain> {
@@ -139,7 +139,7 @@ impl Apex {
             let below = before.filter(|before| *before > 0).map(|to| parsed.joined(0, to).into());
             Ok(Host { name, below })
         };
-        let all = authority.all.iter().take(MOST_NAME_SERVERS).map(host);
+        let all = authority.all.iter().take(MAX_NAME_SERVERS).map(host);
         self.server = Some(Arc::new(NameServer {
             primary: host(&authority.primary)?,
             all: all.collect::<Result<_, _>>()?,

@@ -20,7 +20,7 @@ use crate::problem::{Denial, Problem, Unverified};
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token, View};
 use http::HeaderName;
-use seams::{AgentTokens, Consistency};
+use rutter_core::{AgentTokens, Consistency};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub struct AccessSettings {
     /// Where requests are recorded.
     pub audit: Option<Arc<dyn audit::AuditLog>>,
     /// On a client agent, the API of its server.
-    pub server: Option<Arc<dyn seams::ServerApi>>,
+    pub server: Option<Arc<dyn rutter_core::ServerApi>>,
 }
 
 /// What happens while no leader confirms tokens.

@@ -1,8 +1,8 @@
 //! Responses before they are encoded: the status, the content and the headers.
 
 use crate::cache::ResponseCache;
-use crate::long::LongList;
 use crate::read;
+use crate::streaming::LongList;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;

@@ -2,7 +2,7 @@
 //!
 //! The key of a response has everything that it depends on: the path, the parameters and the caller's rights.
 //! A cached response is used only while none of the catalog keys that it was made from has changed
-//! ([`seams::Marks`]), so it is never older than the caller's view. A row is its own key, because rows are
+//! ([`rutter_core::KeyVersions`]), so it is never older than the caller's view. A row is its own key, because rows are
 //! immutable. The cache is limited in bytes and evicts entries that were not used recently. Responses that
 //! are too large for it are `shared` by concurrent requests.
 
@@ -11,8 +11,8 @@ mod shared;
 pub use shared::WaiterGroup;
 
 use crate::answer::Encoding;
-use crate::long::MOST_KEPT;
 use crate::read::Body;
+use crate::streaming::MAX_KEPT;
 use crate::target::Query;
 use bytes::Bytes;
 use catalog::acl::Fingerprint;
@@ -24,7 +24,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
-use seams::Marks;
+use rutter_core::KeyVersions;
 use shared::SharedResponses;
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -59,7 +59,7 @@ pub struct CachedRead {
 
 impl CachedRead {
     /// Whether this response equals a later one, and is valid for as long.
-    fn can_replace(&self, later: &CachedRead, marks: &Marks) -> bool {
+    fn can_replace(&self, later: &CachedRead, marks: &KeyVersions) -> bool {
         let (old, new) = (&self.info, &later.info);
         (old.index, old.filtered, &old.watches) == (new.index, new.filtered, &new.watches)
             && !marks.is_replaced(old.since)
@@ -87,7 +87,7 @@ pub struct ReadInfo {
 
 impl ReadInfo {
     /// Whether a later response to the same read has the same content.
-    fn has_same_content(&self, later: &ReadInfo, marks: &Marks) -> bool {
+    fn has_same_content(&self, later: &ReadInfo, marks: &KeyVersions) -> bool {
         self.at == later.at || self.at < later.at && marks.untouched(&self.watches, self.since)
     }
 }
@@ -115,7 +115,7 @@ pub struct ResponseCache {
     hasher: RandomState,
     /// The size of the pieces of long lists that are kept for other clients.
     pieces: AtomicUsize,
-    meters: Meters,
+    metrics: Metrics,
 }
 
 #[derive(Default)]
@@ -152,7 +152,7 @@ const OVERHEAD: usize = 256;
 
 impl ResponseCache {
     /// Creates a cache of at most `budget` bytes.
-    pub fn new(budget: usize, meters: Meters) -> ResponseCache {
+    pub fn new(budget: usize, metrics: Metrics) -> ResponseCache {
         ResponseCache {
             budget,
             bytes: AtomicUsize::new(0),
@@ -162,7 +162,7 @@ impl ResponseCache {
             shared: SharedResponses::default(),
             hasher: RandomState::default(),
             pieces: AtomicUsize::new(0),
-            meters,
+            metrics,
         }
     }
 
@@ -170,14 +170,14 @@ impl ResponseCache {
     ///
     /// A newer response is not used: it would be sent with the index of the older view, and the client's next
     /// blocking query would miss the change.
-    pub fn find_read(&self, key: &ReadKey, marks: &Marks, at: Index) -> Option<CachedRead> {
+    pub fn find_read(&self, key: &ReadKey, marks: &KeyVersions, at: Index) -> Option<CachedRead> {
         let cached = self.peek(key, marks, at);
-        self.meters.count_lookup(Kind::Read, cached.is_some());
+        self.metrics.count_lookup(Kind::Read, cached.is_some());
         cached
     }
 
     /// As [`ResponseCache::find_read`], without counting a hit or a miss.
-    pub fn peek(&self, key: &ReadKey, marks: &Marks, at: Index) -> Option<CachedRead> {
+    pub fn peek(&self, key: &ReadKey, marks: &KeyVersions, at: Index) -> Option<CachedRead> {
         let hash = self.hash_read(key);
         let cached = self.find(hash, |value| match value {
             Cached::Read(rights, it)
@@ -204,7 +204,13 @@ impl ResponseCache {
 
     /// Caches a response, or shares it if it is too large. Returns the body to send. Responses that watch no
     /// keys are not cached, because nothing would invalidate them.
-    pub fn store_read(&self, key: &ReadKey, info: ReadInfo, body: Body, marks: &Marks) -> Body {
+    pub fn store_read(
+        &self,
+        key: &ReadKey,
+        info: ReadInfo,
+        body: Body,
+        marks: &KeyVersions,
+    ) -> Body {
         if info.watches.is_empty() {
             return body;
         }
@@ -228,7 +234,7 @@ impl ResponseCache {
         key: &ReadKey,
         read: CachedRead,
         size: usize,
-        marks: &Marks,
+        marks: &KeyVersions,
     ) -> Arc<(OwnedKey, CachedRead)> {
         if !key.auth.is_enforced() {
             return Arc::new((key.to_owned(), read));
@@ -275,7 +281,7 @@ impl ResponseCache {
     /// Reserves memory for a piece of a long list that other clients want. Returns false if there is none
     /// left.
     pub fn reserve(&self, bytes: usize) -> bool {
-        let add = |size: usize| Some(size + bytes).filter(|size| *size <= MOST_KEPT);
+        let add = |size: usize| Some(size + bytes).filter(|size| *size <= MAX_KEPT);
         self.pieces.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok()
     }
 
@@ -286,7 +292,7 @@ impl ResponseCache {
 
     /// Counts the rendered bytes of long lists.
     pub fn count_rendered(&self, bytes: usize) {
-        self.meters.rendered.inc_by(bytes as u64);
+        self.metrics.rendered.inc_by(bytes as u64);
     }
 
     /// Joins the requests that wait for a change of the same read.
@@ -304,7 +310,7 @@ impl ResponseCache {
             }
             _ => None,
         });
-        self.meters.count_lookup(Kind::Row, found.is_some());
+        self.metrics.count_lookup(Kind::Row, found.is_some());
         if found.is_some() {
             return;
         }
@@ -353,7 +359,7 @@ impl ResponseCache {
         drop(shard);
         drop(old);
         self.evict_excess();
-        self.meters.bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
+        self.metrics.bytes.set(i64::try_from(self.bytes()).unwrap_or(i64::MAX));
     }
 
     /// Evicts one entry from each shard in turn until the size is within the budget.
@@ -363,7 +369,7 @@ impl ResponseCache {
             let evicted = lock(&self.shards[at]).evict();
             if let Some(entry) = evicted {
                 self.bytes.fetch_sub(entry.size, Ordering::Relaxed);
-                self.meters.dropped.inc();
+                self.metrics.dropped.inc();
             }
         }
     }
@@ -451,7 +457,7 @@ impl AnyRow {
 
 /// The metrics of the cache. Clones share the counters.
 #[derive(Debug, Clone)]
-pub struct Meters {
+pub struct Metrics {
     lookups: Family<LookupLabels, Counter>,
     /// By kind, then hit and miss.
     handles: [[Counter; 2]; 2],
@@ -472,17 +478,17 @@ enum Kind {
     Row,
 }
 
-impl Default for Meters {
-    fn default() -> Meters {
+impl Default for Metrics {
+    fn default() -> Metrics {
         let lookups: Family<LookupLabels, Counter> = Family::default();
         let counter = |kind, result| lookups.get_or_create(&LookupLabels { kind, result }).clone();
         let handles = ["read", "row"].map(|kind| [counter(kind, "hit"), counter(kind, "miss")]);
         let (dropped, rendered) = (Counter::default(), Counter::default());
-        Meters { lookups, handles, dropped, rendered, bytes: Gauge::default() }
+        Metrics { lookups, handles, dropped, rendered, bytes: Gauge::default() }
     }
 }
 
-impl Meters {
+impl Metrics {
     /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         registry.register(

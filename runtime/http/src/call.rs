@@ -4,22 +4,22 @@ use crate::admission::Class;
 use crate::cache::ResponseCache;
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints};
-use crate::face::Mounted;
 use crate::problem::{Problem, Stop};
 use crate::read::ReadOutput;
+use crate::router::Mounted;
 use crate::routes::Endpoint;
 use crate::scheduler::yield_permit;
 use crate::scheduler::{OnOverload, RequestInfo, Scheduler, Work};
 use crate::target::Query;
 use bytes::Bytes;
 use catalog::{Authorizer, Command, Outcome, Reply, Token, View};
+use gocompat::filter::Filter;
+use gocompat::filter::Supervisor;
+use gocompat::json::Json;
 use http::HeaderValue;
 use jiff::Timestamp;
-use lang::filter::Filter;
-use lang::filter::Supervisor;
-use lang::json::Json;
 use model::{Author, Owner, Text};
-use seams::{CatalogAccess, Credential, Proposal, WriteError};
+use rutter_core::{CatalogAccess, Credential, Proposal, WriteError};
 use std::any::Any;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -64,7 +64,7 @@ pub struct Call {
     /// The endpoint.
     pub endpoint: Endpoint,
     /// The datacenter that the request is for, if it is another one.
-    pub site: Option<Arc<seams::Site>>,
+    pub site: Option<Arc<rutter_core::Site>>,
     /// Whether that is no longer the one in `?dc`.
     pub is_moved: bool,
     /// The priority class.
@@ -135,7 +135,7 @@ impl Call {
     }
 
     /// The members and the servers of that datacenter.
-    pub fn membership(&self) -> Option<&Arc<dyn seams::Membership>> {
+    pub fn membership(&self) -> Option<&Arc<dyn rutter_core::Membership>> {
         self.site.as_ref().map(|site| &site.membership).or(self.context.membership.as_ref())
     }
 
@@ -203,7 +203,7 @@ impl Call {
             Stop::held(self.scheduler.evaluate(work, OnOverload::Reject, find_made, make).await)
         };
         let limits = (self.context.settings.hold_limit, 0);
-        seams::evaluate_async(&*self.here().reader, view, limits, attempt).await?
+        rutter_core::evaluate_async(&*self.here().reader, view, limits, attempt).await?
     }
 
     /// The whole body, up to the server's limit.
@@ -214,7 +214,7 @@ impl Call {
     /// The body as JSON.
     pub async fn json(&mut self) -> Result<Json, Problem> {
         let body = self.body().await?;
-        lang::json::parse(&body).map_err(|error| Problem::Decode(error.to_string()))
+        gocompat::json::parse(&body).map_err(|error| Problem::Decode(error.to_string()))
     }
 
     /// Writes to a catalog. Returns whether all conditions held. `prefix` is the beginning of the message if

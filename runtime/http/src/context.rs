@@ -1,10 +1,10 @@
 //! What the HTTP server needs to know about its process.
 
-use crate::meters::Meters;
+use crate::exposition::Exposition;
 use crate::metrics::Metrics;
 use http::header::{HeaderName, HeaderValue};
 use model::{Nanos, NodeName, TextMap};
-use seams::{
+use rutter_core::{
     Datacenters, GossipPool, Lifecycle, LogMonitor, Membership, Names, Registrar, Sinks, Sources,
 };
 use std::collections::BTreeMap;
@@ -27,9 +27,9 @@ pub struct Context {
     /// The members of this node's datacenter and the servers of its log; `None` if this node is always alone.
     pub membership: Option<Arc<dyn Membership>>,
     /// Saves and restores the catalog; `None` if this node cannot.
-    pub backups: Option<Arc<dyn seams::Backups>>,
+    pub backups: Option<Arc<dyn rutter_core::Backups>>,
     /// The certificate authority; `None` if the process has none.
-    pub certificates: Option<Arc<dyn seams::Certificates>>,
+    pub certificates: Option<Arc<dyn rutter_core::Certificates>>,
     /// Carries events to and from other nodes; `None` if this node has no gossip.
     pub pool: Option<Arc<dyn GossipPool>>,
     /// The log of the process; `None` if clients cannot follow it.
@@ -43,9 +43,9 @@ pub struct Context {
     /// The sinks that update other programs from the catalog; `None` if there are none.
     pub sinks: Option<Arc<dyn Sinks>>,
     /// The metrics of the HTTP API.
-    pub meters: Meters,
-    /// The metrics of the whole process.
     pub metrics: Metrics,
+    /// The metrics of the whole process.
+    pub exposition: Exposition,
     /// Stops the process or reloads its configuration.
     pub lifecycle: Arc<dyn Lifecycle>,
 }

@@ -3,7 +3,7 @@
 use crate::call::Call;
 use crate::problem::{Problem, Stop};
 use catalog::View;
-use seams::{CatalogAccess, Consistency};
+use rutter_core::{CatalogAccess, Consistency};
 use std::sync::Arc;
 
 impl Call {
@@ -27,7 +27,8 @@ impl Call {
         mut function: impl FnMut(&View) -> Result<T, Stop>,
     ) -> Result<T, Problem> {
         let held = |view: &View| Stop::held(function(view));
-        seams::evaluate(&*self.here().reader, view, self.context.settings.hold_limit, held).await?
+        rutter_core::evaluate(&*self.here().reader, view, self.context.settings.hold_limit, held)
+            .await?
     }
 
     /// The same on a view that has all acknowledged writes.

@@ -63,8 +63,8 @@ pub trait Dialect: Any + Send + Sync {
     }
 
     /// Which token of the agent a request without one gets.
-    fn token_use(&self) -> seams::TokenUse {
-        seams::TokenUse::Default
+    fn token_use(&self) -> rutter_core::TokenUse {
+        rutter_core::TokenUse::Default
     }
 
     /// The owner of the rows that the API writes, unless an endpoint has another.

@@ -5,7 +5,7 @@
 
 use catalog::{ConfigEntryKey, View};
 use model::{Index, Tenant};
-use seams::Reader;
+use rutter_core::Reader;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -23,7 +23,7 @@ pub const FOREIGN_WAIT: Duration = Duration::from_secs(1);
 pub async fn is_imported(reader: &dyn Reader) -> bool {
     let key = ConfigEntryKey::new(Tenant::DEFAULT, KIND, REVISION);
     let exists = |view: &View| Ok(view.config_entry(&key)?.value.is_some());
-    seams::evaluate(reader, reader.view(), 5 * FOREIGN_WAIT, exists).await.unwrap_or(false)
+    rutter_core::evaluate(reader, reader.view(), 5 * FOREIGN_WAIT, exists).await.unwrap_or(false)
 }
 
 /// Waits at most `wait` until this node has reached a client's index, unless that may be of an imported system.

@@ -5,9 +5,9 @@
 //! query evaluates the same function again.
 //!
 //! A `dialect` defines its endpoints (`routes`), the format of its errors (`problem` has their causes), its headers,
-//! and the owner of its writes. The dialects themselves are integrations. `face` finds the dialect and the endpoint,
+//! and the owner of its writes. The dialects themselves are integrations. `router` finds the dialect and the endpoint,
 //! `access` the caller, `scheduler` runs expensive requests with a limited number of permits, which `admission` issues
-//! fairly, `read` evaluates reads and blocking queries, `cache` stores rendered responses and rows, and `long` renders a
+//! fairly, `read` evaluates reads and blocking queries, `cache` stores rendered responses and rows, and `streaming` renders a
 //! long list while it is sent.
 //!
 //! Decisions 0005, 0011, 0012, 0020, 0032.
@@ -18,26 +18,26 @@ pub mod answer;
 pub mod blocked;
 pub mod cache;
 pub mod call;
-pub mod complaints;
 pub mod context;
 mod datacenter;
+pub mod diagnostics;
 pub mod dialect;
-mod face;
+pub mod exposition;
 pub mod imported;
-pub mod long;
-mod meters;
-pub mod metrics;
+mod metrics;
 pub mod problem;
 pub mod read;
+mod router;
 pub mod routes;
 pub mod scheduler;
 pub mod sink_pages;
+pub mod streaming;
 pub mod target;
 
 pub use access::audit::AuditLog;
 pub use access::{AccessSettings, DownPolicy};
 pub use context::{Context, Identity, MeshGuards, Settings};
-pub use face::{Listener, Server, serve};
-pub use meters::Meters;
+pub use exposition::Exposition;
 pub use metrics::Metrics;
 pub use read::At;
+pub use router::{Listener, Server, serve};

@@ -2,11 +2,11 @@
 
 use catalog::acl::quotas::Exceeded;
 use catalog::acl::{Forbidden, Lack};
-use catalog::{NotHeld, Refusal};
+use catalog::{NotHeld, Rejection};
 use http::StatusCode;
 use net::http::BodyError;
-use seams::{BackupError, CertificateError};
-use seams::{Denied, MembershipError, ReadError, RegisterError, WriteError};
+use rutter_core::{BackupError, CertificateError};
+use rutter_core::{Denied, MembershipError, ReadError, RegisterError, WriteError};
 
 /// Why a request fails. The texts are written by the dialect's endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +86,7 @@ pub enum Problem {
         /// The beginning of the message; may be empty.
         prefix: &'static str,
         /// The reason.
-        refusal: Box<Refusal>,
+        refusal: Box<Rejection>,
     },
     /// The agent rejected the registration.
     Register(RegisterError),
@@ -169,7 +169,7 @@ impl Problem {
 }
 
 impl Stop {
-    /// Separates missing rows from the other results, for [`seams::evaluate`].
+    /// Separates missing rows from the other results, for [`rutter_core::evaluate`].
     pub fn held<T>(result: Result<T, Stop>) -> catalog::Held<Result<T, Problem>> {
         match result {
             Ok(value) => Ok(Ok(value)),

@@ -8,21 +8,21 @@ mod options;
 mod past;
 
 pub use blocking::jitter;
-pub use follow::Follower;
+pub use follow::Watcher;
 pub use options::ReadOptions;
 pub use past::{At, time_text};
 
 use crate::answer::{Answer, Content};
 use crate::cache::{CachedRead, ReadInfo, ReadKey, ResponseCache};
 use crate::call::Call;
-use crate::long::LongList;
 use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
+use crate::streaming::LongList;
 use bytes::Bytes;
 use catalog::{Authorizer, View, Watch};
 use http::StatusCode;
 use model::{Index, Tenant};
-use seams::{CatalogAccess, Consistency, Marks, Reader};
+use rutter_core::{CatalogAccess, Consistency, KeyVersions, Reader};
 use std::sync::Arc;
 
 /// The input of a read.
@@ -112,7 +112,10 @@ pub trait ReadFormat: Send + Sync {
     }
 
     /// For a request that may have a better result in other datacenters: looks for that.
-    fn elsewhere<'c>(&self, _call: &'c Call) -> Option<seams::BoxFuture<'c, Option<ReadOutput>>> {
+    fn elsewhere<'c>(
+        &self,
+        _call: &'c Call,
+    ) -> Option<rutter_core::BoxFuture<'c, Option<ReadOutput>>> {
         None
     }
 
@@ -194,7 +197,7 @@ fn is_large(body: &Body) -> bool {
 }
 
 /// How the cache is searched: with or without counting a hit or a miss.
-type Lookup = fn(&ResponseCache, &ReadKey, &Marks, Index) -> Option<CachedRead>;
+type Lookup = fn(&ResponseCache, &ReadKey, &KeyVersions, Index) -> Option<CachedRead>;
 
 struct ReadRequest<'d> {
     call: Box<Call>,
@@ -213,7 +216,7 @@ impl<'d> ReadRequest<'d> {
     fn answer_at_once(&self) -> Option<Answer> {
         let call = &self.call;
         let reader = &*self.read.format.access(call).ok()?.reader;
-        let since = reader.marks().map_or(0, Marks::shown);
+        let since = reader.marks().map_or(0, KeyVersions::shown);
         let view = match self.options.consistency {
             None if self.options.accepts_view_of(reader) => reader.view(),
             Some(Consistency::Default) => reader.leased()?,
@@ -235,7 +238,7 @@ impl<'d> ReadRequest<'d> {
         &mut self,
         reader: &dyn Reader,
     ) -> Result<(ReadOutput, Index), Problem> {
-        let since = reader.marks().map_or(0, Marks::shown);
+        let since = reader.marks().map_or(0, KeyVersions::shown);
         let view = self.options.view(reader).await?;
         self.evaluate_at(view, since, reader).await
     }
@@ -263,7 +266,7 @@ impl<'d> ReadRequest<'d> {
                 scheduler.evaluate(self.work(&auth), self.on_overload, find_made, make);
             Stop::held(evaluation.await.map(|found| (found, view.index())))
         };
-        seams::evaluate_async(reader, view, (limit, 0), attempt).await?
+        rutter_core::evaluate_async(reader, view, (limit, 0), attempt).await?
     }
 
     /// Makes and caches the result, or uses that of a concurrent request for the same read.
@@ -372,7 +375,7 @@ impl<'d> ReadRequest<'d> {
             .as_ref()
             .map(|caller| caller.explain(problem.clone(), &self.call.context));
         let problem = explained.as_ref().unwrap_or(problem);
-        self.call.context.meters.count_rejection(problem);
+        self.call.context.metrics.count_rejection(problem);
         self.read.format.failed(&self.call, &self.options, problem)
     }
 }

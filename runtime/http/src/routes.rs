@@ -12,7 +12,7 @@ use crate::target::Query;
 use Verb::{Delete, Get, Options, Post, Put};
 use foldhash::quality::RandomState;
 use http::HeaderMap;
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::collections::HashMap;
 use std::fmt;
 use std::ops::Deref;

@@ -39,14 +39,14 @@ const SLOTS: usize = 4096;
 
 /// The most requests that wait for a permit. One endpoint of a client may have half of them. Further ones get
 /// a 503.
-const MOST_WAITING: usize = 8192;
+const MAX_WAITING: usize = 8192;
 
 /// The most bytes that waiting requests will produce, shared in the same way. It takes some seconds to
 /// produce them.
-const MOST_BACKLOG: usize = 1 << 30;
+const MAX_BACKLOG: usize = 1 << 30;
 
 /// The most concurrent searches, because each keeps a thread even while it yields its permit.
-const MOST_SEARCHES: usize = 32;
+const MAX_SEARCHES: usize = 32;
 
 /// Issues permits for expensive work and remembers the response sizes of paths.
 pub struct Scheduler {
@@ -64,8 +64,8 @@ impl Default for Scheduler {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         Scheduler::with(Bounds {
             permits: (threads - 1).max(1),
-            waiting: MOST_WAITING,
-            backlog: MOST_BACKLOG,
+            waiting: MAX_WAITING,
+            backlog: MAX_BACKLOG,
         })
     }
 }
@@ -149,7 +149,7 @@ impl Scheduler {
     fn with(bounds: Bounds) -> Scheduler {
         Scheduler {
             permits: PermitQueue::new(bounds),
-            searches: PermitQueue::new(Bounds { permits: MOST_SEARCHES, ..bounds }),
+            searches: PermitQueue::new(Bounds { permits: MAX_SEARCHES, ..bounds }),
             hasher: RandomState::default(),
             sizes: (0..SLOTS).map(|_| AtomicU64::new(EMPTY_SLOT)).collect(),
         }

@@ -6,7 +6,7 @@ use crate::blocked::{Data, reject_if};
 use crate::call::Call;
 use crate::problem::Problem;
 use catalog::acl::{Access, Resource};
-use seams::SinkAccess;
+use rutter_core::SinkAccess;
 
 /// The pages that cause a reload, with any method.
 const RELOADING: [&str; 3] = ["hup", "reload", "usr1"];

@@ -3,7 +3,7 @@
 //! Routes match the raw path, because an encoded `/` or `..` belongs to a key. Each part is decoded once,
 //! after routing.
 
-use lang::url::query_escape;
+use gocompat::url::query_escape;
 
 /// Decodes percent-encoding; `None` if it is malformed.
 pub fn decode(text: &str, plus_is_blank: bool) -> Option<Vec<u8>> {

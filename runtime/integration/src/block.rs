@@ -1,8 +1,8 @@
 //! Reads a block of keys into the settings of one part, and reports each wrong value with its key and line.
 
 use super::addresses::ip_list;
-use lang::settings::{Complaint, Key, Settings};
-use lang::tree::{Member, Place, Tree, Value};
+use gocompat::settings::{Diagnostic, Key, Settings};
+use gocompat::tree::{Member, Place, Tree, Value};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -28,10 +28,10 @@ impl Errors {
 }
 
 /// The position and the members of a block, for [`read`].
-pub fn members(block: &str, tree: Tree) -> Result<(Place, Vec<Member>), Vec<Complaint>> {
+pub fn members(block: &str, tree: Tree) -> Result<(Place, Vec<Member>), Vec<Diagnostic>> {
     let place = tree.place;
-    let not_a_block = || vec![Complaint { place, what: format!("{block} must be a block") }];
-    Ok((place, lang::settings::members(tree).ok_or_else(not_a_block)?))
+    let not_a_block = || vec![Diagnostic { place, what: format!("{block} must be a block") }];
+    Ok((place, gocompat::settings::members(tree).ok_or_else(not_a_block)?))
 }
 
 /// Reads the members of a block at `place`. `resolve` validates the values beyond the limits of their keys.
@@ -40,7 +40,7 @@ pub fn read<T>(
     (place, members): (Place, Vec<Member>),
     keys: &[Key],
     resolve: impl FnOnce(&Settings, &mut Errors) -> T,
-) -> Result<(Settings, T), Vec<Complaint>> {
+) -> Result<(Settings, T), Vec<Diagnostic>> {
     let places: BTreeMap<String, Place> =
         members.iter().map(|member| (member.key.to_ascii_lowercase(), member.place)).collect();
     let settings = Settings::read(block, Tree { place, value: Value::Object(members) }, keys)?;
@@ -51,7 +51,7 @@ pub fn read<T>(
     }
     let complaint = |(key, why): (Key, String)| {
         let place = places.get(key.name).copied().unwrap_or(place);
-        Complaint { place, what: format!("{block}: {}: {why}", key.name) }
+        Diagnostic { place, what: format!("{block}: {}: {why}", key.name) }
     };
     Err(errors.0.into_iter().map(complaint).collect())
 }

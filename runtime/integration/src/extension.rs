@@ -1,7 +1,7 @@
 //! What an integration serves inside an agent besides sources and sinks: ports, names in DNS, and tasks.
 
-use httpapi::dialect::Dialect;
-use seams::{BoxFuture, CatalogAccess};
+use rutter_core::{BoxFuture, CatalogAccess};
+use rutter_http::dialect::Dialect;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ pub struct Parts<'p> {
     /// The catalog.
     pub access: &'p CatalogAccess,
     /// The sources.
-    pub sources: &'p Arc<dyn seams::Sources>,
+    pub sources: &'p Arc<dyn rutter_core::Sources>,
     /// The settings of this node's checks.
     pub agent: &'p agent::Config,
     /// The bound addresses of the integration's ports, in their order.

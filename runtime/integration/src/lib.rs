@@ -6,9 +6,9 @@ mod extension;
 pub mod sockaddr;
 
 use client::failure::Outcome;
-use httpapi::dialect::{Route, WebPage};
-use lang::settings::{Complaint, Key};
-use lang::tree::Tree;
+use gocompat::settings::{Diagnostic, Key};
+use gocompat::tree::Tree;
+use rutter_http::dialect::{Route, WebPage};
 use std::ffi::OsString;
 use std::sync::OnceLock;
 
@@ -43,9 +43,9 @@ pub struct Integration {
     /// The name of its crate.
     pub name: &'static str,
     /// Its kinds of `source` blocks.
-    pub sources: &'static [sources::Plug],
+    pub sources: &'static [sources::SourceFactory],
     /// Its kinds of `sink` blocks.
-    pub sinks: &'static [sinks::Plug],
+    pub sinks: &'static [sinks::SinkFactory],
     /// Its commands.
     pub commands: &'static [Command],
     /// The programs that it replaces.
@@ -88,7 +88,7 @@ pub struct Block {
     /// Its name.
     pub name: &'static str,
     /// Reads it into [`Setup::blocks`]. The error is everything that is wrong with it.
-    pub read: fn(Tree, &mut http::Extensions) -> Result<(), Vec<Complaint>>,
+    pub read: fn(Tree, &mut http::Extensions) -> Result<(), Vec<Diagnostic>>,
     /// The domain that it reserves.
     pub domain: fn(&http::Extensions) -> Option<String>,
     /// The keys that need a restart.

@@ -6,7 +6,7 @@
 //! Source: the documentation of go-sockaddr's templates.
 
 use anyhow::{Context, anyhow, bail, ensure};
-use lang::filter::{Pattern, States, Unsupervised, Work, unquote};
+use gocompat::filter::{Pattern, States, Unsupervised, Work, unquote};
 use std::cmp::Ordering;
 use std::net::IpAddr;
 

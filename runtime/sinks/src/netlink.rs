@@ -42,7 +42,7 @@ pub const DATAGRAM_BYTES: usize = 64 << 10;
 /// A request up to this size fits the default send buffer.
 const SMALL_REQUEST_BYTES: usize = 64 << 10;
 /// How often a dump is started if concurrent changes interrupt it.
-const MOST_DUMP_ATTEMPTS: usize = 5;
+const MAX_DUMP_ATTEMPTS: usize = 5;
 /// How long the next part of a dump may take.
 const DUMP_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -154,7 +154,7 @@ impl Socket {
         request: &Request,
         parse: impl Fn(&[u8]) -> Option<T>,
     ) -> io::Result<Vec<T>> {
-        for _ in 0..MOST_DUMP_ATTEMPTS {
+        for _ in 0..MAX_DUMP_ATTEMPTS {
             self.send(request)?;
             if let Some(items) = self.read_dump(&parse)? {
                 return Ok(items);

@@ -8,10 +8,10 @@ mod datacenters;
 pub mod hosts;
 
 use crate::Tools;
-use crate::rights::Rights;
+use crate::permissions::Rights;
 use catalog::{Interest, View};
-use lang::settings::Settings;
-use seams::{Certificates, Complaint, Datacenters};
+use gocompat::settings::Settings;
+use rutter_core::{Certificates, Datacenters, Diagnostic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,7 +128,7 @@ impl Outside {
 
 /// Fetches all these rows at once, so that few requests are needed.
 pub async fn hold_all(
-    reader: &Arc<dyn seams::Reader>,
+    reader: &Arc<dyn rutter_core::Reader>,
     rows: impl Iterator<Item = Interest>,
 ) -> Result<Arc<View>, String> {
     let mut all = tokio::task::JoinSet::new();
@@ -228,12 +228,12 @@ impl Follows {
     }
 
     /// Why values are missing or old.
-    pub fn complaints(&self) -> Vec<Complaint> {
+    pub fn complaints(&self) -> Vec<Diagnostic> {
         let found = self.found.borrow();
         found
             .iter()
             .filter_map(|(need, known)| {
-                Some(Complaint { cause: need.cause(), detail: known.error.clone()? })
+                Some(Diagnostic { cause: need.cause(), detail: known.error.clone()? })
             })
             .collect()
     }

@@ -4,16 +4,16 @@
 //! afterwards. It runs in a task of its own, so no writer ever waits for it. How far it has applied the catalog is recorded
 //! in its [`Position`].
 
-use crate::Meters;
+use crate::Metrics;
+use crate::factory::{Configured, Tools};
 use crate::gauges::Gauges;
 use crate::mutex::lock;
-use crate::plug::{Configured, Tools};
 use catalog::acl::{Access, Resource};
 use catalog::{Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
-use seams::{
-    Applied, BoxFuture, Complaint, LoggedComplaints, Position, Reader, Sink, SinkAccess,
+use rutter_core::{
+    Applied, BoxFuture, Diagnostic, LoggedDiagnostics, Position, Reader, Sink, SinkAccess,
     SinkReport, Sinks, Sources, Subscription,
 };
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 /// A sink that has been applying a view for longer than this is reported: what takes long must go on in the background.
-const LONGEST_APPLY: Duration = Duration::from_secs(30);
+const MAX_APPLY: Duration = Duration::from_secs(30);
 
 /// The time between two attempts of a client agent to fetch all services.
 const FETCH_PAUSE: Duration = Duration::from_millis(500);
@@ -40,7 +40,7 @@ pub struct Running {
 /// One sink.
 struct Followed {
     configured: Configured,
-    meters: Meters,
+    metrics: Metrics,
     access: Arc<dyn SinkAccess>,
     position: Arc<Position>,
     progress: watch::Receiver<Progress>,
@@ -63,7 +63,7 @@ pub(crate) struct SinkState {
 struct Progress {
     /// When it began to apply a view, if it has not ended yet.
     began: Option<Instant>,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
     succeeded: Option<SystemTime>,
 }
 
@@ -93,22 +93,22 @@ impl Running {
         }
         for one in ended {
             info!(sink = label(&one.configured), "sink ended, what it updated stays as it is");
-            one.meters.remove();
+            one.metrics.remove();
         }
         *followed = kept;
     }
 
     /// Starts a sink, once the previous one with its labels has ended.
     fn start(&self, configured: &Configured, previous: Option<AbortOnDropHandle<()>>) -> Followed {
-        let meters = self.tools.meters.of(label(configured));
+        let metrics = self.tools.metrics.of(label(configured));
         let tools =
-            Tools { meters: meters.clone(), label: label(configured), ..self.tools.clone() };
-        let sink = (configured.plug.open)(&configured.name, &configured.settings, &tools);
+            Tools { metrics: metrics.clone(), label: label(configured), ..self.tools.clone() };
+        let sink = (configured.factory.open)(&configured.name, &configured.settings, &tools);
         let access = sink.access();
         let (sender, progress) = watch::channel(Progress::default());
         let watches = sink.watches();
         let position = self.reader.consumers().add(&watches);
-        let follower = Follower {
+        let follower = Runner {
             label: label(configured),
             reader: Arc::clone(&self.reader),
             watches,
@@ -127,7 +127,7 @@ impl Running {
             }
             follower.run(first_reads).await;
         }));
-        Followed { configured: configured.clone(), meters, access, position, progress, task }
+        Followed { configured: configured.clone(), metrics, access, position, progress, task }
     }
 
     /// Ends all sinks, and waits until they have.
@@ -142,7 +142,7 @@ impl Running {
 
     /// Adds the metrics of all sinks.
     pub fn register(self: &Arc<Running>, registry: &mut Registry) {
-        self.tools.meters.register(registry);
+        self.tools.metrics.register(registry);
         registry.register_collector(Box::new(Gauges(Arc::clone(self))));
     }
 
@@ -159,7 +159,7 @@ impl Running {
 
 /// The sink in logs and metrics.
 fn label(configured: &Configured) -> String {
-    format!("{}/{}", configured.plug.kind, configured.name)
+    format!("{}/{}", configured.factory.kind, configured.name)
 }
 
 impl Sinks for Running {
@@ -170,7 +170,7 @@ impl Sinks for Running {
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>> {
         let followed = lock(&self.followed);
         let is_it =
-            |one: &&Followed| (one.configured.plug.kind, &*one.configured.name) == (kind, name);
+            |one: &&Followed| (one.configured.factory.kind, &*one.configured.name) == (kind, name);
         followed.iter().find(is_it).map(|one| Arc::clone(&one.access))
     }
 
@@ -185,17 +185,16 @@ impl Followed {
         let progress = self.progress.borrow();
         let index = self.position.index(newest);
         let mut complaints = progress.complaints.clone();
-        let hangs =
-            progress.began.map(|began| began.elapsed()).filter(|took| *took > LONGEST_APPLY);
+        let hangs = progress.began.map(|began| began.elapsed()).filter(|took| *took > MAX_APPLY);
         if self.task.is_finished() {
             let detail = "an error in rutter has ended it; restart the agent".to_owned();
-            complaints.push(Complaint { cause: "sink has ended", detail });
+            complaints.push(Diagnostic { cause: "sink has ended", detail });
         } else if let Some(took) = hangs {
             let detail = format!("it has been applying a view for {} seconds", took.as_secs());
-            complaints.push(Complaint { cause: "sink does not respond", detail });
+            complaints.push(Diagnostic { cause: "sink does not respond", detail });
         }
         let report = SinkReport {
-            kind: self.configured.plug.kind,
+            kind: self.configured.factory.kind,
             name: self.configured.name.clone(),
             index,
             behind: self.position.behind(),
@@ -207,11 +206,11 @@ impl Followed {
 }
 
 /// Applies the catalog to one sink.
-struct Follower {
+struct Runner {
     label: String,
     reader: Arc<dyn Reader>,
     watches: Vec<Watch>,
-    rights: crate::rights::Rights,
+    rights: crate::permissions::Rights,
     /// The rights with which the last view was applied.
     applied_with: Option<catalog::Authorizer>,
     /// Whether its token may read nothing, so that it is not applied.
@@ -221,14 +220,14 @@ struct Follower {
     sink: Box<dyn Sink>,
 }
 
-impl Follower {
+impl Runner {
     async fn run(mut self, first_reads: BoxFuture<'static, ()>) {
-        let mut logged = LoggedComplaints::default();
+        let mut logged = LoggedDiagnostics::default();
         self.reader.configure_tokens(&self.label, vec![self.rights.own().clone()]);
         let mut complaints = self.sink.begin().await;
         self.log(&mut logged, &complaints);
         let detail = "it is applied when they have been; see `rutter sources`".to_owned();
-        complaints.push(Complaint { cause: "sources have not been read yet", detail });
+        complaints.push(Diagnostic { cause: "sources have not been read yet", detail });
         self.progress.send_modify(|progress| progress.complaints = complaints);
         first_reads.await;
         self.progress.send_modify(|progress| progress.complaints.clear());
@@ -240,7 +239,7 @@ impl Follower {
             let other_rights = self
                 .reader
                 .subscribe(&[self.rights.token().watch(), catalog::Token::default().watch()]);
-            seams::introduce(&*self.reader, &self.rights.token()).await;
+            rutter_core::introduce(&*self.reader, &self.rights.token()).await;
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
             let Applied { is_complete, complaints } = self.apply(&view).await;
@@ -286,7 +285,7 @@ impl Follower {
                 return reader.view();
             }
             loop {
-                match reader.hold(Interest::Registry(Tenant::DEFAULT), LONGEST_APPLY).await {
+                match reader.hold(Interest::Registry(Tenant::DEFAULT), MAX_APPLY).await {
                     Ok(view) => return view,
                     Err(_) => tokio::time::sleep(FETCH_PAUSE).await,
                 }
@@ -327,16 +326,16 @@ impl Follower {
         let mut applying = self.sink.apply(&view);
         tokio::select! {
             applied = &mut applying => return applied,
-            () = tokio::time::sleep(LONGEST_APPLY) => {
+            () = tokio::time::sleep(MAX_APPLY) => {
                 warn!(sink = self.label, index = view.index().0, "sink does not respond");
             }
         }
         applying.await
     }
 
-    fn log(&self, logged: &mut LoggedComplaints, complaints: &[Complaint]) {
+    fn log(&self, logged: &mut LoggedDiagnostics, complaints: &[Diagnostic]) {
         let (new, is_over) = logged.update(complaints);
-        for Complaint { cause, detail } in new {
+        for Diagnostic { cause, detail } in new {
             warn!(sink = self.label, cause, detail, "sink has a complaint");
         }
         if is_over {

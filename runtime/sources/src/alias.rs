@@ -3,7 +3,7 @@
 //! The agent runs alias checks only for its own services, so these get their status here. Pure.
 
 use model::{Check, CheckDefinition, Folded, Status, Text};
-use reconcile::WantedNode;
+use reconcile::DesiredNode;
 use std::collections::BTreeMap;
 
 /// The instance that a check follows, if it is an alias of one on the same node and nothing else.
@@ -17,12 +17,12 @@ fn target(check: &Check) -> Option<Folded> {
 }
 
 /// Whether a check gets its status from [`resolve`].
-pub fn is_resolved(node: &WantedNode, check: &Check) -> bool {
+pub fn is_resolved(node: &DesiredNode, check: &Check) -> bool {
     target(check).is_some_and(|id| node.instances.iter().any(|instance| instance.id.fold() == id))
 }
 
 /// Gives aliases the worst status of the checks that they follow.
-pub fn resolve(node: &mut WantedNode) {
+pub fn resolve(node: &mut DesiredNode) {
     if node.checks.iter().all(|check| target(check).is_none()) {
         return;
     }
@@ -66,7 +66,7 @@ mod tests {
             (Status::Warning, Status::Passing, Status::Warning),
             (Status::Warning, Status::Critical, Status::Critical),
         ] {
-            let mut node = WantedNode {
+            let mut node = DesiredNode {
                 instances: vec![instance("web"), instance("proxy")],
                 checks: vec![
                     check("alias", "proxy", Status::Critical, "WEB"),
@@ -74,7 +74,7 @@ mod tests {
                     check("1", "web", one, ""),
                     check("2", "web", other, ""),
                 ],
-                ..WantedNode::default()
+                ..DesiredNode::default()
             };
             resolve(&mut node);
             assert_eq!(

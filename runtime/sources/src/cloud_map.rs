@@ -7,9 +7,9 @@ use catalog::cloud_map::{Change, Directory};
 use catalog::{Command, Held, NodeKey, View};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
 use model::{Check, CheckId, Instance, Owner, Phase, Status, Tenant, Text};
-use reconcile::WantedNode;
-use seams::{
-    CloudMapInstance, CloudMapSet, Complaint, Item, NamedService, ServiceInstances, ServiceRef,
+use reconcile::DesiredNode;
+use rutter_core::{
+    CloudMapInstance, CloudMapSet, Diagnostic, Item, NamedService, ServiceInstances, ServiceRef,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -124,8 +124,8 @@ pub fn changes(
 pub fn add_nodes(
     view: &View,
     (set, services): (&CloudMapSet, &[Joined<'_>]),
-    nodes: &mut Vec<WantedNode>,
-    complaints: &mut Vec<Complaint>,
+    nodes: &mut Vec<DesiredNode>,
+    complaints: &mut Vec<Diagnostic>,
 ) -> Held<()> {
     let directory = view.cloud_map(Tenant::DEFAULT)?;
     let namespaces = Namespaces::of(directory, &set.region);
@@ -141,14 +141,19 @@ pub fn add_nodes(
         else {
             if let ServiceRef::Id(id) = reference {
                 let detail = format!("Cloud Map has no service {id}; its instances are not listed");
-                complaints.push(Complaint { cause: "service does not exist", detail });
+                complaints.push(Diagnostic { cause: "service does not exist", detail });
             }
             continue;
         };
         let instances: Vec<_> =
             members.values().map(|member| row(service, namespace, member)).collect();
         let checks = instances.iter().filter_map(check).collect();
-        nodes.push(WantedNode { name: service.node(), instances, checks, ..WantedNode::default() });
+        nodes.push(DesiredNode {
+            name: service.node(),
+            instances,
+            checks,
+            ..DesiredNode::default()
+        });
     }
     Ok(())
 }
@@ -325,7 +330,7 @@ mod tests {
             &mut Vec::new(),
         )
         .unwrap();
-        let WantedNode { name, mut instances, .. } = nodes.remove(0);
+        let DesiredNode { name, mut instances, .. } = nodes.remove(0);
         catalog.write(vec![
             Command::EnsureNode(name),
             Command::PutInstance(Box::new(instances.remove(0))),

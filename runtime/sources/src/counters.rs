@@ -6,7 +6,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
-use seams::{SourceReport, Sources};
+use rutter_core::{SourceReport, Sources};
 use std::fmt;
 use std::sync::Arc;
 

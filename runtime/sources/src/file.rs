@@ -8,12 +8,12 @@ mod changes;
 mod directory;
 pub mod list;
 
-use crate::plug::{Plug, Scope, Tools};
+use crate::factory::{Scope, SourceFactory, Tools};
 use crate::tokens::TOKEN;
 use changes::Changes;
 use directory::Directory;
-use lang::settings::{Key, Settings};
-use seams::{BoxFuture, Complaint, Publisher, Source};
+use gocompat::settings::{Key, Settings};
+use rutter_core::{BoxFuture, Diagnostic, Publisher, Source};
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -35,7 +35,7 @@ const INTERVAL: Key = Key::duration(
 );
 
 /// The source.
-pub const PLUG: Plug = Plug {
+pub const FACTORY: SourceFactory = SourceFactory {
     kind: "file",
     about: "a directory of service definitions and plain lists",
     scope: Scope::Node,
@@ -94,8 +94,8 @@ async fn follow(files: Files, publisher: Publisher) {
 /// Reads the directory on a thread that may block.
 async fn blocking<T: Send + 'static>(
     mut directory: Directory,
-    work: impl FnOnce(&mut Directory) -> Result<T, Complaint> + Send + 'static,
-) -> (Directory, Result<T, Complaint>) {
+    work: impl FnOnce(&mut Directory) -> Result<T, Diagnostic> + Send + 'static,
+) -> (Directory, Result<T, Diagnostic>) {
     let done = tokio::task::spawn_blocking(move || {
         let done = work(&mut directory);
         (directory, done)

@@ -10,8 +10,8 @@ mod complaints;
 mod handover;
 
 use crate::cloud_map::Joined;
+use crate::desired::wanted;
 use crate::place::{Places, ThisNode};
-use crate::wanted::wanted;
 use crate::{cloud_map, tokens};
 use algorithms::Backoff;
 use catalog::{Command, Held, InstanceKey, NodeKey, TableIndexes, View};
@@ -19,10 +19,10 @@ use complaints::{complaints, subject};
 use handover::Handover;
 use model::{Author, Check, Folded, InstanceId, NodeName, Origin, Owner, Tenant};
 use reconcile::guard::{Guard, Read};
-use reconcile::{Difference, Wanted, reconcile};
-use seams::{
-    CatalogAccess, CloudMapSet, Complaint, Consistency, Item, LoggedComplaints, Prober, Published,
-    ReadError, Reconciler, Set, WriteError, evaluate,
+use reconcile::{Desired, Difference, reconcile};
+use rutter_core::{
+    CatalogAccess, CloudMapSet, Consistency, Diagnostic, Item, LoggedDiagnostics, Prober,
+    Published, ReadError, Reconciler, Set, WriteError, evaluate,
 };
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::ControlFlow;
@@ -51,11 +51,11 @@ pub struct Progress {
     /// Whether other owners have rows that the source lists. They may be about to remove them.
     pub is_contested: bool,
     /// What could not be written, and why.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// Makes the catalog match the sets of one source.
-pub struct Follower {
+pub struct SetWriter {
     access: CatalogAccess,
     prober: Arc<dyn Prober>,
     this: Arc<ThisNode>,
@@ -82,7 +82,7 @@ pub struct Follower {
     /// The definitions of the checks that the prober was given last.
     probed: Option<Vec<Check>>,
     /// Those of them that it does not run.
-    not_run: Vec<Complaint>,
+    not_run: Vec<Diagnostic>,
     /// Keeps instances in the catalog if many disappear at once.
     guard: Guard,
     began: Instant,
@@ -96,12 +96,12 @@ struct Matched {
 
 /// The result of comparing a set with a view of the catalog.
 struct Compared {
-    wanted: Wanted,
+    wanted: Desired,
     difference: Difference,
     /// How many instances are held.
     held: usize,
     /// Instances that cannot be added, and those that stay although the source does not list them.
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
 }
 
 /// Why a pass failed. It is repeated.
@@ -117,8 +117,8 @@ enum Failure {
     Random(getrandom::Error),
 }
 
-impl Follower {
-    /// A follower for the sets that are `published` for this owner. It does nothing until [`Follower::run`].
+impl SetWriter {
+    /// A follower for the sets that are `published` for this owner. It does nothing until [`SetWriter::run`].
     pub fn new(
         access: CatalogAccess,
         prober: Arc<dyn Prober>,
@@ -126,8 +126,8 @@ impl Follower {
         owner: Owner,
         published: watch::Receiver<Published>,
         progress: watch::Sender<Progress>,
-    ) -> Follower {
-        Follower {
+    ) -> SetWriter {
+        SetWriter {
             guard: Guard::new(Tenant::DEFAULT, owner.clone()),
             access,
             prober,
@@ -152,9 +152,9 @@ impl Follower {
 
     /// Follows the source. Returns only if the source withdraws, once its instances are removed.
     pub async fn run(mut self) {
-        let (mut logged, mut handover) = (LoggedComplaints::default(), Handover::default());
+        let (mut logged, mut handover) = (LoggedDiagnostics::default(), Handover::default());
         let mut checked = self.prober.changed();
-        let mut restores = seams::Restores::of(&self.access.reader);
+        let mut restores = rutter_core::Restores::of(&self.access.reader);
         loop {
             let published = self.published.borrow_and_update().clone();
             let mut has_news = true;
@@ -212,7 +212,7 @@ impl Follower {
             Err(failure) => {
                 self.matched = None;
                 let complaint =
-                    Complaint { cause: "catalog not updated", detail: failure.to_string() };
+                    Diagnostic { cause: "catalog not updated", detail: failure.to_string() };
                 self.progress.send_modify(|progress| progress.complaints = vec![complaint]);
                 false
             }
@@ -241,7 +241,7 @@ impl Follower {
         let mut refused = self.prepare(&mut view, set.cloud_map.as_ref(), &services).await?;
         let (published, named) = (set, tokens::named_in(set));
         reader.configure_tokens(&format!("{} definitions", self.owner), named.clone());
-        view = seams::with_tokens(&*reader, view, &named).await?;
+        view = rutter_core::with_tokens(&*reader, view, &named).await?;
         let (permitted, denied) =
             (!named.is_empty()).then(|| tokens::permitted(&view, set)).unzip();
         let set = permitted.as_ref().unwrap_or(set);
@@ -290,7 +290,7 @@ impl Follower {
         view: &mut Arc<View>,
         settings: Option<&CloudMapSet>,
         services: &[Joined<'_>],
-    ) -> Result<Vec<Complaint>, Failure> {
+    ) -> Result<Vec<Diagnostic>, Failure> {
         let Some(settings) = settings else { return Ok(Vec::new()) };
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(Failure::Random)?;
@@ -365,7 +365,7 @@ impl Follower {
         set: &Set,
         items: impl Iterator<Item = &'s Item>,
         services: &[Joined<'_>],
-    ) -> Held<(Wanted, Vec<Complaint>)> {
+    ) -> Held<(Desired, Vec<Diagnostic>)> {
         let local = Places::local(&self.this);
         let (mut wanted, mut complaints) =
             wanted(self.places.as_ref().unwrap_or(&local), items.flat_map(|item| &item.instances));
@@ -387,7 +387,7 @@ impl Follower {
         view: &View,
         removals: &mut Vec<Command>,
         set: &Set,
-    ) -> Option<Complaint> {
+    ) -> Option<Diagnostic> {
         let is_unread = |command: &mut Command| match command {
             Command::RemoveInstance(node, id) => {
                 let row =
@@ -405,11 +405,11 @@ impl Follower {
             "{} that the source does not list, such as {first}, until all of it can be read",
             kept.len()
         );
-        Some(Complaint { cause: "instances are kept", detail })
+        Some(Diagnostic { cause: "instances are kept", detail })
     }
 
     /// Remembers the instances of a set. Without `keeps_others`, earlier ones were removed from the catalog.
-    fn remember(&mut self, wanted: &Wanted, keeps_others: bool) {
+    fn remember(&mut self, wanted: &Desired, keeps_others: bool) {
         if !keeps_others {
             self.listed.clear();
         }
@@ -418,12 +418,12 @@ impl Follower {
     }
 
     /// Logs the complaints that are new since the last call.
-    fn log(&self, published: &Published, logged: &mut LoggedComplaints) {
+    fn log(&self, published: &Published, logged: &mut LoggedDiagnostics) {
         let progress = self.progress.borrow();
         let wrong = published.set.as_deref().map(Set::complaints).unwrap_or_default();
         let all = published.failure.iter().chain(&wrong).chain(&progress.complaints);
         let (new, is_over) = logged.update(all);
-        for Complaint { cause, detail } in new {
+        for Diagnostic { cause, detail } in new {
             warn!(source = %self.owner, cause, detail, "source has a complaint");
         }
         if is_over {

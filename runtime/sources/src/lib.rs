@@ -1,10 +1,10 @@
 //! What feeds the catalog from elsewhere.
 //!
-//! A source publishes its whole set ([`seams::Source`]); `follow` makes the catalog match it for all
-//! of them. To add a source: a crate in `integrations` with its [`Plug`]; the configuration, its complaints and
+//! A source publishes its whole set ([`rutter_core::Source`]); `follow` makes the catalog match it for all
+//! of them. To add a source: a crate in `integrations` with its [`SourceFactory`]; the configuration, its complaints and
 //! `rutter sources` follow.
 //!
-//! `place` assigns instances to nodes. `running` starts and ends sources according to the configuration, and `turns`
+//! `place` assigns instances to nodes. `running` starts and ends sources according to the configuration, and `runner`
 //! runs a source of the whole cluster only on the server that has its lease. `upstream` has what sources that query
 //! HTTP servers share, and `cloud_map` creates the services of instances.
 //!
@@ -14,21 +14,21 @@ mod alias;
 mod cloud_map;
 mod counters;
 pub mod deadline;
+mod desired;
+mod factory;
 #[doc(hidden)] // For the fuzzer.
 pub mod file;
 mod first_reads;
 mod follow;
 mod place;
-mod plug;
+mod runner;
 mod running;
 pub mod tokens;
-mod turns;
 pub mod upstream;
-mod wanted;
 
+pub use factory::{Configured, Defined, Definitions, Scope, SourceFactory, Tools};
 pub use place::ThisNode;
-pub use plug::{Configured, Defined, Definitions, Plug, Scope, Tools};
 pub use running::Running;
 pub use upstream::Account;
 
-pub use file::PLUG as FILE;
+pub use file::FACTORY as FILE;

@@ -1,15 +1,15 @@
 //! The sources of this process: started, replaced and ended after the configuration.
 
+use crate::factory::{Configured, Scope, Tools};
 use crate::first_reads::first_reads;
 use crate::follow::Progress;
 use crate::place::ThisNode;
-use crate::plug::{Configured, Scope, Tools};
+use crate::runner::Runner;
 use crate::tokens::TOKEN;
-use crate::turns::Runner;
 use catalog::{Token, View};
 use model::{NodeName, Owner, Tenant};
-use seams::{
-    BoxFuture, Candidacy, CatalogAccess, Complaint, Credential, EventError, Inbox, Leases,
+use rutter_core::{
+    BoxFuture, Candidacy, CatalogAccess, Credential, Diagnostic, EventError, Inbox, Leases,
     NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources,
 };
 use std::collections::BTreeSet;
@@ -101,14 +101,14 @@ impl Running {
         let runner = Runner::new(access.clone(), prober, this, owner.clone());
         let (published, progress) = (runner.published(), runner.progress());
         let candidacy = match &configured {
-            Some(shared) if shared.plug.scope == Scope::Cluster => access.leases.compete(&owner),
+            Some(shared) if shared.factory.scope == Scope::Cluster => access.leases.compete(&owner),
             _ => NoLeases.compete(&owner),
         };
         let runs_on = candidacy.runs_on.clone();
         let task = match configured.clone() {
-            Some(Configured { plug, settings, .. }) => {
+            Some(Configured { factory, settings, .. }) => {
                 let tools = self.tools.clone();
-                let open = move || (plug.open)(&settings, tools.clone());
+                let open = move || (factory.open)(&settings, tools.clone());
                 tokio::spawn(runner.run(open, runs_on.clone()))
             }
             None => tokio::spawn(runner.withdraw()),
@@ -135,10 +135,10 @@ fn token_of(configured: Option<&Configured>) -> Token {
 
 /// Who owns the rows of a source that runs on a node.
 fn owner(configured: &Configured, node: &NodeName) -> Owner {
-    let Configured { plug, name, .. } = configured;
-    match plug.scope {
-        Scope::Cluster => Owner::source(plug.kind, name),
-        Scope::Node => Owner::source_on(plug.kind, name, &node.fold()),
+    let Configured { factory, name, .. } = configured;
+    match factory.scope {
+        Scope::Cluster => Owner::source(factory.kind, name),
+        Scope::Node => Owner::source_on(factory.kind, name, &node.fold()),
     }
 }
 
@@ -169,7 +169,7 @@ impl Sources for Running {
     }
 
     fn inbox(&self, kind: &str, name: &str) -> Result<Arc<dyn Inbox>, EventError> {
-        let is_it = |is: &Configured| is.plug.kind == kind && is.name == name;
+        let is_it = |is: &Configured| is.factory.kind == kind && is.name == name;
         let followed = self.lock();
         let one = followed.iter().find(|one| one.configured.as_ref().is_some_and(is_it));
         let one = one.ok_or(EventError::NoSource)?;
@@ -192,14 +192,14 @@ impl Followed {
             let detail =
                 "no read has ended within the interval; the last known instances are served"
                     .to_owned();
-            wrong.push(Complaint { cause: "read is overdue", detail });
+            wrong.push(Diagnostic { cause: "read is overdue", detail });
         }
         let faults: BTreeSet<_> =
             set.into_iter().flat_map(Set::items).flat_map(|item| &item.faults).collect();
         let complaints = published.failure.iter().chain(&wrong).chain(&progress.complaints);
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
         Some(SourceReport {
-            kind: configured.plug.kind,
+            kind: configured.factory.kind,
             name: configured.name.clone(),
             owner: self.owner.to_string(),
             runs_on: match &*self.runs_on.borrow() {

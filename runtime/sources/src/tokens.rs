@@ -1,8 +1,8 @@
 //! The token of a source, and those that the definitions in its files name.
 
 use catalog::{Token, View};
-use lang::settings::Key;
-use seams::{Complaint, Denied, Listed, Set};
+use gocompat::settings::Key;
+use rutter_core::{Denied, Diagnostic, Listed, Set};
 use std::collections::BTreeSet;
 
 /// The key of every source for its token.
@@ -19,7 +19,7 @@ pub fn named_in(set: &Set) -> Vec<Token> {
 }
 
 /// The set without the instances whose token may not register them, and a complaint for each.
-pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Complaint>) {
+pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Diagnostic>) {
     let (mut permitted, mut complaints, mut denied) = (set.clone(), Vec::new(), Vec::new());
     let mut is_permitted = |listed: &Listed| {
         let (instance, Some(token)) = (&listed.registration.instance, &listed.registration.token)
@@ -31,7 +31,7 @@ pub fn permitted(view: &View, set: &Set) -> (Set, Vec<Complaint>) {
         else {
             return true;
         };
-        complaints.push(Complaint {
+        complaints.push(Diagnostic {
             cause: "permission denied",
             detail: format!("instance {}: {why}", instance.id),
         });

@@ -10,13 +10,13 @@ pub use algorithms::Backoff;
 pub use login::Account;
 
 use crate::deadline::Deadline;
+use gocompat::settings::{Key, Settings};
 use http::StatusCode;
 use http::header::AUTHORIZATION;
-use lang::settings::{Key, Settings};
 use login::Login;
 use net::client::{Client, ClientError, Request, Response};
 use net::tls::{self, Trust};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -139,9 +139,9 @@ impl UpstreamError {
     }
 }
 
-impl From<UpstreamError> for Complaint {
-    fn from(error: UpstreamError) -> Complaint {
-        Complaint { cause: error.cause(), detail: error.to_string() }
+impl From<UpstreamError> for Diagnostic {
+    fn from(error: UpstreamError) -> Diagnostic {
+        Diagnostic { cause: error.cause(), detail: error.to_string() }
     }
 }
 

@@ -14,11 +14,11 @@ use model::{
     Author, Check, CheckId, Folded, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner,
     Registration, Row, Session, SessionId, Status, Tenant, Timestamp,
 };
-use seams::{
+use rutter_core::{
     BoxFuture, CatalogAccess, Committed, Consistency, Consumers, Credential, Datacenters,
-    ExistingChecks, Leadership, Lifecycle, LogPosition, Marks, NoLeases, Projection, Proposal,
-    ReadError, Reader, RegisterError, Registrar, ReloadError, Sessions, Subscription, Waiters,
-    WriteError, Writer,
+    ExistingChecks, KeyVersions, Leadership, Lifecycle, LogPosition, NoLeases, Projection,
+    Proposal, ReadError, Reader, RegisterError, Registrar, ReloadError, Sessions, Subscription,
+    Waiters, WriteError, Writer,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -48,7 +48,7 @@ pub fn touched_by_put(key: &str) -> Touched {
 pub struct FakeCatalog {
     inner: Mutex<Inner>,
     waiters: Waiters,
-    marks: Marks,
+    marks: KeyVersions,
     consumers: Consumers,
     projections: Vec<Arc<dyn Projection>>,
 }
@@ -88,7 +88,7 @@ impl FakeCatalog {
             last_contact: Duration::ZERO,
         };
         let inner = Inner { view, held: None, leadership, failing: None, held_on_demand: 0 };
-        let (waiters, marks) = (Waiters::default(), Marks::default());
+        let (waiters, marks) = (Waiters::default(), KeyVersions::default());
         let consumers = Consumers::default();
         consumers.projections().applied(inner.view.index(), Instant::now(), true);
         Arc::new(FakeCatalog { inner: Mutex::new(inner), waiters, marks, consumers, projections })
@@ -202,7 +202,7 @@ impl Reader for FakeCatalog {
         lock(&self.inner).visible_view()
     }
 
-    fn marks(&self) -> Option<&Marks> {
+    fn marks(&self) -> Option<&KeyVersions> {
         lock(&self.inner).held.is_none().then_some(&self.marks)
     }
 
@@ -541,7 +541,7 @@ impl FakeProcess {
 impl Lifecycle for FakeProcess {
     fn set_token(
         &self,
-        _: seams::TokenUse,
+        _: rutter_core::TokenUse,
         _: model::acl::Secret,
     ) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Err("this process has no tokens".to_owned()) })

@@ -2,9 +2,9 @@
 
 use catalog::{Acl, View};
 use doubles::{FakeAgent, FakeCatalog, FakeProcess};
-use httpapi::{Context, Identity, Listener, Server, Settings};
 use model::TextMap;
 use prometheus_client::registry::Registry;
+use rutter_http::{Context, Identity, Listener, Server, Settings};
 use serde_json::Value;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
 
-pub struct Face {
+pub struct TestServer {
     pub server: Server,
     pub catalog: Arc<FakeCatalog>,
     pub agent: Arc<FakeAgent>,
@@ -53,8 +53,8 @@ impl Reply {
 /// Lets `/metrics` show the meters of the server.
 pub fn with_metrics(context: &mut Context) {
     let mut registry = Registry::default();
-    context.meters.register(&mut registry);
-    context.metrics = httpapi::Metrics::new(registry);
+    context.metrics.register(&mut registry);
+    context.exposition = rutter_http::Exposition::new(registry);
 }
 
 /// A socket on a free port.
@@ -63,7 +63,7 @@ pub fn socket() -> TcpListener {
 }
 
 /// A server with these listeners.
-pub fn start_on(ports: Vec<Listener>, acl: Acl, change: impl FnOnce(&mut Context)) -> Face {
+pub fn start_on(ports: Vec<Listener>, acl: Acl, change: impl FnOnce(&mut Context)) -> TestServer {
     let catalog = FakeCatalog::with(View::new(acl), Vec::new());
     let agent = FakeAgent::new("n1", Arc::clone(&catalog));
     let process = Arc::new(FakeProcess::default());
@@ -105,16 +105,16 @@ pub fn start_on(ports: Vec<Listener>, acl: Acl, change: impl FnOnce(&mut Context
         sinks: None,
         certificates: None,
         lifecycle: Arc::<FakeProcess>::clone(&process),
-        meters: httpapi::Meters::default(),
-        metrics: httpapi::Metrics::default(),
+        metrics: rutter_http::Metrics::default(),
+        exposition: rutter_http::Exposition::default(),
     };
     change(&mut context);
     let own = Arc::clone(ports[0].dialects.last().expect("a dialect"));
-    let server = httpapi::serve(ports, own, context).expect("started");
-    Face { server, catalog, agent, process }
+    let server = rutter_http::serve(ports, own, context).expect("started");
+    TestServer { server, catalog, agent, process }
 }
 
-impl Face {
+impl TestServer {
     pub fn address(&self) -> SocketAddr {
         self.server.addresses()[0]
     }

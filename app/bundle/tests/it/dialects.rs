@@ -1,14 +1,14 @@
 //! A second dialect, together with Consul's on one port and alone on another.
 
 use crate::hosts::Hosts;
-use crate::support::{Face, Reply, ask, socket, start_on, with_metrics};
+use crate::support::{Reply, TestServer, ask, socket, start_on, with_metrics};
 use catalog::{Acl, NodeKey, Token};
-use httpapi::{Context, Listener};
-use seams::{Leadership, Reader, WriteError};
+use rutter_core::{Leadership, Reader, WriteError};
+use rutter_http::{Context, Listener};
 use std::sync::Arc;
 
 /// Both dialects on the first port, [`Hosts`] alone on the second.
-fn start(change: impl FnOnce(&mut Context)) -> Face {
+fn start(change: impl FnOnce(&mut Context)) -> TestServer {
     let mut both = crate::support::port();
     both.dialects.insert(0, Arc::new(Hosts));
     let alone = Listener::new(socket(), vec![Arc::new(Hosts)]);
@@ -16,7 +16,7 @@ fn start(change: impl FnOnce(&mut Context)) -> Face {
 }
 
 /// Sends a request to the port with [`Hosts`] alone.
-async fn alone(face: &Face, method: &str, path: &str, body: &str) -> Reply {
+async fn alone(face: &TestServer, method: &str, path: &str, body: &str) -> Reply {
     ask(face.server.addresses()[1], method, path, "", body).await
 }
 

@@ -9,10 +9,10 @@
 
 use catalog::{Command, NodeKey, Watch};
 use http::{HeaderName, HeaderValue, StatusCode};
-use httpapi::dialect::*;
 use model::{Node, NodeName, Owner};
 use net::http::{BodyError, Request};
-use seams::WriteError;
+use rutter_core::WriteError;
+use rutter_http::dialect::*;
 use serde_json::json;
 
 pub struct Hosts;

@@ -1,6 +1,6 @@
 //! Every endpoint checks the token's rights.
 
-use crate::support::{Face, Reply, start_with};
+use crate::support::{Reply, TestServer, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
 use model::{Check, ConfigEntry, Instance, KvKey, PreparedQuery, Session, Status, empty_tags};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use uuid::Uuid;
 const SESSION: Uuid = Uuid::from_u128(7);
 
 /// A server without any rights for clients, and a catalog with an object of each kind.
-fn deny_all() -> Face {
+fn deny_all() -> TestServer {
     let face = start_with(Acl::DENY, |_| {});
     let write = KvWrite {
         key: KvKey::new(b"k"),
@@ -172,7 +172,7 @@ async fn without_rights_every_endpoint_rejects_or_returns_nothing() {
         let reply = face.get(path).await;
         assert!(returns_nothing(&reply), "{path}: {} {}", reply.status, reply.body);
     }
-    let view = seams::Reader::view(&*face.catalog);
+    let view = rutter_core::Reader::view(&*face.catalog);
     let session = view.session(model::Tenant::DEFAULT, SESSION).unwrap().value;
     assert!(session.is_some(), "nothing was changed");
 }
@@ -200,11 +200,11 @@ async fn a_missing_session_is_obtained_before_its_right_is_checked() {
         let reply = face.put(&format!("/v1/session/{verb}/{SESSION}"), "").await;
         assert_eq!(reply.status, 403, "{verb}: {}", reply.body);
     }
-    let index = seams::Reader::view(&*face.catalog).index();
+    let index = rutter_core::Reader::view(&*face.catalog).index();
     let nobody = Uuid::from_u128(8);
     let reply = face.put(&format!("/v1/session/destroy/{nobody}"), "").await;
     assert_eq!(reply.said(), (200, "true"));
     assert_eq!(face.put(&format!("/v1/session/renew/{nobody}"), "").await.status, 404);
-    let now = seams::Reader::view(&*face.catalog).index();
+    let now = rutter_core::Reader::view(&*face.catalog).index();
     assert_eq!(now, index, "nothing is written for what is not there");
 }

@@ -1,9 +1,9 @@
 //! The table of all endpoints.
 
 use Verb::{Get, Put};
-use httpapi::admission::Class::{Bulk, Heartbeat, Read, Write};
-use httpapi::dialect::{Dialect, Verb};
-use httpapi::routes::{Handler, PathMatch, Route};
+use rutter_http::admission::Class::{Bulk, Heartbeat, Read, Write};
+use rutter_http::dialect::{Dialect, Verb};
+use rutter_http::routes::{Handler, PathMatch, Route};
 use std::sync::{Arc, LazyLock};
 
 static API: LazyLock<Arc<dyn Dialect>> = LazyLock::new(|| consul_api::Consul::with(bundle::ALL));

@@ -5,7 +5,7 @@ use super::print;
 use super::templated;
 use crate::failure::Outcome;
 use crate::output::{escaped, items, text};
-use lang::quote;
+use gocompat::quote;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

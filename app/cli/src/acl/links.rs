@@ -4,8 +4,8 @@ use super::api::{Api, Noun};
 use super::{given, read_text};
 use crate::output::items;
 use clap::Args;
-use lang::json::Json;
-use lang::quote;
+use gocompat::json::Json;
+use gocompat::quote;
 use serde_json::{Value, json};
 
 /// The flags for policies and identities.
@@ -196,7 +196,7 @@ fn templated_policy(template: &str, name: Option<&str>) -> Value {
 
 /// Parses blocks such as `TemplatedPolicy "builtin/service" { Name = "web" }`, or the same in JSON.
 fn parse_templated(text: &str) -> Result<Vec<Value>, String> {
-    let file = lang::hcl::parse(text).map_err(|error| error.to_string())?;
+    let file = gocompat::hcl::parse(text).map_err(|error| error.to_string())?;
     let file = config::entries::json(file);
     let blocks = members(&file).filter(|(key, _)| key.eq_ignore_ascii_case("TemplatedPolicy"));
     let mut policies = Vec::new();

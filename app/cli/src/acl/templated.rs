@@ -6,8 +6,8 @@ use super::{given, links};
 use crate::failure::Outcome;
 use crate::output::text;
 use clap::Subcommand;
+use gocompat::quote;
 use http::Method;
-use lang::quote;
 use serde_json::{Value, json};
 
 #[derive(Subcommand)]

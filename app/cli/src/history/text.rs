@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 /// Longer values are cut off; `-format=json` has them.
-const LONGEST_VALUE: usize = 100;
+const MAX_VALUE: usize = 100;
 
 /// The changes, below a line for each entry of the log.
 pub fn history(found: &Value, zone: &TimeZone) -> String {
@@ -119,7 +119,7 @@ fn name(row: &Value) -> String {
 
 fn value(value: &Value) -> String {
     let text = if value.is_null() { "(none)".to_owned() } else { cell(value) };
-    match text.char_indices().nth(LONGEST_VALUE) {
+    match text.char_indices().nth(MAX_VALUE) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     }

@@ -275,7 +275,7 @@ impl PendingWrite {
         // The fast decoder first. The other accepts all that Go accepts, with Go's error messages.
         let value = match STANDARD.decode(&value) {
             Ok(value) => value,
-            Err(_) => lang::base64::decode(&value)
+            Err(_) => gocompat::base64::decode(&value)
                 .map_err(|error| format!("Error base 64 decoding value for key {key}: {error}"))?,
         };
         let length = OPERATION_OVERHEAD

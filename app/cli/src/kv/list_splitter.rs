@@ -116,7 +116,7 @@ fn first_character(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(&text[..text.len().min(4)]);
     text.chars()
         .next()
-        .map_or_else(String::new, |first| lang::quote(first.encode_utf8(&mut [0; 4])))
+        .map_or_else(String::new, |first| gocompat::quote(first.encode_utf8(&mut [0; 4])))
 }
 
 #[cfg(test)]

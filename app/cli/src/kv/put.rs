@@ -77,7 +77,7 @@ impl Put {
             return Ok((key, value));
         }
         let text = String::from_utf8_lossy(&value);
-        let decoded = lang::base64::decode(&text);
+        let decoded = gocompat::base64::decode(&text);
         Ok((key, decoded.map_err(|error| format!("Cannot base 64 decode data: {error}"))?))
     }
 

@@ -90,7 +90,7 @@ pub struct Lock {
 }
 
 fn duration(text: &str) -> Result<i64, String> {
-    lang::duration::parse(text).map_err(|error| error.to_string())
+    gocompat::duration::parse(text).map_err(|error| error.to_string())
 }
 
 /// A lock with one holder or several.

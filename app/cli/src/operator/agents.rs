@@ -18,10 +18,10 @@ use serde_json::{Value, json};
 )]
 pub struct Agents {
     /// Whether agents of older versions are served, and sources need no token
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = lang::number::parse_bool)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = gocompat::number::parse_bool)]
     trust: Option<bool>,
     /// Whether an agent needs a token even for its own node
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = lang::number::parse_bool)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = gocompat::number::parse_bool)]
     require_tokens: Option<bool>,
     /// Only list the agents that the change would affect
     #[arg(long)]

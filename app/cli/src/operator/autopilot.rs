@@ -83,7 +83,7 @@ struct State {
 }
 
 fn duration(text: &str) -> Result<String, String> {
-    lang::duration::parse(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
+    gocompat::duration::parse(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
 }
 
 impl Autopilot {
@@ -114,7 +114,8 @@ impl GetConfig {
             "UpgradeVersionTag",
         ] {
             let value = cell(&found[name]);
-            let value = if name.ends_with("Tag") { lang::quote(&value).to_string() } else { value };
+            let value =
+                if name.ends_with("Tag") { gocompat::quote(&value).to_string() } else { value };
             output::print(&format!("{name} = {value}"));
         }
         Ok(())

@@ -112,7 +112,7 @@ impl RemovePeer {
         let path = "/v1/operator/raft/peer";
         let removed = client.request(Method::DELETE, path, &query, Vec::new()).await;
         removed.map_err(|error| format!("Error removing peer: {error}"))?;
-        output::print(&format!("Removed peer with {what} {}", lang::quote(given)));
+        output::print(&format!("Removed peer with {what} {}", gocompat::quote(given)));
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ impl Deregister {
             let path = path("/v1/agent/service/deregister/", &id);
             let done = client.put(&path, &Query::new(), "").await;
             done.map_err(|error| {
-                format!("Error deregistering service {}: {error}", lang::quote(&id))
+                format!("Error deregistering service {}: {error}", gocompat::quote(&id))
             })?;
             output::print(&format!("Deregistered service: {id}"));
         }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 pub fn read(files: &[PathBuf]) -> Result<Vec<Map<String, Value>>, String> {
     let read = Registrations::read(files.to_vec()).map_err(|error| error.to_string())?;
     read.warnings.iter().for_each(|warning| output::eprint(warning));
-    let body = |service: &lang::json::Json| serde_json::from_str(&service.canonical());
+    let body = |service: &gocompat::json::Json| serde_json::from_str(&service.canonical());
     let bodies = read.services.iter().map(body).collect::<Result<_, _>>();
     bodies.map_err(|error| error.to_string())
 }

@@ -73,7 +73,7 @@ impl Register {
             let body = Value::Object(service).to_string();
             let done = client.put("/v1/agent/service/register", &Query::new(), body).await;
             done.map_err(|error| {
-                format!("Error registering service {}: {error}", lang::quote(&name))
+                format!("Error registering service {}: {error}", gocompat::quote(&name))
             })?;
             output::print(&format!("Registered service: {name}"));
         }

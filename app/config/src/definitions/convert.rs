@@ -5,21 +5,21 @@ use super::keys::{OTHERS, Rule, Shape, same};
 use super::scope::Scope;
 use crate::sort::nearest;
 use consul_api::definitions;
-use lang::json::Json;
-use lang::settings::{Complaint, Kind, members, unknown};
-use lang::tree::{Member, Place, Tree, Value};
+use gocompat::json::Json;
+use gocompat::settings::{Diagnostic, Kind, members, unknown};
+use gocompat::tree::{Member, Place, Tree, Value};
 
 /// Converts an object to the keys of requests.
 pub(super) fn object(
     scope: &Scope,
     tree: Tree,
     shape: &Shape,
-    complaints: &mut Vec<Complaint>,
+    complaints: &mut Vec<Diagnostic>,
 ) -> Json {
     let place = tree.place;
     let Some(members) = members(tree) else {
         let what = format!("{} must be an object", scope.path);
-        complaints.push(Complaint { place, what });
+        complaints.push(Diagnostic { place, what });
         return Json::Null;
     };
     let mut out = Vec::new();
@@ -38,7 +38,7 @@ pub(super) fn object(
                 let known = shape.iter().map(|(name, _)| name);
                 let nearest = nearest(&key, known, complaints.len());
                 let what = unknown(&format!("{}.{key}", scope.path), nearest);
-                complaints.push(Complaint { place, what });
+                complaints.push(Diagnostic { place, what });
             }
         }
     }
@@ -56,11 +56,11 @@ fn member(
     scope: &Scope,
     rule: &Rule,
     (place, tree): (Place, Tree),
-    complaints: &mut Vec<Complaint>,
+    complaints: &mut Vec<Diagnostic>,
 ) {
     let key = scope.within.trim_end_matches('.');
     let mut complain = |place, why| {
-        complaints.push(Complaint { place, what: format!("{}{why}", scope.owners) });
+        complaints.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
     };
     match rule {
         Ignored => {}
@@ -97,7 +97,7 @@ fn member(
                 if name.starts_with("check") && complaints.len() == before {
                     let wrong = definitions::embedded_check(&json).err();
                     let wrong = wrong.map(|why| format!("{}{why}", scope.owners));
-                    complaints.extend(wrong.map(|what| Complaint { place, what }));
+                    complaints.extend(wrong.map(|what| Diagnostic { place, what }));
                 }
                 json
             });
@@ -130,7 +130,7 @@ fn names(kind: Kind, key: &str, (place, tree): (Place, Tree)) -> Result<Json, (P
 /// no decimal point.
 fn plain(tree: Tree) -> Json {
     match tree.value {
-        Value::Number(text) => Json::Number(lang::number::whole(&text).unwrap_or(text)),
+        Value::Number(text) => Json::Number(gocompat::number::whole(&text).unwrap_or(text)),
         Value::List(mut items)
             if items.len() == 1 && matches!(items[0].value, Value::Object(_)) =>
         {

@@ -1,6 +1,6 @@
 //! The keys of definitions, and how each is converted to the key of a request.
 
-use lang::settings::Kind;
+use gocompat::settings::Kind;
 
 /// How the value of a key is converted.
 pub(super) enum Rule {

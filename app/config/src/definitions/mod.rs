@@ -14,11 +14,11 @@ mod tests;
 
 use consul_api::definitions::{self, Service};
 use convert::{blocks, object};
+use gocompat::json::Json;
+use gocompat::settings::Diagnostic;
+use gocompat::tree::{Place, Tree, Value};
 use keys::{LONE_CHECK, SERVICE, Shape};
 pub(super) use keys::{is_key_of_service, same};
-use lang::json::Json;
-use lang::settings::Complaint;
-use lang::tree::{Place, Tree, Value};
 use model::Check;
 use model::acl::Secret;
 use scope::Scope;
@@ -57,7 +57,7 @@ impl Definition {
 }
 
 /// Reads the definitions under `key`, which is `service`, `services`, `check` or `checks`.
-pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Complaint>) -> Vec<Definition> {
+pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Diagnostic>) -> Vec<Definition> {
     let is_service = key.starts_with("service");
     let shape: &Shape = if is_service { &SERVICE } else { &LONE_CHECK };
     let mut read = Vec::new();
@@ -81,7 +81,7 @@ pub fn read(key: &str, tree: Tree, complaints: &mut Vec<Complaint>) -> Vec<Defin
                 let about =
                     about.and_then(|(_, key)| keys.iter().find(|(name, _)| same(key, name)));
                 let place = about.map_or(place, |(_, place)| *place);
-                complaints.push(Complaint { place, what: format!("{}{why}", scope.owners) });
+                complaints.push(Diagnostic { place, what: format!("{}{why}", scope.owners) });
             }
         }
     }

@@ -1,10 +1,10 @@
 //! The position of a block within definitions, for complaints about its keys.
 
 use super::keys::same;
-use lang::tree::{Tree, Value};
+use gocompat::tree::{Tree, Value};
 
 /// The most characters of a definition's name in complaints about it.
-const LONGEST_NAME: usize = 100;
+const MAX_NAME: usize = 100;
 
 /// The position of a block within definitions.
 #[derive(Debug, Clone, Default)]
@@ -34,7 +34,7 @@ impl Scope {
         let kind = path.rsplit('.').next().unwrap_or_default().trim_end_matches('s');
         let owner = match name_of(block) {
             Some(name) => {
-                let shown: String = name.chars().take(LONGEST_NAME).collect();
+                let shown: String = name.chars().take(MAX_NAME).collect();
                 format!("{kind} {shown:?}")
             }
             None => kind.to_owned(),

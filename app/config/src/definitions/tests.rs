@@ -4,7 +4,7 @@ use super::*;
 use proptest::prelude::*;
 
 fn read_text(key: &str, text: &str) -> (Vec<Definition>, Vec<String>) {
-    let Value::Object(members) = lang::hcl::parse(text).expect(text).value else {
+    let Value::Object(members) = gocompat::hcl::parse(text).expect(text).value else {
         panic!("{text} has members")
     };
     let mut complaints = Vec::new();
@@ -23,7 +23,7 @@ fn registration(text: &str) -> model::Registration {
 }
 
 fn by_api(body: &str) -> model::Registration {
-    let json = lang::json::parse(body.as_bytes()).expect(body);
+    let json = gocompat::json::parse(body.as_bytes()).expect(body);
     definitions::service(&json).expect(body).registration
 }
 

@@ -101,7 +101,8 @@ impl<'l> Line<'l> {
         let module = match target.split("::").next().unwrap_or_default() {
             "server" | "config" | "cli" => "process",
             "os" => "net",
-            "consul_api" => "httpapi",
+            "rutter_core" => "seams",
+            "rutter_http" | "consul_api" => "httpapi",
             krate => match integration::all().iter().find(|it| it.name == krate) {
                 Some(it) if !it.sinks.is_empty() => "sinks",
                 Some(it) if !it.sources.is_empty() => "sources",

@@ -12,7 +12,7 @@ use jiff::tz::TimeZone;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
-use seams::{Backup, Backups};
+use rutter_core::{Backup, Backups};
 use std::fs;
 use std::io::Write;
 use std::path::PathBuf;
@@ -92,7 +92,7 @@ impl Scheduled {
     async fn save(&self, backups: &dyn Backups) -> anyhow::Result<()> {
         let (this, backup) = (
             self.clone(),
-            backups.save(seams::Credential::configured(&self.schedule.token), false).await?,
+            backups.save(rutter_core::Credential::configured(&self.schedule.token), false).await?,
         );
         let written = spawn_blocking(move || this.write(backup)).await?;
         written.with_context(|| self.schedule.path.display().to_string())

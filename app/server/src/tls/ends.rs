@@ -46,9 +46,9 @@ pub(super) fn report(ends: &Ends, now: u64) {
 
 /// The metrics, which are read when they are scraped.
 #[derive(Debug)]
-pub(super) struct Meters(pub Arc<Protection>);
+pub(super) struct Metrics(pub Arc<Protection>);
 
-impl Collector for Meters {
+impl Collector for Metrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (ends, own) = self.0.ends();
         let help = "When the certificate or the last authority in a configured file ends";

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 /// The largest file; a system's whole list of authorities has a quarter of a megabyte.
-const LARGEST_BYTES: u64 = 8 << 20;
+const MAX_BYTES: u64 = 8 << 20;
 
 /// The contents of the files of a port.
 #[derive(Debug, Clone, Default)]
@@ -38,12 +38,12 @@ pub(super) fn open_key(port: &Port) -> Option<&Path> {
 
 fn text(file: &Path) -> Result<String, String> {
     let (mut bytes, shown) = (Vec::new(), file.display());
-    let read = File::open(file).and_then(|it| it.take(LARGEST_BYTES + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| format!("cannot read {shown}: {error}"))? as u64 > LARGEST_BYTES {
-        return Err(format!("{shown} is larger than {LARGEST_BYTES} bytes"));
+    let read = File::open(file).and_then(|it| it.take(MAX_BYTES + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| format!("cannot read {shown}: {error}"))? as u64 > MAX_BYTES {
+        return Err(format!("{shown} is larger than {MAX_BYTES} bytes"));
     }
     // DER is the usual cause.
-    lang::text::decode(bytes).map_err(|_| format!("{shown} is not text; it must be PEM"))
+    gocompat::text::decode(bytes).map_err(|_| format!("{shown} is not text; it must be PEM"))
 }
 
 fn certificates(file: &Path) -> Result<Certificates, String> {

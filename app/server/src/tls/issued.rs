@@ -2,7 +2,7 @@
 //! needs it to reach the others.
 
 use net::tls::{Certificates, Identity};
-use seams::NodeCertificate;
+use rutter_core::NodeCertificate;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::{fmt, fs, io};

@@ -3,7 +3,7 @@
 use super::{Own, Protection};
 use config::Config;
 use config::steps::Step;
-use seams::{Certificates, NodeCertificate};
+use rutter_core::{Certificates, NodeCertificate};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;

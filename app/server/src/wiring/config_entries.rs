@@ -4,7 +4,7 @@
 use catalog::{Command, Outcome};
 use config::Config;
 use model::{Author, ConfigEntry, Index, Origin, Owner};
-use seams::{CatalogAccess, Proposal};
+use rutter_core::{CatalogAccess, Proposal};
 use std::time::Duration;
 use tracing::{debug, warn};
 

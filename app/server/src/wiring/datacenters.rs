@@ -5,7 +5,7 @@ use config::{Config, Own};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
-use seams::{Following, Projection, Wan};
+use rutter_core::{Following, Projection, Wan};
 use std::fmt;
 use std::sync::Arc;
 
@@ -38,15 +38,15 @@ pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
 }
 
 /// The metric of the other datacenters, which is read when it is scraped.
-pub struct Meters(pub Arc<dyn Wan>);
+pub struct Metrics(pub Arc<dyn Wan>);
 
-impl fmt::Debug for Meters {
+impl fmt::Debug for Metrics {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("Meters")
     }
 }
 
-impl Collector for Meters {
+impl Collector for Metrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let help = "1 while no server of another datacenter responds, for each `datacenter`";
         let mut family =

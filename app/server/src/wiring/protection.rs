@@ -7,7 +7,7 @@ use crate::secure::{Coordinator, Member, Switches};
 use crate::tls::{Protection, Renewal};
 use config::Config;
 use config::steps::Step;
-use seams::Securing;
+use rutter_core::Securing;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 

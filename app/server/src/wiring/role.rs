@@ -6,10 +6,10 @@ use anyhow::{Context, anyhow};
 use cluster::{Client, ClientOptions, Cluster, Network, ServerRow};
 use config::CONSUL_VERSION;
 use config::{Config, Own};
-use httpapi::Identity;
 use net::connections::Connections;
 use prometheus_client::registry::Registry;
-use seams::{BoxFuture, CatalogAccess, Membership, Projection};
+use rutter_core::{BoxFuture, CatalogAccess, Membership, Projection};
+use rutter_http::Identity;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,7 +44,7 @@ pub struct Ports {
     /// Limits the connections of agents.
     pub connections: Connections,
     /// What a client agent presents to servers.
-    pub tokens: seams::AgentTokens,
+    pub tokens: rutter_core::AgentTokens,
 }
 
 /// The size limit of a log entry: the largest value and the largest transaction must fit.
@@ -205,7 +205,7 @@ impl Role {
     }
 
     /// On a server: has its HTTP API handle what agents pass on.
-    pub fn serve_api(&self, api: &httpapi::Server) {
+    pub fn serve_api(&self, api: &rutter_http::Server) {
         if let Role::Server(server) = self {
             server.serve_api(api.for_agents());
         }
@@ -230,7 +230,7 @@ impl Role {
     }
 
     /// Saves and restores the catalog.
-    pub fn backups(&self) -> Arc<dyn seams::Backups> {
+    pub fn backups(&self) -> Arc<dyn rutter_core::Backups> {
         either!(self, backups())
     }
 
@@ -247,12 +247,12 @@ impl Role {
     }
 
     /// The certificate authority.
-    pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
+    pub fn certificates(&self) -> Arc<dyn rutter_core::Certificates> {
         either!(self, certificates())
     }
 
     /// The other datacenters.
-    pub fn wan(&self) -> Arc<dyn seams::Wan> {
+    pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
         either!(self, wan())
     }
 

@@ -6,7 +6,7 @@ use crate::sockets::{Sockets, local_addresses};
 use cluster::Expect;
 use config::Config;
 use config::{BUILD_DATE, CONSUL_VERSION};
-use httpapi::{Identity, Settings};
+use rutter_http::{Identity, Settings};
 use std::net::{SocketAddr, TcpListener};
 
 /// What this node reports about itself. The DNS port is added when it is served.
@@ -54,12 +54,12 @@ pub(super) fn http_settings(config: &Config) -> Settings {
         txn_max_req_len: config.txn_max_req_len,
         coordinates: config.coordinates,
         xds: config.ports.xds,
-        printable_paths: config.http_face.printable_paths,
-        use_cache: config.http_face.use_cache,
-        response_headers: config.http_face.response_headers.clone(),
-        block_endpoints: config.http_face.block_endpoints.clone(),
-        allow_write_from: config.http_face.allow_write_from.clone(),
-        ui_path: config.http_face.ui_path.clone(),
+        printable_paths: config.http_api.printable_paths,
+        use_cache: config.http_api.use_cache,
+        response_headers: config.http_api.response_headers.clone(),
+        block_endpoints: config.http_api.block_endpoints.clone(),
+        allow_write_from: config.http_api.allow_write_from.clone(),
+        ui_path: config.http_api.ui_path.clone(),
         has_initial_management: config.server && config.access.initial_management.is_some(),
         mesh: config.connect.guards,
         ..Settings::default()
@@ -80,7 +80,7 @@ pub(super) fn http_limits(config: &Config, shares: &nofile::Shares) -> net::http
         connections: shares.http,
         refusing: shares.refusing,
         connections_per_client: config.http_max_conns_per_client,
-        head: config.http_face.max_header_bytes.unwrap_or(usual.head),
+        head: config.http_api.max_header_bytes.unwrap_or(usual.head),
         // The JSON of an entry is slightly longer than the entry.
         body: entry + entry / 4,
         ..usual

@@ -3,7 +3,7 @@
 //! Source: Consul, "Config HTTP API", and `canWriteDiscoveryChain`.
 
 use super::{Access, Authorizer, Lack, Resource};
-use lang::json::{Json, parse};
+use gocompat::json::{Json, parse};
 use model::ConfigEntry;
 
 /// The kind of the entries that have intentions.

@@ -3,12 +3,12 @@
 //! Source: Consul, "ACL rules". Unknown keys are ignored, as there; `quota` is our own.
 
 use super::rules::{Access, Quota, Resource, Rule, Rules};
-use lang::quote;
-use lang::tree::{Member, Place, Tree, Value};
+use gocompat::quote;
+use gocompat::tree::{Member, Place, Tree, Value};
 use model::{Folded, Text};
 
 /// The longest name of a quota, which is a label of metrics.
-const LONGEST_QUOTA_NAME: usize = 128;
+const MAX_QUOTA_NAME: usize = 128;
 
 /// Why a text has no valid rules.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -29,7 +29,7 @@ fn wrong<T>(place: Place, why: String) -> Parsed<T> {
 impl Rules {
     /// Reads the rules of a policy.
     pub fn parse(text: &str) -> Result<Rules, RulesError> {
-        let tree = lang::hcl::parse(text.trim_start_matches('\u{feff}'));
+        let tree = gocompat::hcl::parse(text.trim_start_matches('\u{feff}'));
         let tree = tree.or_else(|error| wrong(error.place, error.why))?;
         let (mut rules, mut quotas, mut ignored) = (Vec::new(), Vec::new(), Vec::new());
         for member in members(&tree)? {
@@ -128,8 +128,8 @@ fn access(what: &str, resource: Resource, tree: &Tree) -> Parsed<Option<Access>>
 fn read_quota(block: &Member) -> Parsed<Quota> {
     let name = quote(&block.key);
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte);
-    if !(1..=LONGEST_QUOTA_NAME).contains(&block.key.len()) || !block.key.bytes().all(is_plain) {
-        let why = format!("up to {LONGEST_QUOTA_NAME} letters, digits and -_./");
+    if !(1..=MAX_QUOTA_NAME).contains(&block.key.len()) || !block.key.bytes().all(is_plain) {
+        let why = format!("up to {MAX_QUOTA_NAME} letters, digits and -_./");
         return wrong(block.place, format!("the name of quota {name} must have {why}"));
     }
     let mut quota = Quota { name: Text::new(&block.key), ..Quota::default() };

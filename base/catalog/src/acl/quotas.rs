@@ -72,7 +72,7 @@ pub fn exceeded(quota: &Quota, limit: &'static str, most: u64, used: Option<u64>
         Some(used) => format!(
             "{limit} {of} {}, of which {used} are used. Nothing changed; remove some, or have the \
              quota raised",
-            lang::quote(prefix)
+            gocompat::quote(prefix)
         ),
     };
     let text = format!("Quota exceeded: quota {:?} allows {most} {what}", quota.name.as_str());

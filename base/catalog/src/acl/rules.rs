@@ -1,7 +1,7 @@
 //! The rules of one policy, and the rule that applies to a name.
 
 use crate::tables::kv::common_length;
-use lang::quote;
+use gocompat::quote;
 use model::Text;
 use std::fmt;
 

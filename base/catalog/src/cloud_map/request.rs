@@ -169,7 +169,7 @@ pub enum Quota {
 
 /// Why a change was rejected; nothing changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Rejection {
+pub enum CloudMapError {
     /// There is no namespace with this id.
     #[error("namespace {0} does not exist")]
     NoNamespace(Text),

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The most instances whose failures are counted at a time. Further ones are not damped.
-pub const MOST_TRACKED: usize = 10_000;
+pub const MAX_TRACKED: usize = 10_000;
 
 /// The least time between two writes of the check of one instance, however fast that flaps.
 const UPDATE_PAUSE: Duration = Duration::from_secs(1);
@@ -168,7 +168,7 @@ impl Damper {
         if !view.state().instance(&key).is_some_and(|present| is_same(present, &row)) {
             return;
         }
-        let has_room = self.tracked.len() < MOST_TRACKED;
+        let has_room = self.tracked.len() < MAX_TRACKED;
         let tracked = match event {
             Event::Failed if has_room => self.tracked.entry(key).or_insert(Tracked::new(&row)),
             // A write whose outcome was unknown may arrive after its suppression has ended.

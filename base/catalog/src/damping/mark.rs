@@ -41,7 +41,7 @@ pub(super) fn check(mark: Mark, instance: &Instance, settings: &Settings) -> Che
     let output = format!(
         "{failures} failures since {}; withheld until it has been up for {}, at most until {}",
         written(first),
-        lang::duration::format(stable),
+        gocompat::duration::format(stable),
         written(settings.latest(&mark.suppression))
     );
     let details = CheckDetails {

@@ -399,13 +399,13 @@ fn the_check_is_written_at_most_once_a_second() {
 #[ignore = "full tier: slow"]
 fn the_number_of_tracked_instances_is_bounded() {
     let mut world = World::new(Settings { failures: 1, ..ON }, "");
-    let ids: Vec<String> = (0..=MOST_TRACKED).map(|number| number.to_string()).collect();
+    let ids: Vec<String> = (0..=MAX_TRACKED).map(|number| number.to_string()).collect();
     for some in ids.chunks(1_000) {
         let one = |id: &String| [instance(id, |_| {}), status(id, "passing")];
         world.rig.run(some.iter().flat_map(one));
         world.rig.run(some.iter().map(|id| status(id, "critical")));
         world.plan();
     }
-    assert_eq!(world.plan().spared, MOST_TRACKED);
+    assert_eq!(world.plan().spared, MAX_TRACKED);
     assert_eq!(world.wait(1_800).next, None);
 }

@@ -218,10 +218,10 @@ impl From<wire::NamedPort> for NamedPort {
     }
 }
 
-impl From<&Membership> for wire::FaceNames {
+impl From<&Membership> for wire::ProtocolNames {
     fn from(names: &Membership) -> Self {
         let string = |name: &Text| (!name.is_empty()).then(|| name.to_string());
-        wire::FaceNames {
+        wire::ProtocolNames {
             mesos_task: None,
             mesos_framework: None,
             cloud_map_namespace: string(&names.namespace),
@@ -232,8 +232,8 @@ impl From<&Membership> for wire::FaceNames {
     }
 }
 
-impl From<wire::FaceNames> for Membership {
-    fn from(names: wire::FaceNames) -> Self {
+impl From<wire::ProtocolNames> for Membership {
+    fn from(names: wire::ProtocolNames) -> Self {
         let text = |name: Option<String>| Text::from(name.unwrap_or_default());
         Membership {
             namespace: text(names.cloud_map_namespace),

@@ -2,10 +2,11 @@
 
 use super::error::{Fault, FormatError};
 use super::frame::snapshot_format;
-use super::wire::{self, CommandKind, OutcomeKind, RefusalKind, optional_uuid, uuid, uuid_bytes};
+use super::wire::{self, CommandKind, OutcomeKind, RejectionKind, optional_uuid, uuid, uuid_bytes};
 use super::{FORMAT, lowest};
 use crate::{
-    Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Refusal, Reply, TakeLease,
+    Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Rejection, Reply,
+    TakeLease,
 };
 use bytes::Bytes;
 use model::{
@@ -399,11 +400,11 @@ impl TryFrom<wire::Outcome> for Outcome {
     }
 }
 
-impl From<&Refusal> for wire::Refusal {
-    fn from(refusal: &Refusal) -> Self {
+impl From<&Rejection> for wire::Rejection {
+    fn from(refusal: &Rejection) -> Self {
         let kind = match refusal {
-            Refusal::NodeNameReserved { id, name, renames, holder, holder_name, address } => {
-                RefusalKind::NodeNameReserved(wire::NodeNameReserved {
+            Rejection::NodeNameReserved { id, name, renames, holder, holder_name, address } => {
+                RejectionKind::NodeNameReserved(wire::NodeNameReserved {
                     id: uuid_bytes(id),
                     name: name.to_string(),
                     renames: renames.as_ref().map(|address| address.to_string()),
@@ -412,44 +413,48 @@ impl From<&Refusal> for wire::Refusal {
                     address: address.to_string(),
                 })
             }
-            Refusal::MissingNode(name) => RefusalKind::MissingNode(name.to_string()),
-            Refusal::MissingInstance { instance, check } => {
-                RefusalKind::MissingInstance(wire::MissingInstance {
+            Rejection::MissingNode(name) => RejectionKind::MissingNode(name.to_string()),
+            Rejection::MissingInstance { instance, check } => {
+                RejectionKind::MissingInstance(wire::MissingInstance {
                     instance: instance.to_string(),
                     check: check.to_string(),
                 })
             }
-            Refusal::SessionWithoutNode => RefusalKind::SessionWithoutNode(true),
-            Refusal::SessionWithoutCheck(id) => RefusalKind::SessionWithoutCheck(id.to_string()),
-            Refusal::SessionCheckCritical(id) => RefusalKind::SessionCheckCritical(id.to_string()),
-            Refusal::InvalidSession(id) => RefusalKind::InvalidSession(uuid_bytes(id)),
-            Refusal::OwnedByOther { what, owner } => {
-                RefusalKind::OwnedByOther(wire::OwnedByOther {
+            Rejection::SessionWithoutNode => RejectionKind::SessionWithoutNode(true),
+            Rejection::SessionWithoutCheck(id) => {
+                RejectionKind::SessionWithoutCheck(id.to_string())
+            }
+            Rejection::SessionCheckCritical(id) => {
+                RejectionKind::SessionCheckCritical(id.to_string())
+            }
+            Rejection::InvalidSession(id) => RejectionKind::InvalidSession(uuid_bytes(id)),
+            Rejection::OwnedByOther { what, owner } => {
+                RejectionKind::OwnedByOther(wire::OwnedByOther {
                     what: what.clone(),
                     owner: owner.to_string(),
                 })
             }
-            Refusal::CloudMap(rejection) => RefusalKind::CloudMap(rejection.into()),
-            Refusal::QueryNameTaken(name) => RefusalKind::QueryNameTaken(name.to_string()),
-            Refusal::QueryNameIsId(name) => RefusalKind::QueryNameIsId(name.to_string()),
-            Refusal::NotRestored(why) => RefusalKind::NotRestored(why.to_string()),
-            Refusal::TooLateToKnow => RefusalKind::TooLateToKnow(true),
-            Refusal::Failed(failures) => RefusalKind::Failed(failures.as_slice().into()),
-            Refusal::LeaseLost { owner, holder } => RefusalKind::LeaseLost(wire::LeaseLost {
+            Rejection::CloudMap(rejection) => RejectionKind::CloudMap(rejection.into()),
+            Rejection::QueryNameTaken(name) => RejectionKind::QueryNameTaken(name.to_string()),
+            Rejection::QueryNameIsId(name) => RejectionKind::QueryNameIsId(name.to_string()),
+            Rejection::NotRestored(why) => RejectionKind::NotRestored(why.to_string()),
+            Rejection::TooLateToKnow => RejectionKind::TooLateToKnow(true),
+            Rejection::Failed(failures) => RejectionKind::Failed(failures.as_slice().into()),
+            Rejection::LeaseLost { owner, holder } => RejectionKind::LeaseLost(wire::LeaseLost {
                 owner: owner.to_string(),
                 holder: holder.as_ref().map(NodeName::to_string),
             }),
         };
-        wire::Refusal { kind: Some(kind) }
+        wire::Rejection { kind: Some(kind) }
     }
 }
 
-impl TryFrom<wire::Refusal> for Refusal {
+impl TryFrom<wire::Rejection> for Rejection {
     type Error = Fault;
 
-    fn try_from(refusal: wire::Refusal) -> Result<Self, Fault> {
+    fn try_from(refusal: wire::Rejection) -> Result<Self, Fault> {
         Ok(match refusal.kind.ok_or(Fault::Unknown("refusal"))? {
-            RefusalKind::NodeNameReserved(reserved) => Refusal::NodeNameReserved {
+            RejectionKind::NodeNameReserved(reserved) => Rejection::NodeNameReserved {
                 id: uuid(&reserved.id)?,
                 name: NodeName::new(reserved.name),
                 renames: reserved.renames.map(Into::into),
@@ -457,27 +462,29 @@ impl TryFrom<wire::Refusal> for Refusal {
                 holder_name: NodeName::new(reserved.holder_name),
                 address: reserved.address.into(),
             },
-            RefusalKind::MissingNode(name) => Refusal::MissingNode(NodeName::new(name)),
-            RefusalKind::MissingInstance(missing) => Refusal::MissingInstance {
+            RejectionKind::MissingNode(name) => Rejection::MissingNode(NodeName::new(name)),
+            RejectionKind::MissingInstance(missing) => Rejection::MissingInstance {
                 instance: InstanceId::new(missing.instance),
                 check: CheckId::new(missing.check),
             },
-            RefusalKind::SessionWithoutNode(_) => Refusal::SessionWithoutNode,
-            RefusalKind::SessionWithoutCheck(id) => Refusal::SessionWithoutCheck(CheckId::new(id)),
-            RefusalKind::SessionCheckCritical(id) => {
-                Refusal::SessionCheckCritical(CheckId::new(id))
+            RejectionKind::SessionWithoutNode(_) => Rejection::SessionWithoutNode,
+            RejectionKind::SessionWithoutCheck(id) => {
+                Rejection::SessionWithoutCheck(CheckId::new(id))
             }
-            RefusalKind::InvalidSession(id) => Refusal::InvalidSession(uuid(&id)?),
-            RefusalKind::OwnedByOther(owned) => {
-                Refusal::OwnedByOther { what: owned.what, owner: Owner::new(&owned.owner) }
+            RejectionKind::SessionCheckCritical(id) => {
+                Rejection::SessionCheckCritical(CheckId::new(id))
             }
-            RefusalKind::CloudMap(rejection) => Refusal::CloudMap(rejection.try_into()?),
-            RefusalKind::QueryNameTaken(name) => Refusal::QueryNameTaken(name.into()),
-            RefusalKind::QueryNameIsId(name) => Refusal::QueryNameIsId(name.into()),
-            RefusalKind::NotRestored(why) => Refusal::NotRestored(why.into()),
-            RefusalKind::TooLateToKnow(_) => Refusal::TooLateToKnow,
-            RefusalKind::Failed(failures) => Refusal::Failed(failures.try_into()?),
-            RefusalKind::LeaseLost(lost) => Refusal::LeaseLost {
+            RejectionKind::InvalidSession(id) => Rejection::InvalidSession(uuid(&id)?),
+            RejectionKind::OwnedByOther(owned) => {
+                Rejection::OwnedByOther { what: owned.what, owner: Owner::new(&owned.owner) }
+            }
+            RejectionKind::CloudMap(rejection) => Rejection::CloudMap(rejection.try_into()?),
+            RejectionKind::QueryNameTaken(name) => Rejection::QueryNameTaken(name.into()),
+            RejectionKind::QueryNameIsId(name) => Rejection::QueryNameIsId(name.into()),
+            RejectionKind::NotRestored(why) => Rejection::NotRestored(why.into()),
+            RejectionKind::TooLateToKnow(_) => Rejection::TooLateToKnow,
+            RejectionKind::Failed(failures) => Rejection::Failed(failures.try_into()?),
+            RejectionKind::LeaseLost(lost) => Rejection::LeaseLost {
                 owner: Owner::new(&lost.owner),
                 holder: lost.holder.map(NodeName::new),
             },

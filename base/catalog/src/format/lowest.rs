@@ -8,7 +8,7 @@ use crate::restore::Restores;
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{AnyRow, Cause, Command, Entry, Outcome, Refusal, Reply};
+use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply};
 use model::{Index, Instance, Mesos};
 
 /// The format since which there are named ports.
@@ -114,16 +114,18 @@ pub(super) fn of_outcome(outcome: &Outcome) -> u32 {
     }
 }
 
-fn of_refusal(refusal: &Refusal) -> u32 {
+fn of_refusal(refusal: &Rejection) -> u32 {
     match refusal {
-        Refusal::LeaseLost { .. } => SERVERS,
-        Refusal::CloudMap(_) => CLOUD_MAP,
-        Refusal::NotRestored(_) => RESTORES,
-        Refusal::QueryNameTaken(_) | Refusal::QueryNameIsId(_) => QUERIES,
-        Refusal::Failed(failures) => highest(failures.iter().map(|failure| match &failure.cause {
-            Cause::Refused(refusal) => of_refusal(refusal),
-            _ => 1,
-        })),
+        Rejection::LeaseLost { .. } => SERVERS,
+        Rejection::CloudMap(_) => CLOUD_MAP,
+        Rejection::NotRestored(_) => RESTORES,
+        Rejection::QueryNameTaken(_) | Rejection::QueryNameIsId(_) => QUERIES,
+        Rejection::Failed(failures) => {
+            highest(failures.iter().map(|failure| match &failure.cause {
+                Cause::Refused(refusal) => of_refusal(refusal),
+                _ => 1,
+            }))
+        }
         _ => 1,
     }
 }
@@ -142,7 +144,7 @@ pub(super) fn of_state(state: &State) -> u32 {
         return AUTHORITY;
     }
     let is_refused =
-        |outcome: &Outcome| matches!(outcome, Outcome::Refused(Refusal::NotRestored(_)));
+        |outcome: &Outcome| matches!(outcome, Outcome::Refused(Rejection::NotRestored(_)));
     if state.restores != Restores::default()
         || state.requests.iter().any(|(_, _, outcome)| is_refused(outcome))
     {

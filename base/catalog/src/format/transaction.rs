@@ -3,7 +3,7 @@
 use super::error::Fault;
 use super::wire::{self, uuid, uuid_bytes};
 use crate::{
-    AnyRow, Cause, Command, Condition, Expectation, Failure, Operation, Refusal, RowName,
+    AnyRow, Cause, Command, Condition, Expectation, Failure, Operation, Rejection, RowName,
     Selection, Shown,
 };
 use model::{CheckId, Index, InstanceId, KvKey, NodeName, Owner, Row};
@@ -254,7 +254,9 @@ impl TryFrom<wire::Failure> for Failure {
             wire::Cause::ConditionFailed(_) => Cause::ConditionFailed,
             wire::Cause::LockDelayed(_) => Cause::LockDelayed,
             wire::Cause::TooMuch(_) => Cause::TooMuch,
-            wire::Cause::Refused(refusal) => Cause::Refused(Box::new(Refusal::try_from(*refusal)?)),
+            wire::Cause::Refused(refusal) => {
+                Cause::Refused(Box::new(Rejection::try_from(*refusal)?))
+            }
         };
         Ok(Failure { operation: failure.operation, cause })
     }

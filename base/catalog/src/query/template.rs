@@ -1,14 +1,14 @@
 //! Fills in the template of a prepared query for a name. The error texts are Consul's.
 
-use lang::filter::Groups;
-use lang::interpolation::{InterpolationError, Scope, interpolate};
+use gocompat::filter::Groups;
+use gocompat::interpolation::{InterpolationError, Scope, interpolate};
 use model::{PreparedQuery, ServiceQuery, Text, TextMap};
 
 /// The only type of template.
 const NAME_PREFIX_MATCH: &str = "name_prefix_match";
 
 /// The most bytes that all interpolated texts of a query may have.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 
 /// Checks that a query can be filled in, if it is a template.
 pub fn check_template(query: &PreparedQuery) -> Result<(), String> {
@@ -84,8 +84,8 @@ impl Filler<'_> {
             format!("Bad {what} '{text}' in Service.{}: {error}", path())
         })?;
         self.bytes += filled.len();
-        if self.bytes > MOST_BYTES {
-            return Err(format!("The template makes more than {MOST_BYTES} bytes of this name"));
+        if self.bytes > MAX_BYTES {
+            return Err(format!("The template makes more than {MAX_BYTES} bytes of this name"));
         }
         *text = filled.into();
         Ok(())

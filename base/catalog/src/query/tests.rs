@@ -50,7 +50,7 @@ fn an_id_precedes_a_name_and_that_the_longest_prefix_of_a_template() {
     check(&rig, "geo-x-a", Ok(""));
     check(&rig, "other", Ok("all other"));
     check(&rig, "", Err(Unresolved::NotFound));
-    check(&rig, &"x".repeat(LONGEST_NAME + 1), Err(Unresolved::NotFound));
+    check(&rig, &"x".repeat(MAX_NAME + 1), Err(Unresolved::NotFound));
 }
 
 /// `web` on a (passing, v1), b (warning, v2), c (critical, v1) and d (no check, no tag, no coordinate).

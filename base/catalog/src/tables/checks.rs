@@ -5,7 +5,7 @@
 use super::rows::{Name, Needed, Rows, Touch, Visible};
 use crate::keys::{CheckKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Interest, Refusal, ServiceKey, Watch};
+use crate::{Interest, Rejection, ServiceKey, Watch};
 use model::{Check, CheckId, NodeName, Row, Status, Tenant, empty_tags};
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ impl Rows for Checks {
 
 impl Tx<'_> {
     /// Writes a check. Writing the same check again changes nothing.
-    pub fn put_check(&mut self, mut check: Check) -> Result<(), Refusal> {
+    pub fn put_check(&mut self, mut check: Check) -> Result<(), Rejection> {
         let (node, node_row) = self.need_node(&check.node)?;
         let key = node.check(&check.id);
         check.details.shrink();
@@ -137,14 +137,14 @@ impl Tx<'_> {
         self.end_sessions_on(key);
     }
 
-    fn fill_in_service(&self, node: &NodeKey, check: &mut Check) -> Result<(), Refusal> {
+    fn fill_in_service(&self, node: &NodeKey, check: &mut Check) -> Result<(), Rejection> {
         if check.instance.is_empty() {
             check.service = Default::default();
             check.service_tags = empty_tags();
             return Ok(());
         }
         let Some(instance) = self.state.instance(&node.instance(&check.instance)) else {
-            return Err(Refusal::MissingInstance {
+            return Err(Rejection::MissingInstance {
                 instance: check.instance.clone(),
                 check: check.id.clone(),
             });
@@ -186,7 +186,7 @@ mod tests {
     use crate::tables::rig::{
         HELD, Rig, instance_key, node_key, put_check, put_instance, put_node,
     };
-    use crate::{Health, Refusal};
+    use crate::{Health, Rejection};
     use model::Tenant;
 
     fn rig() -> Rig {
@@ -199,10 +199,10 @@ mod tests {
     #[test]
     fn a_check_needs_its_node_and_its_instance() {
         let refusal = rig().refuses(put_check("n2", "c", "", "passing"));
-        assert_eq!(refusal, Refusal::MissingNode("n2".into()));
+        assert_eq!(refusal, Rejection::MissingNode("n2".into()));
         let refusal = rig().refuses(put_check("n1", "c", "none", "passing"));
         let (instance, check) = ("none".into(), "c".into());
-        assert_eq!(refusal, Refusal::MissingInstance { instance, check });
+        assert_eq!(refusal, Rejection::MissingInstance { instance, check });
     }
 
     #[test]

@@ -19,10 +19,10 @@ fn swap<T: Clone>(
 mod tests;
 
 use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
-use crate::cloud_map::{Change, Directory, Quotas, Rejection, Request, Revision};
+use crate::cloud_map::{Change, CloudMapError, Directory, Quotas, Request, Revision};
 use crate::keys::InstanceKey;
 use crate::state::{State, Tx};
-use crate::{Interest, Refusal, Reply, Watch};
+use crate::{Interest, Rejection, Reply, Watch};
 use imbl::{OrdMap, OrdSet};
 use model::cloud_map::{Namespace, Operation, Service};
 use model::{Folded, Index, Row, Tenant, Text, Timestamp};
@@ -193,7 +193,7 @@ struct Submission {
 
 impl Tx<'_> {
     /// Applies a change of Cloud Map's resources.
-    pub fn change_cloud_map(&mut self, request: Request) -> Result<Reply, Refusal> {
+    pub fn change_cloud_map(&mut self, request: Request) -> Result<Reply, Rejection> {
         let Request { change, token, digest, delay_ms, quotas } = request;
         let by = &Submission { token, digest, delay_ms, quotas };
         let done = |()| Reply::Done;
@@ -236,11 +236,14 @@ impl Tx<'_> {
         (self.tenant, id.clone())
     }
 
-    fn need_namespace(&self, id: &Text) -> Result<Arc<Row<Namespace>>, Rejection> {
-        self.directory().namespace(id).cloned().ok_or_else(|| Rejection::NoNamespace(id.clone()))
+    fn need_namespace(&self, id: &Text) -> Result<Arc<Row<Namespace>>, CloudMapError> {
+        self.directory()
+            .namespace(id)
+            .cloned()
+            .ok_or_else(|| CloudMapError::NoNamespace(id.clone()))
     }
 
-    fn need_service(&self, id: &Text) -> Result<Arc<Row<Service>>, Rejection> {
-        self.directory().service(id).cloned().ok_or_else(|| Rejection::NoService(id.clone()))
+    fn need_service(&self, id: &Text) -> Result<Arc<Row<Service>>, CloudMapError> {
+        self.directory().service(id).cloned().ok_or_else(|| CloudMapError::NoService(id.clone()))
     }
 }

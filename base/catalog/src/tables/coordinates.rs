@@ -113,7 +113,7 @@ impl Tx<'_> {
 mod tests {
     use super::super::rig::{HELD, Rig, put_node};
     use super::*;
-    use crate::{Command, Refusal};
+    use crate::{Command, Rejection};
     use model::Coordinate;
 
     fn put(rows: &[(&str, f64)]) -> Command {
@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(rig.view.state().history, history);
         let refused = super::super::rig::put_instance("unknown", "web", "web");
         let outcome = rig.run([put(&[("a", 5.0)]), refused]);
-        assert_eq!(outcome, crate::Outcome::Refused(Refusal::MissingNode("unknown".into())));
+        assert_eq!(outcome, crate::Outcome::Refused(Rejection::MissingNode("unknown".into())));
         check(&rig, &[("a", 1.0)], written);
     }
 }

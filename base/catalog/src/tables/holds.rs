@@ -11,7 +11,7 @@ use crate::{Held, Interest, View};
 use model::{InstanceId, NodeName, Owner, Tenant, Timestamp};
 
 /// The maximum duration of a hold, in milliseconds of log time.
-pub const LONGEST_HOLD: u64 = 10 * 60_000;
+pub const MAX_HOLD: u64 = 10 * 60_000;
 
 /// The hold on an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl View {
         Ok(self.state().holds.get(key).map(|since| Hold {
             source: row.owner.clone(),
             since: *since,
-            until: Timestamp(since.0.saturating_add(LONGEST_HOLD)),
+            until: Timestamp(since.0.saturating_add(MAX_HOLD)),
         }))
     }
 
@@ -85,7 +85,7 @@ impl Tx<'_> {
 mod tests {
     use crate::entry::Command;
     use crate::tables::rig::{HELD, Rig, instance_key, put_instance, put_node};
-    use crate::{Hold, LONGEST_HOLD};
+    use crate::{Hold, MAX_HOLD};
     use model::{Owner, Timestamp};
 
     const SOURCE: &str = "source/file/main";
@@ -115,7 +115,7 @@ mod tests {
         rig.reconciles(SOURCE, hold("A"));
         rig.now += 1_000;
         rig.reconciles(SOURCE, hold("a"));
-        let until = Timestamp(since.0 + LONGEST_HOLD);
+        let until = Timestamp(since.0 + MAX_HOLD);
         assert_eq!(held(&rig, "a"), Some(Hold { source: Owner::new(SOURCE), since, until }));
         assert_eq!(held(&rig, "b"), None);
         assert!(rig.instance("n1", "a").is_some());

@@ -6,7 +6,7 @@ use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
 use crate::entry::{KvCondition, KvWrite, Reply};
 use crate::keys::KvRowKey;
 use crate::state::{State, Tombstone, Tx};
-use crate::{Interest, Refusal, Watch};
+use crate::{Interest, Rejection, Watch};
 use model::{Index, KvEntry, KvKey, Row, SessionId, Tenant, Timestamp};
 use std::sync::Arc;
 
@@ -79,7 +79,7 @@ impl Rows for LockDelays {
 
 impl Tx<'_> {
     /// Writes a value, if its condition holds. Writing the same value again changes nothing.
-    pub fn kv_put(&mut self, write: KvWrite) -> Result<Reply, Refusal> {
+    pub fn kv_put(&mut self, write: KvWrite) -> Result<Reply, Rejection> {
         let key = KvRowKey { tenant: self.tenant, key: write.key };
         let old = self.state.kv.get(&key).cloned();
         let old = old.as_deref();
@@ -102,7 +102,7 @@ impl Tx<'_> {
         key: &KvRowKey,
         old: Option<&Row<KvEntry>>,
         condition: KvCondition,
-    ) -> Result<Option<(Option<SessionId>, u64)>, Refusal> {
+    ) -> Result<Option<(Option<SessionId>, u64)>, Rejection> {
         let held = old.and_then(|old| old.session);
         let locked = old.map_or(0, |old| old.lock_index);
         Ok(match condition {
@@ -117,7 +117,7 @@ impl Tx<'_> {
                     return Ok(None);
                 }
                 if !self.state.sessions.contains_key(&(self.tenant, session)) {
-                    return Err(Refusal::InvalidSession(session));
+                    return Err(Rejection::InvalidSession(session));
                 }
                 match held {
                     None => Some((Some(session), locked + 1)),
@@ -239,7 +239,7 @@ pub(crate) fn no_value() -> Arc<[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Refusal;
+    use crate::Rejection;
     use crate::entry::{
         Command,
         KvCondition::{Acquire, Always, Release, Unchanged},
@@ -316,7 +316,7 @@ mod tests {
         rig.does(put_kv("l", "b", Acquire(session_id(2))));
         check_row(&rig, "l", "b", 2, Some(2));
         let refusal = rig.refuses(put_kv("l", "a", Acquire(session_id(1))));
-        assert_eq!(refusal, Refusal::InvalidSession(session_id(1)));
+        assert_eq!(refusal, Rejection::InvalidSession(session_id(1)));
     }
 
     #[test]

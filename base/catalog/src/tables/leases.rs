@@ -11,7 +11,7 @@
 
 use super::rows::{Needed, Rows, Visible, stored_in};
 use crate::Interest;
-use crate::Refusal;
+use crate::Rejection;
 use crate::entry::{Claim, Command, Entry, Reply, TakeLease};
 use crate::state::{State, Tx};
 use crate::view::View;
@@ -48,7 +48,7 @@ impl View {
 
 impl State {
     /// Refuses the entry of a source that does not have the term of its owner's lease.
-    pub(crate) fn check_fence(&self, entry: &Entry) -> Result<(), Refusal> {
+    pub(crate) fn check_fence(&self, entry: &Entry) -> Result<(), Rejection> {
         let is_free = self.leases.is_empty() && entry.fence.is_none();
         if is_free || entry.claim == Claim::Explicit || !entry.owner.is_source() {
             return Ok(());
@@ -59,7 +59,7 @@ impl State {
             return Ok(());
         }
         let holder = lease.and_then(|lease| lease.holder.clone());
-        Err(Refusal::LeaseLost { owner: entry.owner.clone(), holder })
+        Err(Rejection::LeaseLost { owner: entry.owner.clone(), holder })
     }
 }
 
@@ -102,7 +102,7 @@ mod tests {
     /// Writes as the source with this fence; returns whether that was refused.
     fn is_refused(rig: &mut Rig, owner: &str, fence: Option<Index>) -> bool {
         let outcome = rig.run_fenced(Owner::new(owner), fence, put_node("n9", 0, ""));
-        matches!(outcome, Outcome::Refused(Refusal::LeaseLost { .. }))
+        matches!(outcome, Outcome::Refused(Rejection::LeaseLost { .. }))
     }
 
     #[test]

@@ -14,7 +14,7 @@
 use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Interest, Refusal, Watch};
+use crate::{Interest, Rejection, Watch};
 use model::{CheckId, Folded, Index, Node, NodeName, Owner, Row, Status, Tenant};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ impl Rows for NodeMarks {
 
 impl Tx<'_> {
     /// Writes a node. Writing the same node again changes nothing.
-    pub fn put_node(&mut self, node: Node) -> Result<(), Refusal> {
+    pub fn put_node(&mut self, node: Node) -> Result<(), Rejection> {
         let key = NodeKey::new(self.tenant, &node.name);
         if self.reconciles && self.owner.is_source() && self.has_other_owner(&key) {
             return Ok(());
@@ -172,7 +172,7 @@ impl Tx<'_> {
     }
 
     /// Invariant 1, except that any writer may take over the nodes of a source.
-    fn may_write_node(&self, old: &Row<Node>) -> Result<(), Refusal> {
+    fn may_write_node(&self, old: &Row<Node>) -> Result<(), Rejection> {
         if old.owner.is_source() {
             return Ok(());
         }
@@ -219,7 +219,7 @@ impl Tx<'_> {
         self.touched.touch(Watch::Nodes(self.tenant));
     }
 
-    fn check_name(&self, key: &NodeKey, node: &Node, renames: bool) -> Result<(), Refusal> {
+    fn check_name(&self, key: &NodeKey, node: &Node, renames: bool) -> Result<(), Rejection> {
         let Some(id) = node.id else { return Ok(()) };
         let Some(holder) = self.state.nodes.get(key).filter(|row| row.id != node.id) else {
             return Ok(());
@@ -230,7 +230,7 @@ impl Tx<'_> {
         if gets_its_first_id || is_its_own || !self.is_alive(key) {
             return Ok(());
         }
-        Err(Refusal::NodeNameReserved {
+        Err(Rejection::NodeNameReserved {
             id,
             name: node.name.clone(),
             renames: renames.then(|| node.address.clone()),
@@ -257,12 +257,12 @@ impl Tx<'_> {
     }
 
     /// The node on which something is to be registered; an error if it does not exist.
-    pub fn need_node(&self, name: &NodeName) -> Result<(NodeKey, Arc<Row<Node>>), Refusal> {
+    pub fn need_node(&self, name: &NodeName) -> Result<(NodeKey, Arc<Row<Node>>), Rejection> {
         let key = NodeKey::new(self.tenant, name);
         match self.state.nodes.get(&key) {
             // A key made from the row's own text, so that rows registered on the node share it.
             Some(row) => Ok((NodeKey::new(self.tenant, &row.name), Arc::clone(row))),
-            None => Err(Refusal::MissingNode(name.clone())),
+            None => Err(Rejection::MissingNode(name.clone())),
         }
     }
 
@@ -280,7 +280,7 @@ impl Tx<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Refusal;
+    use crate::Rejection;
     use crate::entry::Command;
     use crate::tables::rig::{Rig, node_id, node_key, put_check, put_instance, put_node};
     use model::{Index, Owner, Text};
@@ -350,7 +350,7 @@ mod tests {
                 assert!(rig.node("elsewhere").is_none());
                 continue;
             }
-            let reserved = Refusal::NodeNameReserved {
+            let reserved = Rejection::NodeNameReserved {
                 id: node_id(2),
                 name: "N1".into(),
                 renames: renames.then(|| Text::new("10.0.0.7")),

@@ -4,7 +4,7 @@ use super::rows::{Name, Rows, Visible, replace, stored_in};
 use crate::entry::Reply;
 use crate::replica::Readable;
 use crate::state::{State, Tx};
-use crate::{Held, Indexed, Interest, Refusal, View, Watch};
+use crate::{Held, Indexed, Interest, Rejection, View, Watch};
 use model::{Folded, Index, PreparedQuery, QueryId, Row, SessionId, Tenant, Text};
 use std::sync::Arc;
 
@@ -83,18 +83,18 @@ impl View {
 
 impl Tx<'_> {
     /// Writes a query. Its name must be free, and its session must exist.
-    pub fn put_query(&mut self, query: PreparedQuery) -> Result<(), Refusal> {
+    pub fn put_query(&mut self, query: PreparedQuery) -> Result<(), Rejection> {
         let (state, tenant) = (&*self.state, self.tenant);
         let holder = state.query_names.get(&(tenant, Folded::new(&query.name)));
         if query.is_named() && holder.is_some_and(|holder| *holder != query.id) {
-            return Err(Refusal::QueryNameTaken(query.name));
+            return Err(Rejection::QueryNameTaken(query.name));
         }
         let as_id = PreparedQuery::parse_id(&query.name);
         if as_id.is_some_and(|id| state.queries.contains_key(&(tenant, id))) {
-            return Err(Refusal::QueryNameIsId(query.name));
+            return Err(Rejection::QueryNameIsId(query.name));
         }
         if let Some(id) = query.session.filter(|id| !state.sessions.contains_key(&(tenant, *id))) {
-            return Err(Refusal::InvalidSession(id));
+            return Err(Rejection::InvalidSession(id));
         }
         let id = query.id;
         let row = self.row(query, state.queries.get(&(tenant, id)).map(|old| &**old));
@@ -103,7 +103,7 @@ impl Tx<'_> {
     }
 
     /// Replaces a query, if it exists.
-    pub fn update_query(&mut self, query: PreparedQuery) -> Result<Reply, Refusal> {
+    pub fn update_query(&mut self, query: PreparedQuery) -> Result<Reply, Rejection> {
         if !self.state.queries.contains_key(&(self.tenant, query.id)) {
             return Ok(Reply::ConditionFailed);
         }
@@ -158,10 +158,10 @@ mod tests {
         let mut rig = Rig::new();
         rig.does(Command::CreateQuery(query(1, "web")));
         let refusal = rig.refuses(Command::CreateQuery(query(2, "WEB")));
-        assert_eq!(refusal, Refusal::QueryNameTaken("WEB".into()));
+        assert_eq!(refusal, Rejection::QueryNameTaken("WEB".into()));
         let id = QueryId::from_u128(1).to_string();
         let refusal = rig.refuses(Command::CreateQuery(query(2, &id)));
-        assert_eq!(refusal, Refusal::QueryNameIsId(id.into()));
+        assert_eq!(refusal, Rejection::QueryNameIsId(id.into()));
         rig.does(Command::UpdateQuery(query(1, "Web")));
         rig.does(Command::UpdateQuery(query(1, "db")));
         rig.does(Command::CreateQuery(query(2, "web")));
@@ -183,7 +183,7 @@ mod tests {
         rig.does(Command::CreateQuery(query(2, "")));
         rig.does(Command::CreateQuery(query(3, "")));
         rig.does(Command::RemoveQuery(QueryId::from_u128(2)));
-        assert_eq!(rig.refuses(template(4)), Refusal::QueryNameTaken(Text::EMPTY));
+        assert_eq!(rig.refuses(template(4)), Rejection::QueryNameTaken(Text::EMPTY));
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         let id = session_id(7);
         let bound = |n, name| Box::new(PreparedQuery { session: Some(id), ..*query(n, name) });
         let mut rig = Rig::new();
-        assert_eq!(rig.refuses(Command::CreateQuery(bound(1, "a"))), Refusal::InvalidSession(id));
+        assert_eq!(rig.refuses(Command::CreateQuery(bound(1, "a"))), Rejection::InvalidSession(id));
         rig.does(put_node("n1", 1, "10.0.0.1"));
         let session = Session { id, node: "n1".into(), ..Session::default() };
         rig.does(Command::CreateSession(Box::new(session)));

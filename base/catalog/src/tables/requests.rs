@@ -2,7 +2,7 @@
 //!
 //! Their number and age (in log time) are limited; the oldest are dropped first. The size of
 //! transaction results is limited too ([`RESULTS_KEPT`]): a retry of a transaction whose results were
-//! dropped is refused with [`Refusal::TooLateToKnow`]. The limits decide which entries are applied, so
+//! dropped is refused with [`Rejection::TooLateToKnow`]. The limits decide which entries are applied, so
 //! changing one is a change of the format.
 //!
 //! **A request is never applied twice**, also if its outcome was dropped. The log time of the newest
@@ -25,7 +25,7 @@
 //! [`REQUESTS_KEPT`] entries are missing from it, about a second under full load, the request is refused
 //! without need. Its outcome is then reported as unknown, and it was not applied.
 
-use crate::Refusal;
+use crate::Rejection;
 use crate::entry::{Outcome, Reply};
 use imbl::OrdMap;
 use model::{RequestKey, Timestamp};
@@ -48,7 +48,7 @@ static DONE: LazyLock<[Arc<Outcome>; 8]> = LazyLock::new(|| {
 });
 
 static TOO_LATE: LazyLock<Arc<Outcome>> =
-    LazyLock::new(|| Arc::new(Outcome::Refused(Refusal::TooLateToKnow)));
+    LazyLock::new(|| Arc::new(Outcome::Refused(Rejection::TooLateToKnow)));
 
 /// Recent outcomes by request. Common outcomes share one allocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! A test rig for the tables: a view, with short methods that apply commands to it.
 
 use crate::entry::{Claim, Command, Entry, KvCondition, KvWrite, Outcome, Reply};
-use crate::{CheckKey, InstanceKey, KvRowKey, NodeKey, Refusal, ServiceKey, View, apply};
+use crate::{CheckKey, InstanceKey, KvRowKey, NodeKey, Rejection, ServiceKey, View, apply};
 use model::{
     Check, Index, Instance, KvEntry, KvKey, Node, NodeId, Owner, Row, Session, SessionId, Status,
     Tenant, Text, Timestamp,
@@ -70,7 +70,7 @@ impl Rig {
 
     /// Applies a command that must be refused; returns the reason.
     #[track_caller]
-    pub fn refuses(&mut self, command: Command) -> Refusal {
+    pub fn refuses(&mut self, command: Command) -> Rejection {
         match self.run([command]) {
             Outcome::Refused(refusal) => refusal,
             Outcome::Done(_) => panic!("it was applied"),

@@ -9,7 +9,7 @@ use super::vips::has_labels;
 use crate::keys::{InstanceKey, NodeKey};
 use crate::same_task::is_task;
 use crate::state::{State, Tx};
-use crate::{Interest, Refusal, ServiceKey, ServiceMark, Watch};
+use crate::{Interest, Rejection, ServiceKey, ServiceMark, Watch};
 use model::{Instance, InstanceId, NodeName, Owner, Row, Tenant};
 use std::sync::Arc;
 
@@ -91,7 +91,7 @@ impl Rows for Services {
 
 impl Tx<'_> {
     /// Writes an instance. Writing the same instance again changes nothing.
-    pub fn put_instance(&mut self, mut instance: Instance) -> Result<(), Refusal> {
+    pub fn put_instance(&mut self, mut instance: Instance) -> Result<(), Rejection> {
         let (node, node_row) = self.need_node(&instance.node)?;
         instance.details.shrink();
         instance.node.share(node_row.name.text());
@@ -221,9 +221,9 @@ impl Tx<'_> {
         &self,
         owner: &Owner,
         what: impl FnOnce() -> String,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         if self.reconciles && owner != self.owner && owner.reconciles() {
-            return Err(Refusal::OwnedByOther { what: what(), owner: owner.clone() });
+            return Err(Rejection::OwnedByOther { what: what(), owner: owner.clone() });
         }
         Ok(())
     }
@@ -238,7 +238,7 @@ impl Tx<'_> {
 mod tests {
     use crate::entry::Command;
     use crate::tables::rig::{HELD, Rig, put_check, put_instance, put_node, service_key};
-    use crate::{Refusal, ServiceMark};
+    use crate::{Rejection, ServiceMark};
     use model::Index;
 
     #[track_caller]
@@ -251,7 +251,7 @@ mod tests {
     #[test]
     fn an_instance_needs_its_node() {
         let refusal = Rig::new().refuses(put_instance("n1", "web", "web"));
-        assert_eq!(refusal, Refusal::MissingNode("n1".into()));
+        assert_eq!(refusal, Rejection::MissingNode("n1".into()));
     }
 
     /// Story 25: what moves the index of a service, for `catalog/service` and for `health/service`.

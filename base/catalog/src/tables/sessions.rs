@@ -9,7 +9,7 @@ use super::kv::LockDelays;
 use super::rows::{Name, Needed, Rows, Visible, replace, stored_in};
 use crate::keys::{CheckKey, KvRowKey, NodeKey};
 use crate::state::{State, Tx};
-use crate::{Interest, Refusal, Watch};
+use crate::{Interest, Rejection, Watch};
 use model::{Behavior, KvKey, Nanos, Row, Session, SessionId, Status, Tenant};
 use std::sync::Arc;
 
@@ -62,10 +62,10 @@ fn watched_checks(tenant: Tenant, session: &Session) -> Vec<CheckKey> {
 
 impl Tx<'_> {
     /// Creates a session. Its node and checks must exist, and none of the checks may be critical.
-    pub fn create_session(&mut self, session: Session) -> Result<(), Refusal> {
+    pub fn create_session(&mut self, session: Session) -> Result<(), Rejection> {
         let node = NodeKey::new(self.tenant, &session.node);
         if !self.state.nodes.contains_key(&node) {
-            return Err(Refusal::SessionWithoutNode);
+            return Err(Rejection::SessionWithoutNode);
         }
         for key in watched_checks(self.tenant, &session) {
             let spelled = session
@@ -76,9 +76,9 @@ impl Tx<'_> {
                 .cloned()
                 .unwrap_or_default();
             match self.state.check(&key) {
-                None => return Err(Refusal::SessionWithoutCheck(spelled)),
+                None => return Err(Rejection::SessionWithoutCheck(spelled)),
                 Some(check) if check.status == Status::Critical => {
-                    return Err(Refusal::SessionCheckCritical(spelled));
+                    return Err(Rejection::SessionCheckCritical(spelled));
                 }
                 Some(_) => {}
             }
@@ -160,7 +160,7 @@ impl Tx<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::Refusal;
+    use crate::Rejection;
     use crate::entry::{Command, KvCondition};
     use crate::tables::rig::{Rig, put_check, put_instance, put_kv, put_node, session_id};
     use model::{Behavior, CheckId, ServiceCheck, Session, Text};
@@ -198,11 +198,11 @@ mod tests {
         let refuse = |node, checks: &[&str], services: &[&str]| {
             rig().refuses(session(node, checks, services, Behavior::Release))
         };
-        assert_eq!(refuse("nope", &[], &[]), Refusal::SessionWithoutNode);
-        let missing = |id: &str| Refusal::SessionWithoutCheck(id.into());
+        assert_eq!(refuse("nope", &[], &[]), Rejection::SessionWithoutNode);
+        let missing = |id: &str| Rejection::SessionWithoutCheck(id.into());
         assert_eq!(refuse("n1", &["Nope"], &[]), missing("Nope"));
         assert_eq!(refuse("n1", &["alive"], &["nope"]), missing("nope"));
-        let critical = Refusal::SessionCheckCritical("Down".into());
+        let critical = Rejection::SessionCheckCritical("Down".into());
         assert_eq!(refuse("n1", &["Down"], &[]), critical);
         rig().does(session("N1", &["Alive"], &["http"], Behavior::Release));
     }

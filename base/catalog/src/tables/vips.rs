@@ -18,7 +18,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The most ranges of a cluster; a further one is not added.
-pub const MOST_RANGES: usize = 64;
+pub const MAX_RANGES: usize = 64;
 
 /// A range of a tenant.
 pub(crate) type RangeKey = (Tenant, Range);
@@ -181,7 +181,7 @@ impl Tx<'_> {
     /// Adds a range and gives each name an address in it, older instances first; or changes its hold time.
     pub fn put_vip_range(&mut self, range: Range, hold: Nanos) -> Reply {
         let (key, vips) = ((self.tenant, range), Arc::clone(&self.state.vips));
-        if !vips.ranges.contains_key(&key) && vips.ranges.len() >= MOST_RANGES {
+        if !vips.ranges.contains_key(&key) && vips.ranges.len() >= MAX_RANGES {
             return Reply::ConditionFailed;
         }
         self.mark::<Ranges>(&key, Some(hold));

@@ -33,7 +33,7 @@ fn transact(rig: &mut Rig, operations: Vec<Operation>) -> Result<Vec<Shown>, Vec
             Reply::Shown(shown) => Ok(shown),
             other => panic!("{other:?}"),
         },
-        Outcome::Refused(Refusal::Failed(failures)) => Err(failures),
+        Outcome::Refused(Rejection::Failed(failures)) => Err(failures),
         Outcome::Refused(other) => panic!("{other:?}"),
     }
 }
@@ -133,8 +133,8 @@ fn every_failure_is_reported_and_nothing_is_changed() {
             (10, Cause::ConditionFailed),
             (11, Cause::ConditionFailed),
             (12, Cause::ConditionFailed),
-            (13, Cause::Refused(Box::new(Refusal::InvalidSession(session_id(9))))),
-            (14, Cause::Refused(Box::new(Refusal::MissingNode("n1".into())))),
+            (13, Cause::Refused(Box::new(Rejection::InvalidSession(session_id(9))))),
+            (14, Cause::Refused(Box::new(Rejection::MissingNode("n1".into())))),
         ],
     );
 }
@@ -267,7 +267,7 @@ fn evaluating_operations_returns_what_a_transaction_would_return() {
 fn the_size_of_the_returned_rows_is_limited() {
     const VALUES: u64 = 8;
     let mut rig = rig();
-    let value = "v".repeat((MOST_SHOWN / 4 / VALUES) as usize);
+    let value = "v".repeat((MAX_SHOWN / 4 / VALUES) as usize);
     for number in 0..VALUES {
         rig.does(put_kv(&format!("t/{number}"), &value, Always));
     }

@@ -6,7 +6,7 @@
 //! field of the entry. The estimates of history ([`crate::tables::history`]) decide neither and are
 //! separate.
 
-use crate::Refusal;
+use crate::Rejection;
 use crate::entry::{Outcome, Reply};
 use crate::transaction::{AnyRow, Cause, Failure};
 use model::{Check, Instance, Node};
@@ -15,7 +15,7 @@ use model::{Check, Instance, Node};
 /// return a whole tree of keys, and all results are in memory at once.
 ///
 /// Part of the format: it decides whether an entry is applied.
-pub const MOST_SHOWN: u64 = 64 << 20;
+pub const MAX_SHOWN: u64 = 64 << 20;
 
 /// The size of a row or a failure without its texts.
 pub(super) const PIECE_BYTES_V1: u64 = 96;
@@ -75,9 +75,9 @@ impl Reply {
     }
 }
 
-impl Refusal {
+impl Rejection {
     fn weight_v1(&self) -> u64 {
-        let Refusal::Failed(failures) = self else { return 0 };
+        let Rejection::Failed(failures) = self else { return 0 };
         let weight = |failure: &Failure| match &failure.cause {
             Cause::Refused(refusal) => REFUSED_BYTES_V1 + refusal.weight_v1(),
             _ => 0,
@@ -157,7 +157,7 @@ mod tests {
     /// would then apply the same entry differently.
     #[test]
     fn weights_and_limits_are_those_of_the_format() {
-        assert_eq!(MOST_SHOWN, 67_108_864);
+        assert_eq!(MAX_SHOWN, 67_108_864);
         assert_eq!((RESULTS_KEPT, REQUESTS_KEPT, REQUEST_WINDOW), (8_388_608, 16_384, 60_000));
         assert!(4 * REFUSAL_TEXT as u64 <= REFUSED_BYTES_V1, "no more than four texts");
         for (row, bytes) in rows() {
@@ -165,11 +165,11 @@ mod tests {
             let shown = Outcome::Done(vec![Reply::Shown(vec![Shown { operation: 0, row }])]);
             assert_eq!(shown.weight_v1(), 96 + bytes, "{shown:?}");
         }
-        let refused = Cause::Refused(Box::new(Refusal::MissingNode("n".into())));
+        let refused = Cause::Refused(Box::new(Rejection::MissingNode("n".into())));
         let failed = [(0, Cause::Absent), (1, refused)]
             .map(|(operation, cause)| Failure { operation, cause })
             .to_vec();
-        assert_eq!(Outcome::Refused(Refusal::Failed(failed)).weight_v1(), 96 + 96 + 1_024);
+        assert_eq!(Outcome::Refused(Rejection::Failed(failed)).weight_v1(), 96 + 96 + 1_024);
         assert_eq!(Outcome::Done(vec![Reply::Done]).weight_v1(), 0);
     }
 }

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 /// A range has fewer than 2 to this power addresses, so that a byte can be appended to a remainder.
-const MOST_BITS: u32 = 120;
+const MAX_BITS: u32 = 120;
 
 /// At least two consecutive addresses of one family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,7 +59,7 @@ impl FromStr for Range {
     fn from_str(text: &str) -> Result<Range, RangeError> {
         let is_range = |range: &Range| {
             let span = number(range.last).saturating_sub(number(range.first));
-            range.first.is_ipv4() == range.last.is_ipv4() && (1..1 << MOST_BITS).contains(&span)
+            range.first.is_ipv4() == range.last.is_ipv4() && (1..1 << MAX_BITS).contains(&span)
         };
         ends(text).filter(is_range).ok_or_else(|| RangeError(text.to_owned()))
     }

@@ -2,7 +2,7 @@
 //! once for consecutive instances of the same node.
 //!
 //! A node with a thousand failing checks and ten thousand instances has ten million causes. Only the
-//! first [`MOST_CAUSES`] of each instance are kept, and the others are counted.
+//! first [`MAX_CAUSES`] of each instance are kept, and the others are counted.
 
 use super::{Cause, Terms, has_tag, is_maintenance};
 use crate::damping::is_damping;
@@ -13,15 +13,15 @@ use std::cell::{Ref, RefCell};
 use std::sync::Arc;
 
 /// The maximum number of causes that are kept for an instance.
-pub const MOST_CAUSES: usize = 20;
+pub const MAX_CAUSES: usize = 20;
 
 /// The maximum number of instances for which causes are kept; for others they are only counted.
-pub const MOST_EXPLAINED: usize = 1_000;
+pub const MAX_EXPLAINED: usize = 1_000;
 
 /// The causes for which an instance is withheld, in order of precedence.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Causes {
-    /// The first [`MOST_CAUSES`]; empty for instances after the first [`MOST_EXPLAINED`].
+    /// The first [`MAX_CAUSES`]; empty for instances after the first [`MAX_EXPLAINED`].
     pub first: Vec<Cause>,
     /// The total number of causes.
     pub count: usize,
@@ -35,7 +35,7 @@ impl Causes {
 
     /// Adds a cause after the others.
     pub fn push(&mut self, cause: Cause) {
-        if self.first.len() < MOST_CAUSES {
+        if self.first.len() < MAX_CAUSES {
             self.first.push(cause);
         }
         self.count += 1;
@@ -43,22 +43,22 @@ impl Causes {
 
     /// Adds a cause before the others.
     pub fn push_front(&mut self, cause: Cause) {
-        self.first.truncate(MOST_CAUSES - 1);
+        self.first.truncate(MAX_CAUSES - 1);
         self.first.insert(0, cause);
         self.count += 1;
     }
 
-    /// Drops the causes, but not their number, after the first [`MOST_EXPLAINED`] withheld instances.
+    /// Drops the causes, but not their number, after the first [`MAX_EXPLAINED`] withheld instances.
     /// `explained` counts these over all calls.
     pub fn settle(&mut self, explained: &mut usize) {
         *explained += usize::from(!self.is_empty());
-        if *explained > MOST_EXPLAINED {
+        if *explained > MAX_EXPLAINED {
             self.first = Vec::new();
         }
     }
 
     fn extend(&mut self, others: &Causes) {
-        let free = MOST_CAUSES - self.first.len();
+        let free = MAX_CAUSES - self.first.len();
         self.first.extend(others.first.iter().take(free).cloned());
         self.count += others.count;
     }

@@ -104,7 +104,7 @@ fn the_length_of_a_sentence_is_limited() {
     };
     let instance = Instance { id: "a".into(), node: "n1".into(), ..Instance::default() };
     let text = sentence(&instance, &Cause::Check(Arc::new(row)));
-    assert!(text.len() <= LONGEST_SENTENCE && text.ends_with('…'), "{text}");
+    assert!(text.len() <= MAX_SENTENCE && text.ends_with('…'), "{text}");
     let text = sentence(&instance, &Cause::Phase(Phase::Killing));
     assert_eq!(text, "a on n1: its source says it is being killed");
     let evil = Instance { id: "\u{1b}[2J\u{202e}a".into(), ..instance };

@@ -4,7 +4,7 @@ use crate::bytes::{load, save, table};
 use crate::golden::check_bytes;
 use crate::logs::Dice;
 use crate::samples::entry;
-use catalog::cloud_map::{Change, Quota, Quotas, Rejection, Request, Tagged, service_id};
+use catalog::cloud_map::{Change, CloudMapError, Quota, Quotas, Request, Tagged, service_id};
 use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome};
 use catalog::{Claim, Command, Entry, Outcome, Reply, View, apply};
 use model::cloud_map::{
@@ -113,24 +113,24 @@ fn changes_and_their_tables_keep_their_bytes() {
 fn outcomes_keep_their_bytes() {
     let (id, kind) = (|| Text::new("id"), OperationKind::UpdateService);
     let rejections = [
-        Rejection::NoNamespace(id()),
-        Rejection::NoService(id()),
-        Rejection::NoInstance(id()),
-        Rejection::NoCustomHealth(id()),
-        Rejection::NamespaceExists(id(), "token".into()),
-        Rejection::ServiceExists(id(), "token".into()),
-        Rejection::InProgress(kind, id()),
-        Rejection::TokenUsed(kind, id()),
-        Rejection::TokenUsedForService(id()),
-        Rejection::HasServices,
-        Rejection::HasInstances,
-        Rejection::OverQuota(Quota::ServiceInstances, 1_000),
-        Rejection::TooManyTags,
-        Rejection::TooManyAttributes,
-        Rejection::NotPrivate,
-        Rejection::VpcHasZone(id()),
-        Rejection::NoVpc,
-        Rejection::LastVpc,
+        CloudMapError::NoNamespace(id()),
+        CloudMapError::NoService(id()),
+        CloudMapError::NoInstance(id()),
+        CloudMapError::NoCustomHealth(id()),
+        CloudMapError::NamespaceExists(id(), "token".into()),
+        CloudMapError::ServiceExists(id(), "token".into()),
+        CloudMapError::InProgress(kind, id()),
+        CloudMapError::TokenUsed(kind, id()),
+        CloudMapError::TokenUsedForService(id()),
+        CloudMapError::HasServices,
+        CloudMapError::HasInstances,
+        CloudMapError::OverQuota(Quota::ServiceInstances, 1_000),
+        CloudMapError::TooManyTags,
+        CloudMapError::TooManyAttributes,
+        CloudMapError::NotPrivate,
+        CloudMapError::VpcHasZone(id()),
+        CloudMapError::NoVpc,
+        CloudMapError::LastVpc,
     ];
     let done = Outcome::Done(vec![Reply::Id(id()), Reply::Done, Reply::Id("other".into())]);
     let refused = rejections.map(|rejection| Outcome::Refused(rejection.into()));

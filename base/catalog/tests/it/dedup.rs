@@ -4,8 +4,8 @@
 use crate::bytes::{load, save};
 use catalog::{
     Cause, Command, Entry, Failure, KvCondition, KvRowKey, KvWrite, Operation, Outcome,
-    REFUSAL_TEXT, REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT, Refusal, Reply, RowName, Selection,
-    View, apply,
+    REFUSAL_TEXT, REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT, Rejection, Reply, RowName,
+    Selection, View, apply,
 };
 use model::{
     Index, Instance, InstanceId, KvKey, Node, NodeName, RequestKey, Session, Tenant, Timestamp,
@@ -66,7 +66,7 @@ fn a_repetition_returns_the_first_outcome_and_changes_nothing() {
     check(Command::PutInstance(Box::new(instance.clone())), done());
     check(Command::KvDelete(KvKey::new(b"k"), None), done());
     let nowhere = Instance { node: NodeName::from("n2"), ..instance };
-    let refused = Refusal::MissingNode(NodeName::from("n2"));
+    let refused = Rejection::MissingNode(NodeName::from("n2"));
     check(Command::PutInstance(Box::new(nowhere)), Outcome::Refused(refused));
 }
 
@@ -103,7 +103,7 @@ fn a_request_is_forgotten_after_the_window() {
     );
 }
 
-const TOO_LATE: Outcome = Outcome::Refused(Refusal::TooLateToKnow);
+const TOO_LATE: Outcome = Outcome::Refused(Rejection::TooLateToKnow);
 
 #[test]
 fn a_repetition_of_a_forgotten_request_is_refused_and_changes_nothing() {
@@ -244,7 +244,7 @@ fn a_repeated_transaction_is_applied_once_and_returns_the_same_rows() {
     let failing = transact([put_and_show(b"new", 1, create), put_and_show(b"k", 1, create)]);
     let (after, refused) = step(&after, entry(10, 78, failing.clone()));
     let failure = Failure { operation: 1, cause: Cause::ConditionFailed };
-    assert_eq!(refused, Outcome::Refused(Refusal::Failed(vec![failure])));
+    assert_eq!(refused, Outcome::Refused(Rejection::Failed(vec![failure])));
     let (after, _) = step(&after, entry(10, 79, Command::KvDelete(KvKey::new(b"k"), None)));
     assert_eq!(step(&after, entry(10, 77, command)).1, first);
     assert_eq!(step(&after, entry(10, 78, failing)).1, refused, "although it would succeed now");
@@ -284,5 +284,5 @@ fn the_texts_of_remembered_refusals_are_short() {
     let nowhere = Instance { node: NodeName::new(long), ..Instance::default() };
     let outcome = step(&prepared(), entry(10, 3, Command::PutInstance(Box::new(nowhere)))).1;
     let short = NodeName::new("x".repeat(REFUSAL_TEXT));
-    assert_eq!(outcome, Outcome::Refused(Refusal::MissingNode(short)));
+    assert_eq!(outcome, Outcome::Refused(Rejection::MissingNode(short)));
 }

@@ -11,7 +11,7 @@ use catalog::format::{
     FORMAT, decode_entry, decode_outcome, encode_entry, encode_outcome, format_of,
 };
 use catalog::{
-    Claim, Command, Entry, KvCondition, KvWrite, Outcome, REQUEST_WINDOW, Refusal, View, apply,
+    Claim, Command, Entry, KvCondition, KvWrite, Outcome, REQUEST_WINDOW, Rejection, View, apply,
 };
 use model::{
     Check, CheckId, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner, Session, Status,
@@ -126,7 +126,7 @@ fn outcomes_are_written_as_by_the_first_version_that_could_read_them() {
         [("outcome-lease-lost.bin", Some("n2".into())), ("outcome-lease-free.bin", None)]
     {
         let owner = Owner::source("marathon", "main");
-        let outcome = Outcome::Refused(Refusal::LeaseLost { owner, holder });
+        let outcome = Outcome::Refused(Rejection::LeaseLost { owner, holder });
         let bytes = encode_outcome(&outcome);
         check_bytes(6, name, &bytes);
         assert_eq!(decode_outcome(&bytes), Ok(outcome));

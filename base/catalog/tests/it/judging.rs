@@ -1,7 +1,7 @@
 //! Tests the cost of finding the causes for which instances are withheld.
 
 use crate::registrations::explicit;
-use catalog::why::{Judge, MOST_CAUSES, Terms};
+use catalog::why::{Judge, MAX_CAUSES, Terms};
 use catalog::{Command, NodeKey, View, apply};
 use model::{Check, Index, Instance, Node, Status, Tenant};
 use testkit::alloc::peak_of;
@@ -47,8 +47,8 @@ fn the_checks_of_a_node_are_not_copied_for_each_instance() {
         });
         judged.collect::<Vec<_>>()
     });
-    assert!(judged.iter().all(|causes| causes.count == 1_000 && causes.first.len() == MOST_CAUSES));
+    assert!(judged.iter().all(|causes| causes.count == 1_000 && causes.first.len() == MAX_CAUSES));
     // All causes of all instances would be a million.
-    let kept = 1_000 * MOST_CAUSES * size_of::<catalog::why::Cause>();
+    let kept = 1_000 * MAX_CAUSES * size_of::<catalog::why::Cause>();
     assert!(peak < 4 * kept as isize, "{peak} bytes for {kept} of causes");
 }

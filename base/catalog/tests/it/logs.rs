@@ -5,7 +5,7 @@ mod operations;
 
 use catalog::{
     Applied, Claim, Command, Entry, HistoryLimits, KvCondition, KvRowKey, KvWrite, NodeKey,
-    Operation, Outcome, REQUEST_WINDOW, Refusal, Reply, TakeLease, View, apply,
+    Operation, Outcome, REQUEST_WINDOW, Rejection, Reply, TakeLease, View, apply,
 };
 use model::{
     Author, Behavior, Check, CheckId, Index, Instance, InstanceId, KvKey, Nanos, Node, NodeName,
@@ -330,7 +330,7 @@ impl Writer {
             return;
         }
         if earlier.is_some_and(|(sent, _, _)| first_tried(sent) == first_tried(entry)) {
-            let too_late = Outcome::Refused(Refusal::TooLateToKnow);
+            let too_late = Outcome::Refused(Rejection::TooLateToKnow);
             assert_eq!(*outcome, too_late, "a forgotten request is not applied again");
             self.add("too late to know");
             return;
@@ -346,7 +346,7 @@ impl Writer {
         match outcome {
             Outcome::Refused(refusal) => {
                 self.add(refusal_name(refusal));
-                if let Refusal::Failed(failures) = refusal {
+                if let Rejection::Failed(failures) = refusal {
                     // The last transaction failed; those before it succeeded.
                     let tried = entry.commands.iter().filter_map(operations_of);
                     match tried.collect::<Vec<_>>().as_slice() {
@@ -482,23 +482,23 @@ fn command_name(command: &Command) -> &'static str {
     }
 }
 
-fn refusal_name(refusal: &Refusal) -> &'static str {
+fn refusal_name(refusal: &Rejection) -> &'static str {
     match refusal {
-        Refusal::NodeNameReserved { renames: None, .. } => "name reserved",
-        Refusal::NodeNameReserved { renames: Some(_), .. } => "name reserved from a rename",
-        Refusal::MissingNode(_) => "missing node",
-        Refusal::MissingInstance { .. } => "missing instance",
-        Refusal::SessionWithoutNode => "session without node",
-        Refusal::SessionWithoutCheck(_) => "session without check",
-        Refusal::SessionCheckCritical(_) => "session on a critical check",
-        Refusal::InvalidSession(_) => "invalid session",
-        Refusal::OwnedByOther { .. } => "owned by other",
-        Refusal::LeaseLost { .. } => "lease lost",
-        Refusal::TooLateToKnow => "taken for forgotten",
-        Refusal::Failed(_) => "transaction failed",
-        Refusal::CloudMap(_) => "Cloud Map",
-        Refusal::NotRestored(_) => "not restored",
-        Refusal::QueryNameTaken(_) | Refusal::QueryNameIsId(_) => "name of a query",
+        Rejection::NodeNameReserved { renames: None, .. } => "name reserved",
+        Rejection::NodeNameReserved { renames: Some(_), .. } => "name reserved from a rename",
+        Rejection::MissingNode(_) => "missing node",
+        Rejection::MissingInstance { .. } => "missing instance",
+        Rejection::SessionWithoutNode => "session without node",
+        Rejection::SessionWithoutCheck(_) => "session without check",
+        Rejection::SessionCheckCritical(_) => "session on a critical check",
+        Rejection::InvalidSession(_) => "invalid session",
+        Rejection::OwnedByOther { .. } => "owned by other",
+        Rejection::LeaseLost { .. } => "lease lost",
+        Rejection::TooLateToKnow => "taken for forgotten",
+        Rejection::Failed(_) => "transaction failed",
+        Rejection::CloudMap(_) => "Cloud Map",
+        Rejection::NotRestored(_) => "not restored",
+        Rejection::QueryNameTaken(_) | Rejection::QueryNameIsId(_) => "name of a query",
     }
 }
 

@@ -3,13 +3,13 @@
 use crate::bytes::{edited, load, save};
 use crate::logs::{Dice, NODES, Writer};
 use catalog::{
-    Applied, CheckKey, Claim, Command, Entry, InstanceKey, NodeKey, Outcome, Refusal, View, apply,
+    Applied, CheckKey, Claim, Command, Entry, InstanceKey, NodeKey, Outcome, Rejection, View, apply,
 };
 use model::{
     Check, CheckId, Index, Instance, InstanceId, Node, NodeName, Owner, ServiceName, Status,
     Tenant, Text, Timestamp,
 };
-use reconcile::{Conflict, Difference, Wanted, WantedNode, reconcile};
+use reconcile::{Conflict, Desired, DesiredNode, Difference, reconcile};
 
 const AGENT: &str = "agent/n1";
 const SOURCE: &str = "source/marathon/main";
@@ -94,7 +94,7 @@ fn check(owner: &str, writer: &str, claim: Claim, same: bool, expected: Option<&
             (Outcome::Done(_), Some(expected)) => {
                 assert_eq!(owners(&applied.view)[which], Some(expected), "row {which}");
             }
-            (Outcome::Refused(Refusal::OwnedByOther { owner: found, .. }), None) => {
+            (Outcome::Refused(Rejection::OwnedByOther { owner: found, .. }), None) => {
                 assert_eq!(found.as_str(), owner);
             }
             (outcome, _) => panic!("row {which}: {outcome:?}"),
@@ -155,9 +155,9 @@ fn a_reconciler_does_not_remove_a_node_with_rows_of_others() {
     assert_eq!(owners(&gone.view), [None, None, None]);
 }
 
-fn wanted(dice: &mut Dice, node: &str) -> WantedNode {
+fn wanted(dice: &mut Dice, node: &str) -> DesiredNode {
     let name = NodeName::from(node);
-    let mut wanted = WantedNode { name: name.clone(), ..WantedNode::default() };
+    let mut wanted = DesiredNode { name: name.clone(), ..DesiredNode::default() };
     for id in ["web-1", "web-2", "cache"] {
         if !dice.one_in(3) {
             wanted.instances.push(Instance {
@@ -196,7 +196,7 @@ fn of_others(view: &View, owner: &Owner) -> Vec<String> {
 
 /// Applies each command in an entry of its own, as a reconciler may; none may be refused.
 #[track_caller]
-fn carry_out(view: &mut View, owner: &Owner, found: &Difference) {
+fn execute(view: &mut View, owner: &Owner, found: &Difference) {
     for command in found.writes.iter().chain(&found.removals) {
         let fence = view.lease(Tenant::DEFAULT, owner).map(|lease| lease.term);
         let entry = entry(owner.as_str(), Claim::Reconcile, vec![command.clone()]);
@@ -218,10 +218,10 @@ fn reconciling_converges_in_one_pass_and_keeps_rows_of_others() {
         let owner = Owner::new(dice.pick(&[AGENT, SOURCE]));
         let nodes = if owner.is_source() { &NODES[..] } else { &["n1"] };
         let nodes = nodes.iter().map(|node| wanted(&mut dice, node)).collect();
-        let wanted = Wanted { nodes };
+        let wanted = Desired { nodes };
         let before = of_others(&view, &owner);
         let found = reconcile(&view, Tenant::DEFAULT, &owner, &wanted).expect("held");
-        carry_out(&mut view, &owner, &found);
+        execute(&mut view, &owner, &found);
         let again = reconcile(&view, Tenant::DEFAULT, &owner, &wanted).expect("held");
         let is_anothers = |conflict: &&Conflict| conflict.owner != owner;
         match found.conflicts.iter().filter(is_anothers).count() {
@@ -253,12 +253,12 @@ fn a_reconciler_without_changes_proposes_nothing() {
         here = wanted(&mut dice, "n1");
     }
     let taken = Command::RemoveInstance(here.name.clone(), here.instances[0].id.clone());
-    let (owner, wanted) = (Owner::new(AGENT), Wanted { nodes: vec![here] });
+    let (owner, wanted) = (Owner::new(AGENT), Desired { nodes: vec![here] });
     let compare =
         |view: &View, wanted| reconcile(view, Tenant::DEFAULT, &owner, wanted).expect("held");
     let mut view = View::default();
     let found = compare(&view, &wanted);
-    carry_out(&mut view, &owner, &found);
+    execute(&mut view, &owner, &found);
     let bytes = save(&view);
     assert_eq!(compare(&view, &wanted), Difference::default());
 
@@ -266,12 +266,12 @@ fn a_reconciler_without_changes_proposes_nothing() {
     view = step(&view, entry(CLIENT, Claim::Explicit, vec![taken])).view;
     let found = compare(&view, &wanted);
     assert!(!found.writes.is_empty());
-    carry_out(&mut view, &owner, &found);
+    execute(&mut view, &owner, &found);
     assert_eq!(compare(&view, &wanted), Difference::default());
     assert!(save(&view) != bytes, "the rows are new ones");
 
-    let found = compare(&view, &Wanted::default());
-    carry_out(&mut view, &owner, &found);
+    let found = compare(&view, &Desired::default());
+    execute(&mut view, &owner, &found);
     let left = view.counts().filter(|(table, _)| ["instances", "checks"].contains(table));
     assert_eq!(left.map(|(_, count)| count).collect::<Vec<_>>(), [0, 0]);
 }

@@ -6,7 +6,7 @@ use crate::golden::check_bytes;
 use crate::samples::{self, entry};
 use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 use catalog::{
-    Command, Entry, Holdings, Interest, NotHeld, Outcome, Refusal, Reply, View, Watch, apply,
+    Command, Entry, Holdings, Interest, NotHeld, Outcome, Rejection, Reply, View, Watch, apply,
 };
 use model::{
     ConfigEntry, Coordinate, Failover, FailoverTarget, Index, NodeCoordinate, PreparedQuery,
@@ -98,8 +98,8 @@ fn entries_and_snapshots_keep_their_bytes() {
 
 #[test]
 fn refusals_keep_their_bytes() {
-    let taken = ("name-taken", Refusal::QueryNameTaken("web".into()));
-    for (name, refusal) in [taken, ("name-is-id", Refusal::QueryNameIsId("0-0".into()))] {
+    let taken = ("name-taken", Rejection::QueryNameTaken("web".into()));
+    for (name, refusal) in [taken, ("name-is-id", Rejection::QueryNameIsId("0-0".into()))] {
         let outcome = Outcome::Refused(refusal);
         let bytes = encode_outcome(&outcome);
         check_bytes(8, &format!("outcome-{name}.bin"), &bytes);

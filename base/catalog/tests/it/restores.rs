@@ -8,7 +8,7 @@ use catalog::format::{
     decode_entry, decode_outcome, encode_entry, encode_outcome, format_of, inspect_snapshot,
 };
 use catalog::{
-    Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Refusal, Restore, RestoreStep, View,
+    Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Rejection, Restore, RestoreStep, View,
     apply,
 };
 use flate2::Compression;
@@ -157,7 +157,7 @@ fn entries_and_snapshots_keep_their_bytes() {
         check_bytes(12, name, &encode_entry(entry));
         assert_eq!(decode_entry(&encode_entry(entry)).as_ref(), Ok(entry));
     }
-    let refused = Outcome::Refused(Refusal::NotRestored("why".into()));
+    let refused = Outcome::Refused(Rejection::NotRestored("why".into()));
     check_bytes(12, "outcome-not-restored.bin", &encode_outcome(&refused));
     assert_eq!(decode_outcome(&encode_outcome(&refused)), Ok(refused));
     // One restore is complete, and a second one is halfway.

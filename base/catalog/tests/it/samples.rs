@@ -2,7 +2,8 @@
 
 use catalog::{
     AnyRow, Cause, Claim, Command, Condition, Entry, Expectation, Failure, HistoryLimits,
-    KvCondition, KvWrite, Operation, Outcome, Refusal, Reply, RowName, Selection, Shown, TakeLease,
+    KvCondition, KvWrite, Operation, Outcome, Rejection, Reply, RowName, Selection, Shown,
+    TakeLease,
 };
 use model::cloud_map::Membership;
 use model::{
@@ -352,7 +353,7 @@ fn failures() -> Vec<Failure> {
         Cause::HeldBy(None),
         Cause::ConditionFailed,
         Cause::LockDelayed,
-        Cause::Refused(Box::new(Refusal::InvalidSession(SESSION))),
+        Cause::Refused(Box::new(Rejection::InvalidSession(SESSION))),
     ];
     (0..).zip(causes).map(|(operation, cause)| Failure { operation, cause }).collect()
 }
@@ -361,7 +362,7 @@ fn failures() -> Vec<Failure> {
 pub fn outcomes() -> Vec<Outcome> {
     let name = NodeName::from("Node-1");
     let refusals = [
-        Refusal::NodeNameReserved {
+        Rejection::NodeNameReserved {
             id: NODE_ID,
             name: name.clone(),
             renames: Some(Text::new("10.0.0.1")),
@@ -369,7 +370,7 @@ pub fn outcomes() -> Vec<Outcome> {
             holder_name: NodeName::from("node-1"),
             address: Text::new("10.0.0.2"),
         },
-        Refusal::NodeNameReserved {
+        Rejection::NodeNameReserved {
             id: NODE_ID,
             name: name.clone(),
             renames: None,
@@ -377,26 +378,26 @@ pub fn outcomes() -> Vec<Outcome> {
             holder_name: NodeName::from("node-1"),
             address: Text::default(),
         },
-        Refusal::MissingNode(name),
-        Refusal::MissingInstance {
+        Rejection::MissingNode(name),
+        Rejection::MissingInstance {
             instance: InstanceId::from("web-1"),
             check: CheckId::from("web-http"),
         },
-        Refusal::SessionWithoutNode,
-        Refusal::SessionWithoutCheck(CheckId::from("web-http")),
-        Refusal::SessionCheckCritical(CheckId::from("web-http")),
-        Refusal::InvalidSession(SESSION),
-        Refusal::OwnedByOther { what: "node n1".to_owned(), owner: Owner::leader() },
+        Rejection::SessionWithoutNode,
+        Rejection::SessionWithoutCheck(CheckId::from("web-http")),
+        Rejection::SessionCheckCritical(CheckId::from("web-http")),
+        Rejection::InvalidSession(SESSION),
+        Rejection::OwnedByOther { what: "node n1".to_owned(), owner: Owner::leader() },
     ];
     let done = Outcome::Done(vec![Reply::Done, Reply::ConditionFailed, Reply::Done]);
     // Add new ones at the end, because each golden file is named by the position here.
     let later = [
         done,
         Outcome::Done(Vec::new()),
-        Outcome::Refused(Refusal::TooLateToKnow),
+        Outcome::Refused(Rejection::TooLateToKnow),
         Outcome::Done(vec![Reply::Shown(shown()), Reply::Done, Reply::Shown(Vec::new())]),
-        Outcome::Refused(Refusal::Failed(failures())),
-        Outcome::Refused(Refusal::Failed(vec![Failure { operation: 1, cause: Cause::TooMuch }])),
+        Outcome::Refused(Rejection::Failed(failures())),
+        Outcome::Refused(Rejection::Failed(vec![Failure { operation: 1, cause: Cause::TooMuch }])),
     ];
     refusals.into_iter().map(Outcome::Refused).chain(later).collect()
 }

@@ -3,7 +3,7 @@
 use crate::logs::Writer;
 use catalog::{Claim, Command, Entry, NodeKey, Outcome, Owned, View, apply};
 use model::{Instance, Node, Owner, Tenant, Timestamp};
-use reconcile::{Conflict, Contested, Difference, Wanted, WantedNode, reconcile};
+use reconcile::{Conflict, Contested, Desired, DesiredNode, Difference, reconcile};
 use std::collections::BTreeMap;
 
 const ADDRESS: &str = "10.0.0.9";
@@ -26,13 +26,13 @@ impl World {
         self.0 = applied.view;
     }
 
-    fn compare(&self, owner: &Owner, wanted: &Wanted) -> Difference {
+    fn compare(&self, owner: &Owner, wanted: &Desired) -> Difference {
         reconcile(&self.0, Tenant::DEFAULT, owner, wanted).expect("a server holds everything")
     }
 
     /// Reconciles the catalog with a source's wanted rows; returns the conflicts.
     #[track_caller]
-    fn reads(&mut self, owner: &Owner, wanted: &Wanted) -> Vec<Conflict> {
+    fn reads(&mut self, owner: &Owner, wanted: &Desired) -> Vec<Conflict> {
         let found = self.compare(owner, wanted);
         self.write(owner, [found.writes, found.removals].concat());
         found.conflicts
@@ -55,14 +55,14 @@ fn instance(node: &str, id: &str) -> Instance {
 }
 
 /// The wanted rows for these instances, given as `(node, id)`. Each node has its address as name.
-fn wants(rows: &[(&str, &str)]) -> Wanted {
-    let node = |(node, id): &(&str, &str)| WantedNode {
+fn wants(rows: &[(&str, &str)]) -> Desired {
+    let node = |(node, id): &(&str, &str)| DesiredNode {
         name: (*node).into(),
         address: (*node).into(),
         instances: vec![instance(node, id)],
         checks: vec![],
     };
-    Wanted { nodes: rows.iter().map(node).collect() }
+    Desired { nodes: rows.iter().map(node).collect() }
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn instances_that_a_source_no_longer_lists_are_removed_with_the_nodes_it_created
     world.reads(&main, &after);
     assert_eq!(world.nodes(), ["10.0.0.2 10.0.0.2 source/file/main: c"]);
     assert_eq!(world.compare(&main, &after), Difference::default());
-    world.reads(&main, &Wanted::default());
+    world.reads(&main, &Desired::default());
     assert_eq!(world.nodes(), [""; 0]);
     assert_eq!(world.0.sources(Tenant::DEFAULT).count(), 0);
 }
@@ -96,12 +96,12 @@ fn a_node_that_two_sources_share_is_removed_when_neither_uses_it() {
             "main" => (&main, (&other, &b, "10.0.0.9 10.0.0.9 source/file/other: b")),
             _ => (&other, (&main, &a, "10.0.0.9 10.0.0.9 source/file/main: a")),
         };
-        world.reads(first, &Wanted::default());
+        world.reads(first, &Desired::default());
         let (last, wanted, left) = last;
         assert_eq!(world.nodes(), [left]);
         assert_eq!(world.compare(last, wanted), Difference::default());
         assert_eq!(world.0.owned(Tenant::DEFAULT, first).unwrap(), Owned::default());
-        world.reads(last, &Wanted::default());
+        world.reads(last, &Desired::default());
         assert_eq!(world.nodes(), [""; 0]);
     }
 }
@@ -110,7 +110,7 @@ fn a_node_that_two_sources_share_is_removed_when_neither_uses_it() {
 fn a_node_is_not_removed_if_an_instance_was_registered_after_the_comparison() {
     let (mut world, main, other) = (World::default(), source("main"), source("other"));
     world.reads(&main, &wants(&[(ADDRESS, "a")]));
-    let leaves = world.compare(&main, &Wanted::default());
+    let leaves = world.compare(&main, &Desired::default());
     world.reads(&other, &wants(&[(ADDRESS, "b")]));
     world.write(&main, leaves.removals);
     assert_eq!(world.nodes(), ["10.0.0.9 10.0.0.9 source/file/other: b"]);
@@ -126,8 +126,8 @@ fn a_source_does_not_change_a_node_of_another_owner() {
     };
     let agent = Owner::agent(&model::Folded::new("n1"));
     let main = source("main");
-    let wanted = Wanted {
-        nodes: vec![WantedNode {
+    let wanted = Desired {
+        nodes: vec![DesiredNode {
             name: "n1".into(),
             address: ADDRESS.into(),
             instances: vec![instance("n1", "a")],
@@ -148,7 +148,7 @@ fn a_source_does_not_change_a_node_of_another_owner() {
         }
         assert_eq!(world.nodes(), [format!("n1 10.0.0.1 {owner}: a")]);
         assert_eq!(world.compare(&main, &wanted), Difference::default());
-        world.reads(&main, &Wanted::default());
+        world.reads(&main, &Desired::default());
         assert_eq!(world.nodes(), [format!("n1 10.0.0.1 {owner}: ")]);
     }
 }

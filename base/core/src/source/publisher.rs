@@ -1,6 +1,6 @@
 //! The channel from a source to the loop that follows it: the latest set, and how old each of its parts is.
 
-use super::{Complaint, Inbox, PartReport, Set};
+use super::{Diagnostic, Inbox, PartReport, Set};
 use model::{Instance, Row, Text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Published {
     /// When the latest set was read.
     pub read_at: Option<Instant>,
     /// Why the last attempt to read failed; `None` if it succeeded.
-    pub failure: Option<Complaint>,
+    pub failure: Option<Diagnostic>,
     /// Where the source receives events, while it runs here.
     pub inbox: Option<Arc<dyn Inbox>>,
     /// When each part of the set was read.
@@ -92,7 +92,7 @@ impl Publisher {
         &self,
         set: Set,
         read_at: BTreeMap<Text, Option<Instant>>,
-        failure: Option<Complaint>,
+        failure: Option<Diagnostic>,
     ) {
         self.0.send_modify(|published| {
             let is_read = |(name, at): (&Text, &Option<Instant>)| {
@@ -117,7 +117,7 @@ impl Publisher {
     }
 
     /// Reports that reading failed; the last set remains valid.
-    pub fn fail(&self, failure: Complaint) {
+    pub fn fail(&self, failure: Diagnostic) {
         self.0.send_modify(|published| published.failure = Some(failure));
     }
 

@@ -3,7 +3,7 @@
 //! A set is a persistent map: a source changes its own copy and publishes clones. Both a clone and the difference between
 //! two of them cost only what has changed.
 
-use super::{CloudMapSet, Complaint, Listed, ServiceInstances};
+use super::{CloudMapSet, Diagnostic, Listed, ServiceInstances};
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use model::{Instance, InstanceId, Text};
@@ -14,7 +14,7 @@ use std::time::Duration;
 /// How long an end is remembered at least: the catalog may not be writable for a while.
 const REMEMBERED: Duration = Duration::from_secs(300);
 /// The most ends within that time. Beyond it, they are forgotten sooner.
-const MOST_ENDS: usize = 1_000_000;
+const MAX_ENDS: usize = 1_000_000;
 
 /// The complete set of a source at one time.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -23,7 +23,7 @@ pub struct Set {
     /// The parts that are read separately, and those that cannot be read, by what they are, such as `cluster prod`.
     pub parts: BTreeMap<Text, Part>,
     /// The errors that belong to no item.
-    pub notes: Vec<Complaint>,
+    pub notes: Vec<Diagnostic>,
     /// Whether missing instances were removed on purpose, so that the loss guard does not keep them.
     pub is_withdrawal: bool,
     /// The instances whose end the system has confirmed. They are removed at once, however many they are.
@@ -40,9 +40,9 @@ pub struct Item {
     /// Its instances in services of Cloud Map.
     pub services: Vec<ServiceInstances>,
     /// What was skipped, and why.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     /// What is wrong with the name or the address of a service, each with that service.
-    pub faults: Vec<(Text, Complaint)>,
+    pub faults: Vec<(Text, Diagnostic)>,
 }
 
 /// What can fail alone.
@@ -110,7 +110,7 @@ impl Set {
     }
 
     /// All errors, each once.
-    pub fn complaints(&self) -> Vec<Complaint> {
+    pub fn complaints(&self) -> Vec<Diagnostic> {
         let mut seen = BTreeSet::new();
         self.notes
             .iter()
@@ -169,7 +169,7 @@ impl Item {
     }
 
     /// Its complaints and its faults.
-    pub fn all_complaints(&self) -> impl Iterator<Item = &Complaint> {
+    pub fn all_complaints(&self) -> impl Iterator<Item = &Diagnostic> {
         self.faults.iter().map(|(_, it)| it).chain(&self.complaints)
     }
 }
@@ -202,7 +202,7 @@ impl Ends {
 
     /// Forgets the old ones. `now` is the time since the source started.
     pub fn expire(&mut self, now: Duration) {
-        if now >= self.since + REMEMBERED || self.recent.len() > MOST_ENDS {
+        if now >= self.since + REMEMBERED || self.recent.len() > MAX_ENDS {
             (self.older, self.since) = (std::mem::take(&mut self.recent), now);
         }
     }

@@ -1,6 +1,6 @@
 //! Blocks with two labels, each of which configures an adapter: `source "KIND" "NAME" { … }`.
 
-use super::{Complaint, Key, Settings};
+use super::{Diagnostic, Key, Settings};
 use crate::tree::{Place, Tree};
 use algorithms::spelling;
 
@@ -22,7 +22,7 @@ pub trait Adapter: 'static {
 /// An adapter as configured by its block.
 pub struct Configured<A: 'static> {
     /// The kind.
-    pub plug: &'static A,
+    pub factory: &'static A,
     /// The second label of its block.
     pub name: String,
     /// The block's values.
@@ -31,7 +31,11 @@ pub struct Configured<A: 'static> {
 
 impl<A> Clone for Configured<A> {
     fn clone(&self) -> Configured<A> {
-        Configured { plug: self.plug, name: self.name.clone(), settings: self.settings.clone() }
+        Configured {
+            factory: self.factory,
+            name: self.name.clone(),
+            settings: self.settings.clone(),
+        }
     }
 }
 
@@ -42,51 +46,52 @@ impl<A: Adapter> PartialEq for Configured<A> {
 }
 
 /// The longest name of an adapter. The name of a source is part of the owner of each of its rows.
-const LONGEST_NAME: usize = 64;
+const MAX_NAME: usize = 64;
 
 impl<A: Adapter> Configured<A> {
     /// Whether both are the same adapter, whatever their settings are.
     pub fn has_labels_of(&self, other: &Configured<A>) -> bool {
-        (self.plug.kind(), &self.name) == (other.plug.kind(), &other.name)
+        (self.factory.kind(), &self.name) == (other.factory.kind(), &other.name)
     }
 
     /// Parses the block with these labels. The error lists everything that is wrong.
     pub fn read(
-        plugs: &[&'static A],
+        factories: &[&'static A],
         kind: &str,
         name: &str,
         place: Place,
         tree: Tree,
-    ) -> Result<Configured<A>, Vec<Complaint>> {
+    ) -> Result<Configured<A>, Vec<Diagnostic>> {
         let word = A::BLOCK;
-        let refuse = |what| Err(vec![Complaint { place, what }]);
-        let Some(plug) = plugs.iter().copied().find(|plug| plug.kind().eq_ignore_ascii_case(kind))
+        let refuse = |what| Err(vec![Diagnostic { place, what }]);
+        let Some(factory) =
+            factories.iter().copied().find(|factory| factory.kind().eq_ignore_ascii_case(kind))
         else {
-            let nearest = spelling::nearest(kind, plugs.iter().copied().map(Adapter::kind));
+            let nearest = spelling::nearest(kind, factories.iter().copied().map(Adapter::kind));
             let all = || {
                 format!(
                     "; there are {}",
-                    Vec::from_iter(plugs.iter().copied().map(Adapter::kind)).join(", ")
+                    Vec::from_iter(factories.iter().copied().map(Adapter::kind)).join(", ")
                 )
             };
             let hint = nearest.map_or_else(all, |kind| format!("; did you mean {kind:?}?"));
             return refuse(format!("there is no {word} {kind:?}{hint}"));
         };
         let fits = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
-        if name.is_empty() || name.len() > LONGEST_NAME || !name.chars().all(fits) {
+        if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(fits) {
             return refuse(format!(
                 "{word} {kind:?}: the name {name:?} may only have letters, digits, `-`, `_` and `.`, \
-                 {LONGEST_NAME} at most"
+                 {MAX_NAME} at most"
             ));
         }
-        let block = format!("{word} {:?} {name:?}", plug.kind());
-        let settings = Settings::read(&block, tree, plug.keys())?;
-        let wrong = plug.check(&settings).into_iter();
-        let wrong: Vec<Complaint> =
-            wrong.map(|what| Complaint { place, what: format!("{block}: {what}") }).collect();
+        let block = format!("{word} {:?} {name:?}", factory.kind());
+        let settings = Settings::read(&block, tree, factory.keys())?;
+        let wrong = factory.check(&settings).into_iter();
+        let wrong: Vec<Diagnostic> =
+            wrong.map(|what| Diagnostic { place, what: format!("{block}: {what}") }).collect();
         if !wrong.is_empty() {
             return Err(wrong);
         }
-        Ok(Configured { plug, name: name.to_owned(), settings })
+        Ok(Configured { factory, name: name.to_owned(), settings })
     }
 }

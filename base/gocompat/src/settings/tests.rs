@@ -13,7 +13,7 @@ const KEYS: [Key; 4] = [
 
 fn read(text: &str) -> Result<Settings, String> {
     let tree = crate::hcl::parse(text).expect(text);
-    let join = |all: Vec<Complaint>| {
+    let join = |all: Vec<Diagnostic>| {
         let lines = all.iter().map(|one| format!("{}: {}", one.place.line, one.what));
         lines.collect::<Vec<_>>().join("\n")
     };

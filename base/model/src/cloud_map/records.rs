@@ -16,7 +16,7 @@ use std::net::IpAddr;
 pub const SRV_PRIORITY_AND_WEIGHT: (u16, u16) = (1, 1);
 
 /// The longest label of a domain name.
-const LONGEST_LABEL: usize = 63;
+const MAX_LABEL: usize = 63;
 
 /// A record of an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Membership {
         let mut labels = Vec::new();
         for mut part in id.split('.').map(|part| if part.is_empty() { "_" } else { part }) {
             while !part.is_empty() {
-                let (label, rest) = part.split_at(part.floor_char_boundary(LONGEST_LABEL));
+                let (label, rest) = part.split_at(part.floor_char_boundary(MAX_LABEL));
                 labels.push(label);
                 part = rest;
             }

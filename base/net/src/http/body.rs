@@ -25,7 +25,7 @@ const FREE: usize = 8 << 10;
 const SMALL: usize = (512 << 10) + (64 << 10);
 
 /// The longest time between two pieces of a body that is streamed.
-const LONGEST_SILENCE: Duration = Duration::from_secs(60);
+const MAX_SILENCE: Duration = Duration::from_secs(60);
 
 /// The limits for bodies that are larger than [`FREE`].
 pub(super) struct BodyBudget {
@@ -170,7 +170,7 @@ impl Request {
         let sending = async {
             while let Some(body) = &mut self.body {
                 // A fast beginning must not allow a long silence.
-                let deadline = budget.deadline(began, length).min(Instant::now() + LONGEST_SILENCE);
+                let deadline = budget.deadline(began, length).min(Instant::now() + MAX_SILENCE);
                 let next = timeout_at(deadline, body.frame()).await;
                 let Some(frame) = next.map_err(|_| BodyError::TooSlow)? else { break };
                 let Ok(data) = frame.map_err(|_| BodyError::Cut)?.into_data() else { continue };

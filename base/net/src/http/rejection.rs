@@ -18,7 +18,7 @@ pub(super) struct Rejections(Arc<Semaphore>);
 const TIME_LIMIT: Duration = Duration::from_millis(500);
 
 /// The most bytes that are read from a client after the response.
-const MOST_UNREAD: usize = 64 << 10;
+const MAX_UNREAD: usize = 64 << 10;
 
 /// The text is Consul's.
 pub(super) const TOO_MANY_OF_CLIENT: &str =
@@ -58,7 +58,7 @@ async fn reject(_permit: OwnedSemaphorePermit, mut stream: TcpStream, limit: Con
         stream.shutdown().await?;
         // Closing a socket with unread bytes resets the connection, and the client might not get the response.
         let mut sink = [0; 4096];
-        let mut left = MOST_UNREAD;
+        let mut left = MAX_UNREAD;
         while left > 0 {
             match stream.read(&mut sink).await? {
                 0 => break,

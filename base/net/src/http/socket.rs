@@ -65,7 +65,7 @@ pub(super) const WATCH_DELAY: Duration = Duration::from_secs(1);
 
 /// The engine doubles its buffer when a read fills it, and never shrinks it. Smaller reads keep it at its
 /// initial size.
-const LARGEST_READ: usize = (16 << 10) - 1;
+const MAX_READ: usize = (16 << 10) - 1;
 
 impl Socket {
     pub fn new(socket: TcpStream, limits: &Limits, traffic: Traffic) -> (Socket, Watch) {
@@ -138,7 +138,7 @@ impl AsyncRead for Socket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<Result<()>> {
-        let (socket, most) = (&self.shared.socket, buffer.remaining().min(LARGEST_READ));
+        let (socket, most) = (&self.shared.socket, buffer.remaining().min(MAX_READ));
         loop {
             ready!(socket.poll_read_ready(context))?;
             let mut read = Err(ErrorKind::WouldBlock.into());
@@ -284,12 +284,12 @@ mod tests {
     #[tokio::test]
     async fn one_read_does_not_make_the_engine_double_its_buffer_twice() {
         let (mut client, mut stream, _) = pair().await;
-        let much = vec![b'x'; 8 * LARGEST_READ];
+        let much = vec![b'x'; 8 * MAX_READ];
         let reading = async {
             let (mut all, mut buffer) = (0, much.clone());
             while all < much.len() {
                 let read = stream.read(&mut buffer).await.unwrap();
-                assert!((1..=LARGEST_READ).contains(&read), "{read}");
+                assert!((1..=MAX_READ).contains(&read), "{read}");
                 all += read;
             }
         };

@@ -1,8 +1,8 @@
 //! Requests to other servers. A task for each server owns its connection and connects again when it is needed.
 
 use super::dial::{self, Proven};
-use super::frames::{Frame, LARGEST_MESSAGE_BYTES, PIECE_BYTES};
-use super::greeting::Rejection;
+use super::frames::{Frame, MAX_MESSAGE_BYTES, PIECE_BYTES};
+use super::handshake::Rejection;
 use super::link::{Event, Link, PING_PERIOD};
 use super::{BUDGET, BoxFuture, Secrets, Target, cost};
 use bytes::Bytes;
@@ -120,7 +120,7 @@ impl Peers {
                 let invalid = format!("{:?} is not an address with a port", to.address);
                 io::Error::new(io::ErrorKind::InvalidInput, invalid)
             })?;
-            if request.len() > LARGEST_MESSAGE_BYTES {
+            if request.len() > MAX_MESSAGE_BYTES {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, "the request is too long"));
             }
             let peer = shared.peer(to, address);
@@ -153,7 +153,7 @@ impl Peer {
     async fn call(&self, request: u64, kind: u8, body: Bytes) -> io::Result<Bytes> {
         let gone = || io::Error::new(io::ErrorKind::ConnectionAborted, "connection closed");
         let budget = if body.len() > PIECE_BYTES { &self.long } else { &self.short };
-        // At most `LARGEST_MESSAGE_BYTES`. Released after `waiting` is dropped, so after the cancellation is sent.
+        // At most `MAX_MESSAGE_BYTES`. Released after `waiting` is dropped, so after the cancellation is sent.
         let _permit = budget.acquire_many(cost(body.len()) as u32).await.map_err(|_| gone())?;
         let (response, received) = oneshot::channel();
         let command = Command::Send { request, kind, body, response };

@@ -1,6 +1,6 @@
 //! Makes a connection to a server, also over a link with round trips of a second.
 
-use super::greeting::{self, Rejection};
+use super::handshake::{self, Rejection};
 use super::link::{Link, prepare};
 use super::{Secret, Secrets, Target, identity};
 use crate::tls::Expected;
@@ -53,7 +53,7 @@ pub(super) async fn handshake(
         prepare(&stream)?;
         let tls = secrets.tls.outgoing();
         let mut stream = secrets.tls.connect(stream, expected).await?;
-        let greeted = greeting::as_client(&mut stream, secrets).await?;
+        let greeted = handshake::as_client(&mut stream, secrets).await?;
         if greeted.has_identity {
             identity::as_client(&mut stream, &own, datacenter, target).await?;
         }

@@ -11,7 +11,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// The most bytes of a message.
-pub const LARGEST_MESSAGE_BYTES: usize = 24 << 20;
+pub const MAX_MESSAGE_BYTES: usize = 24 << 20;
 
 /// The most bytes of a message in one frame. Messages of at most this length are short: they pass longer ones.
 pub(super) const PIECE_BYTES: usize = 32 << 10;
@@ -178,7 +178,7 @@ fn put_frame(
     out.put_u8(kind_of_frame);
     out.put_u8(kind);
     out.put_u64(request);
-    // At most `LARGEST_MESSAGE_BYTES`, which callers check.
+    // At most `MAX_MESSAGE_BYTES`, which callers check.
     out.put_u32(total as u32);
     out.put_u32(piece.len() as u32);
     out.put_slice(piece);
@@ -209,8 +209,7 @@ impl Incoming {
             let (request, total) = (header.get_u64(), header.get_u32() as usize);
             let length = header.get_u32() as usize;
             let is_message = kind_of_frame == MESSAGE;
-            if length > PIECE_BYTES || (!is_message && length > 0) || total > LARGEST_MESSAGE_BYTES
-            {
+            if length > PIECE_BYTES || (!is_message && length > 0) || total > MAX_MESSAGE_BYTES {
                 return Err(Violation::TooLong(total.max(length)));
             }
             if self.bytes.len() < HEADER_BYTES + length {
@@ -320,7 +319,7 @@ mod tests {
         let (mut incoming, mut frames) = (Incoming::default(), Vec::new());
         for part in bytes.chunks(part) {
             incoming.bytes.extend_from_slice(part);
-            while let Some(frame) = incoming.next(LARGEST_MESSAGE_BYTES)? {
+            while let Some(frame) = incoming.next(MAX_MESSAGE_BYTES)? {
                 frames.push(frame);
             }
         }
@@ -386,7 +385,7 @@ mod tests {
             put_frame(&mut bytes, kind_of_frame, 7, request, total, &vec![0; piece]);
             bytes.to_vec()
         };
-        let too_long = LARGEST_MESSAGE_BYTES + 1;
+        let too_long = MAX_MESSAGE_BYTES + 1;
         for (bytes, expected) in [
             (frame(0, 0, 0, 0), Violation::Type(0)),
             (frame(6, 0, 0, 0), Violation::Type(6)),
@@ -399,7 +398,7 @@ mod tests {
             ([frame(MESSAGE, 1, 4, 2), frame(MESSAGE, 1, 5, 2)].concat(), Violation::Order),
             ([frame(MESSAGE, 1, 4, 2), frame(MESSAGE, 1, 4, 0)].concat(), Violation::Order),
             (
-                [frame(MESSAGE, 1, LARGEST_MESSAGE_BYTES, 1), frame(MESSAGE, 2, 2, 1)].concat(),
+                [frame(MESSAGE, 1, MAX_MESSAGE_BYTES, 1), frame(MESSAGE, 2, 2, 1)].concat(),
                 Violation::TooMany,
             ),
         ] {

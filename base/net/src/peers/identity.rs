@@ -7,7 +7,7 @@
 //!
 //! An absent ID is a 0, and a present one a 1 and 16 bytes. Texts follow their length (2). Further bytes are ignored.
 
-use super::greeting::{Rejection, send};
+use super::handshake::{Rejection, send};
 use bytes::{Buf, BufMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 

@@ -1,8 +1,8 @@
 //! Accepts the connections of other servers and answers their requests.
 
 use super::dial::HANDSHAKE_TIMEOUT;
-use super::frames::{Frame, LARGEST_MESSAGE_BYTES};
-use super::greeting::{self, Rejection};
+use super::frames::{Frame, MAX_MESSAGE_BYTES};
+use super::handshake::{self, Rejection};
 use super::link::{Event, Link, prepare};
 use super::{Answer, BUDGET, BoxFuture, Peer, Secrets, cost, identity};
 use crate::connections::{Connections, Permit};
@@ -132,7 +132,7 @@ impl Shared {
             let (mut stream, presented) = tls.accept_node(stream).await?;
             match tls.role(&presented) {
                 Ok(role) => {
-                    let greeted = greeting::as_server(&mut stream, &self.secrets).await?;
+                    let greeted = handshake::as_server(&mut stream, &self.secrets).await?;
                     let own = (self.secrets.identity)();
                     let admit = |node: &_| self.answer.admit(node);
                     let node = match greeted.has_identity {
@@ -142,7 +142,7 @@ impl Shared {
                     Ok((stream, (greeted.secret, node), presented, role))
                 }
                 Err(refusal) => {
-                    greeting::refuse(&mut stream, &refusal).await.and(Err(refusal.into()))
+                    handshake::refuse(&mut stream, &refusal).await.and(Err(refusal.into()))
                 }
             }
         };
@@ -241,7 +241,7 @@ impl Handlers {
         let Some((_, cost)) = self.running.remove(&request) else { return Ok(None) };
         self.cost -= cost;
         Ok(Some(match response {
-            Some(body) if body.len() > LARGEST_MESSAGE_BYTES => {
+            Some(body) if body.len() > MAX_MESSAGE_BYTES => {
                 warn!(bytes = body.len(), "response to a server is too long");
                 Frame::Refuse(request)
             }

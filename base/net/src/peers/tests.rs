@@ -93,9 +93,8 @@ async fn many_requests_of_all_sizes_share_a_connection() {
         calls.spawn(async move { check(&peers, to, vec![number as u8; length]).await });
     }
     calls.join_all().await;
-    check(&peers, server.address(), vec![1; LARGEST_MESSAGE_BYTES]).await;
-    let too_long =
-        peers.call(at(server.address()), ECHO, vec![1; LARGEST_MESSAGE_BYTES + 1].into());
+    check(&peers, server.address(), vec![1; MAX_MESSAGE_BYTES]).await;
+    let too_long = peers.call(at(server.address()), ECHO, vec![1; MAX_MESSAGE_BYTES + 1].into());
     assert_eq!(too_long.await.unwrap_err().kind(), ErrorKind::InvalidInput);
     let unknown = peers.call(at(server.address()), 99, Bytes::new());
     assert_eq!(unknown.await.unwrap_err().kind(), ErrorKind::Unsupported);
@@ -164,7 +163,7 @@ async fn a_server_that_falls_silent_is_given_up() {
     let (peers, to) = (Peers::new(Secrets::default()), listener.local_addr().unwrap().to_string());
     let call = tokio::spawn(peers.call(at(&to), ECHO, Bytes::from_static(b"request")));
     let (mut stream, _) = listener.accept().await.unwrap();
-    greeting::as_server(&mut stream, &Secrets::default()).await.unwrap();
+    handshake::as_server(&mut stream, &Secrets::default()).await.unwrap();
     identity::as_server(&mut stream, &Identity::default(), |_| Ok(())).await.unwrap();
     stream.read_u8().await.unwrap();
     // Nothing else happens, so the clock jumps from timer to timer.

@@ -7,9 +7,9 @@ use model::{Instance, Mesos};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most things that are compared for one service, and the most that are named.
-const MOST_COMPARED: usize = 100;
-const MOST_NAMED: usize = 5;
-const LONGEST_LABEL: usize = 63;
+const MAX_COMPARED: usize = 100;
+const MAX_NAMED: usize = 5;
+const MAX_LABEL: usize = 63;
 
 /// What an instance was made from.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -29,7 +29,7 @@ pub fn merges<'r>(rows: impl Iterator<Item = &'r Instance>) -> Vec<Finding> {
     let mut services = BTreeMap::<&str, BTreeSet<Origin>>::new();
     for (row, origin) in rows.filter_map(|row| Some((row, origin(row)?))) {
         let origins = services.entry(row.service.as_str()).or_default();
-        if origins.len() < MOST_COMPARED {
+        if origins.len() < MAX_COMPARED {
             origins.insert(origin);
         }
     }
@@ -42,7 +42,7 @@ pub fn merges<'r>(rows: impl Iterator<Item = &'r Instance>) -> Vec<Finding> {
         };
         let names = merged
             .iter()
-            .take(MOST_NAMED)
+            .take(MAX_NAMED)
             .map(|it| format!("{} {:?} of {:?}", it.kind, it.name.1, it.name.0));
         let text = format!(
             "{} have this one name, and get each other's traffic",
@@ -76,7 +76,7 @@ fn origin(row: &Instance) -> Option<Origin<'_>> {
     }
     let (meta, membership) = row.meta.as_ref().zip(row.cloud_map.as_ref())?;
     let name = meta.get("ECS_SERVICE_NAME").or_else(|| meta.get("ECS_TASK_DEFINITION_FAMILY"))?;
-    let label = name.bytes().take(LONGEST_LABEL).map(|it| it.to_ascii_lowercase());
+    let label = name.bytes().take(MAX_LABEL).map(|it| it.to_ascii_lowercase());
     Some(Origin {
         kind: "ECS service",
         name: (meta.get("ECS_CLUSTER_NAME")?, name),

@@ -1,9 +1,9 @@
 //! Tests the guard with repeated reads of a source, whose changes are applied to a catalog.
 
 use super::*;
-use crate::{Wanted, WantedNode, reconcile};
+use crate::{Desired, DesiredNode, reconcile};
 use catalog::{Claim, Entry, Outcome};
-use catalog::{LONGEST_HOLD, apply};
+use catalog::{MAX_HOLD, apply};
 use model::{Index, Instance, NodeName, Timestamp};
 
 const HELD: &str = "a server holds everything";
@@ -53,14 +53,14 @@ impl World {
             let name = NodeName::from(node.as_str());
             let (id, service) = (id.as_str().into(), (*service).into());
             let instance = Instance { node: name.clone(), id, service, ..Instance::default() };
-            WantedNode {
+            DesiredNode {
                 address: node.as_str().into(),
                 name,
                 instances: vec![instance],
                 checks: vec![],
             }
         };
-        let wanted = Wanted { nodes: lines.iter().map(node).collect() };
+        let wanted = Desired { nodes: lines.iter().map(node).collect() };
         let mut found = reconcile(&self.view, Tenant::DEFAULT, &self.owner, &wanted).expect(HELD);
         let now = Duration::from_secs(self.seconds);
         let read = Read { number: self.reads, now, is_withdrawal, ended: &self.ended };
@@ -213,8 +213,8 @@ fn a_held_instance_can_be_deregistered_and_expires() {
     assert_eq!(world.passes(1, &[]), (19, 19));
     // The leader removes instances whose loss is never confirmed.
     let since = world.view.held_since().next().expect("some are held");
-    let now = Timestamp(since.0 + LONGEST_HOLD);
-    let over = Command::EndHolds(Timestamp(now.0 - LONGEST_HOLD));
+    let now = Timestamp(since.0 + MAX_HOLD);
+    let over = Command::EndHolds(Timestamp(now.0 - MAX_HOLD));
     world.write(Claim::Reconcile, Owner::leader(), vec![over]);
     assert_eq!(world.passes(600, &[]), (0, 0));
 }

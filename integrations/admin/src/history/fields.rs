@@ -5,17 +5,17 @@
 use crate::response::shortened;
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, ValueDigest};
-use consul_api::shapes::{BareCheck, NodeService, NodeShape, SessionShape};
+use consul_api::types::{BareCheck, NodeService, NodeShape, SessionShape};
 use consul_api::{config, query};
-use httpapi::blocked::Data;
-use httpapi::read::ReadInput;
 use model::{Owner, Phase};
+use rutter_http::blocked::Data;
+use rutter_http::read::ReadInput;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Longer values are cut off, after they were compared.
-const LONGEST_VALUE: usize = 1_024;
+const MAX_VALUE: usize = 1_024;
 
 /// Fields that are in the row's name, or that only repeat another row.
 const OMITTED: [&str; 10] = [
@@ -82,7 +82,7 @@ pub fn may_read(input: &ReadInput, subject: &Subject, version: &Version) -> bool
     is_permitted(input.auth, subject, version) && !is_blocked(&input.call.context.settings, version)
 }
 
-fn is_blocked(settings: &httpapi::Settings, version: &Version) -> bool {
+fn is_blocked(settings: &rutter_http::Settings, version: &Version) -> bool {
     if settings.block_endpoints.is_empty() {
         return false;
     }
@@ -114,7 +114,7 @@ fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool
         Version::Session(row) => auth.session_read(row.node.as_str()),
         Version::Query(row) => query::may_read(auth, row),
         Version::ConfigEntry(row) => {
-            row.kind != httpapi::imported::KIND && config::may_read(auth, &row.kind, &row.name)
+            row.kind != rutter_http::imported::KIND && config::may_read(auth, &row.kind, &row.name)
         }
     }
 }
@@ -195,7 +195,7 @@ fn flatten(name: String, value: &Value, fields: &mut Fields) {
 
 /// The fields whose values differ.
 pub fn differences(before: &Fields, after: &Fields) -> Vec<Difference> {
-    let shown = |text: Option<&String>| text.map(|text| shortened(text, LONGEST_VALUE));
+    let shown = |text: Option<&String>| text.map(|text| shortened(text, MAX_VALUE));
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let changed = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
     let difference = |name: &String| Difference {

@@ -1,10 +1,10 @@
 //! `/v1/rutter/history-limits`: how much history the cluster keeps. The limits are replicated.
 
 use catalog::{Command, HistoryLimits};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use seams::Consistency;
+use rutter_core::Consistency;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::json;
 use std::ops::RangeInclusive;
 
@@ -32,7 +32,7 @@ pub async fn put(call: Call) -> Result<Answer, Problem> {
         parse(text).filter(|value| range.contains(value)).ok_or_else(invalid)
     };
     let number = |text: &str| text.parse().ok();
-    let millis = |text: &str| u64::try_from(lang::duration::parse(text).ok()? / 1_000_000).ok();
+    let millis = |text: &str| u64::try_from(gocompat::duration::parse(text).ok()? / 1_000_000).ok();
     let limits = HistoryLimits {
         entries: value("entries", old.entries, number, ENTRIES, "from 1000 to 1000000")?,
         bytes: value("bytes", old.bytes, number, BYTES, "from 1048576 to 268435456")?,
@@ -50,6 +50,6 @@ async fn present(call: &Call) -> Result<HistoryLimits, Problem> {
 
 fn answer(limits: HistoryLimits) -> Answer {
     let nanos = i64::try_from(limits.age_ms).unwrap_or(i64::MAX).saturating_mul(1_000_000);
-    let age = lang::duration::format(nanos);
+    let age = gocompat::duration::format(nanos);
     Answer::json(&json!({ "Entries": limits.entries, "Bytes": limits.bytes, "Age": age }))
 }

@@ -3,10 +3,10 @@
 use super::fields::may_read;
 use catalog::timeline::Subject;
 use catalog::{KvRowKey, NodeKey, ServiceKey};
-use httpapi::blocked::{Data, reject_if};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::ReadInput;
 use model::{Folded, Index, NodeName, ServiceName};
+use rutter_http::blocked::{Data, reject_if};
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::ReadInput;
 
 /// The subject in the parameters `service`, `node`, `key`, `prefix` or `sessions`, or else in the path; without any it
 /// is everything.

@@ -2,8 +2,8 @@
 
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Held, ServiceKey};
-use httpapi::read::ReadInput;
-use seams::TokenUse;
+use rutter_core::TokenUse;
+use rutter_http::read::ReadInput;
 use serde::Serialize;
 use std::collections::BTreeSet;
 

@@ -1,11 +1,11 @@
 //! What the proxies of this agent's sinks say of instances.
 
 use catalog::InstanceKey;
-use httpapi::read::ReadInput;
+use rutter_http::read::ReadInput;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A [`seams::AtEdge`], with its sink.
+/// A [`rutter_core::AtEdge`], with its sink.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct EdgeShape {

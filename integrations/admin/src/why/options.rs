@@ -2,8 +2,8 @@
 
 use super::quoting::{path_segment, url_word};
 use consul_api::params;
-use httpapi::problem::Problem;
-use httpapi::read::ReadInput;
+use rutter_http::problem::Problem;
+use rutter_http::read::ReadInput;
 use std::net::IpAddr;
 
 /// A protocol that serves the catalog.

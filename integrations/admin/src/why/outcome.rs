@@ -3,22 +3,22 @@
 //! A service may have any number of instances. All are evaluated and counted, but describing an instance is
 //! much more expensive. So their number is limited, and withheld instances come first.
 
-use super::shapes::{CauseShape, InstanceShape, NOT_IN_DNS, Verdict};
+use super::types::{CauseShape, InstanceShape, NOT_IN_DNS, Verdict};
 use catalog::Offer;
-use catalog::why::{Causes, MOST_EXPLAINED};
-use httpapi::read::ReadInput;
+use catalog::why::{Causes, MAX_EXPLAINED};
 use model::{Folded, Text};
-use seams::Absence;
-use seams::NameAnswer;
+use rutter_core::Absence;
+use rutter_core::NameAnswer;
+use rutter_http::read::ReadInput;
 use serde_json::value::{RawValue, to_raw_value};
 use std::collections::BTreeMap;
 
 /// The most instances that are returned.
-pub const MOST_INSTANCES: usize = MOST_EXPLAINED;
+pub const MAX_INSTANCES: usize = MAX_EXPLAINED;
 
 /// The size at which no more instances are added. Each one contains the checks of its node, and there may be
 /// thousands of both.
-const MOST_BYTES: usize = 2 << 20;
+const MAX_BYTES: usize = 2 << 20;
 
 /// An instance, and whether DNS and HTTP serve it.
 pub struct JudgedInstance<'v> {
@@ -74,20 +74,20 @@ impl JudgedInstance<'_> {
 }
 
 /// Renders the instances in their order, and returns how many were omitted. If there are more than
-/// [`MOST_INSTANCES`], withheld instances take precedence.
+/// [`MAX_INSTANCES`], withheld instances take precedence.
 pub fn render_instances(
     input: &ReadInput,
     judged: Vec<JudgedInstance<'_>>,
 ) -> (Vec<Box<RawValue>>, usize) {
     let all = judged.len();
     let out = judged.iter().filter(|instance| !instance.is_served()).count();
-    let mut places = MOST_INSTANCES.saturating_sub(out);
+    let mut places = MAX_INSTANCES.saturating_sub(out);
     let mut has_place = |instance: &JudgedInstance<'_>| {
         let has_place = !instance.is_served() || places > 0;
         places -= usize::from(instance.is_served() && has_place);
         has_place
     };
-    let chosen = judged.into_iter().filter(|instance| has_place(instance)).take(MOST_INSTANCES);
+    let chosen = judged.into_iter().filter(|instance| has_place(instance)).take(MAX_INSTANCES);
     let chosen = Vec::from_iter(chosen);
     let key = |it: &JudgedInstance<'_>| {
         catalog::NodeKey::new(input.tenant(), &it.offer.node.name).instance(&it.offer.instance.id)
@@ -100,7 +100,7 @@ pub fn render_instances(
         let shape = to_raw_value(&shape).expect("shapes have text keys");
         bytes += shape.get().len();
         rendered.push(shape);
-        if bytes >= MOST_BYTES {
+        if bytes >= MAX_BYTES {
             break;
         }
     }

@@ -5,9 +5,9 @@
 use super::quoting::path_segment;
 use catalog::why::Remedy;
 use consul_api::catalog::datacenter;
-use consul_api::shapes::{BareCheck, NO_PROXY, NodeService};
-use httpapi::read::ReadInput;
+use consul_api::types::{BareCheck, NO_PROXY, NodeService};
 use model::{Check, Instance, Row};
+use rutter_http::read::ReadInput;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -4,11 +4,11 @@ use super::ServiceQuery;
 use super::options::Options;
 use catalog::query::{self, Caller};
 use catalog::{Held, NodeKey, ServiceKey};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::ReadInput;
-use lang::quote;
+use gocompat::quote;
 use model::{Folded, NodeName, ServiceName};
-use seams::{Meaning, Names};
+use rutter_core::{Meaning, Names};
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::ReadInput;
 
 /// The object that is explained.
 pub enum Subject {

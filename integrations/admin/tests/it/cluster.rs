@@ -1,9 +1,9 @@
 //! Members and servers of a cluster.
 
-use crate::support::{Face, socket, start_with};
+use crate::support::{TestServer, socket, start_with};
 use catalog::Acl;
 use model::{Autopilot, Index};
-use seams::{
+use rutter_core::{
     BoxFuture, Credential, DiskSpace, Leadership, LogServer, Member, MemberStatus, Membership,
     MembershipError, ServerHealth, ServerRef,
 };
@@ -19,7 +19,7 @@ struct ThreeServers {
     requested: Mutex<Vec<String>>,
     failed: Mutex<Option<String>>,
     free_mib: Mutex<u64>,
-    conditions: Mutex<Vec<seams::Condition>>,
+    conditions: Mutex<Vec<rutter_core::Condition>>,
     refusal: Mutex<Option<MembershipError>>,
 }
 
@@ -60,7 +60,7 @@ impl Membership for ThreeServers {
         (1..=3).map(member).collect()
     }
 
-    fn conditions(&self, _: Credential) -> BoxFuture<'_, Vec<seams::Condition>> {
+    fn conditions(&self, _: Credential) -> BoxFuture<'_, Vec<rutter_core::Condition>> {
         Box::pin(std::future::ready(self.conditions.lock().unwrap().clone()))
     }
 
@@ -140,7 +140,7 @@ impl Membership for ThreeServers {
     }
 }
 
-fn three() -> (Face, Arc<ThreeServers>) {
+fn three() -> (TestServer, Arc<ThreeServers>) {
     let servers = Arc::new(ThreeServers::default());
     let membership = Arc::<ThreeServers>::clone(&servers);
     let face = start_with(Acl::Off, |context| {
@@ -314,13 +314,14 @@ async fn what_needs_attention_is_listed_with_the_worst_first() {
 
 #[tokio::test]
 async fn a_missing_server_is_named_with_the_cause() {
-    use seams::ConditionKind::{NoUdp, Rejected, Unreachable};
+    use rutter_core::ConditionKind::{NoUdp, Rejected, Unreachable};
     let (face, servers) = three();
     *servers.failed.lock().unwrap() = Some("n3".to_owned());
     face.catalog.set_leadership(Leadership::default());
-    let texts = async |conditions: &[(seams::ConditionKind, &str)]| {
-        let about =
-            |(kind, text): &(seams::ConditionKind, &str)| kind.about("n3", (*text).to_owned());
+    let texts = async |conditions: &[(rutter_core::ConditionKind, &str)]| {
+        let about = |(kind, text): &(rutter_core::ConditionKind, &str)| {
+            kind.about("n3", (*text).to_owned())
+        };
         *servers.conditions.lock().unwrap() = conditions.iter().map(about).collect();
         face.json("/v1/rutter/health").await["Findings"].to_string()
     };

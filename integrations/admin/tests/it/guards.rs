@@ -1,13 +1,13 @@
 //! A guard holds on every way to its data.
 
-use crate::support::{Face, start_with};
+use crate::support::{TestServer, start_with};
 use catalog::{Acl, Command, Interest, KvCondition, KvRowKey, KvWrite};
 use model::acl::Settings;
 use model::{KvKey, Tenant};
 
 const TOKEN: &str = "X-Consul-Token: t\r\n";
 
-fn with_keys(acl: Acl, blocked: &[&str]) -> Face {
+fn with_keys(acl: Acl, blocked: &[&str]) -> TestServer {
     let face = start_with(acl, |context| {
         context.settings.block_endpoints = blocked.iter().map(ToString::to_string).collect();
     });

@@ -1,6 +1,6 @@
 //! Two sources list a task: lists of its service contain it once.
 
-use crate::support::{Face, start};
+use crate::support::{TestServer, start};
 use catalog::Command;
 use model::{Check, Instance, Mesos, Node, Owner, Status};
 use serde_json::Value;
@@ -24,7 +24,7 @@ fn check(status: Status) -> Command {
 }
 
 /// The ids in the lists of the service, which must be the same in all.
-async fn listed(face: &Face) -> Vec<String> {
+async fn listed(face: &TestServer) -> Vec<String> {
     let health = face.json("/v1/health/service/web").await;
     let catalog = face.json("/v1/catalog/service/web").await;
     let overview = face.json("/v1/internal/ui/services").await;

@@ -1,12 +1,12 @@
 //! The explanation of HTTP agrees with its responses: random catalogs are read and explained, and the
 //! remedies are applied.
 
-use crate::support::{Face, start, start_with};
+use crate::support::{TestServer, start, start_with};
 use catalog::why::{Cause, Causes};
 use catalog::{Acl, Claim, Command, View};
 use model::{Author, Check, Folded, Instance, Node, Owner, Phase, Status, Tenant, Text};
-use seams::Absence;
-use seams::{Meaning, NameAnswer, NameQuestion, Names, Proposal, ZoneRecord};
+use rutter_core::Absence;
+use rutter_core::{Meaning, NameAnswer, NameQuestion, Names, Proposal, ZoneRecord};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -83,7 +83,7 @@ fn key(instance: &Value) -> (String, String) {
 
 /// Compares both, and returns the reasons for each withheld instance.
 async fn compare(
-    face: &Face,
+    face: &TestServer,
     service: &str,
     query: &str,
 ) -> BTreeMap<(String, String), Vec<Value>> {
@@ -118,7 +118,7 @@ async fn compare(
 }
 
 /// Sends the requests in the remedies for these reasons.
-async fn follow(face: &Face, causes: &[Value]) {
+async fn follow(face: &TestServer, causes: &[Value]) {
     for cause in causes {
         let requests = cause["Requests"].as_array().map(Vec::as_slice).unwrap_or_default();
         assert!(!requests.is_empty(), "{cause}");
@@ -308,7 +308,7 @@ fn instance(node: &str, id: &str, service: &str) -> Command {
     }))
 }
 
-async fn explain(face: &Face, path: &str) -> Value {
+async fn explain(face: &TestServer, path: &str) -> Value {
     face.json(&format!("/v1/rutter/why/{path}")).await
 }
 
@@ -395,7 +395,7 @@ async fn remedies_contain_no_request_that_the_agent_would_reject() {
     let face = start();
     let by_agent = async |commands: Vec<Command>| {
         let proposal = Proposal {
-            credential: seams::Credential::OWN,
+            credential: rutter_core::Credential::OWN,
             author: Author::default(),
             owner: Owner::agent(&Folded::new("n7")),
             claim: Claim::default(),
@@ -482,8 +482,8 @@ impl Names for FixedNames {
         None
     }
 
-    fn presence(&self, _view: &View, _instance: &catalog::InstanceKey) -> seams::Presence {
-        seams::Presence::default()
+    fn presence(&self, _view: &View, _instance: &catalog::InstanceKey) -> rutter_core::Presence {
+        rutter_core::Presence::default()
     }
 
     fn records_of(&self, _name: &str) -> Vec<ZoneRecord> {
@@ -492,8 +492,8 @@ impl Names for FixedNames {
 
     fn resolve<'a>(
         &'a self,
-        _: seams::HostedQuestion<'a>,
-    ) -> seams::BoxFuture<'a, Option<seams::HostedAnswer>> {
+        _: rutter_core::HostedQuestion<'a>,
+    ) -> rutter_core::BoxFuture<'a, Option<rutter_core::HostedAnswer>> {
         Box::pin(std::future::ready(None))
     }
 }
@@ -572,7 +572,7 @@ async fn held_instances_have_their_source_and_time_limit() {
     let (owner, hold) =
         (Owner::source("file", "main"), Command::HoldInstance("n7".into(), "lost".into()));
     let proposal = Proposal {
-        credential: seams::Credential::OWN,
+        credential: rutter_core::Credential::OWN,
         author: Author::default(),
         owner,
         claim: Claim::Reconcile,

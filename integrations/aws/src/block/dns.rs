@@ -1,11 +1,11 @@
 //! The keys of the block `cloud_map` for its DNS names.
 
 use crate::CloudMapDns;
+use gocompat::settings::{Key, Settings};
 use integration::Setup;
 use integration::block::Errors;
-use lang::settings::{Key, Settings};
 use net::Network;
-use seams::NameServers;
+use rutter_core::NameServers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -76,7 +76,7 @@ pub fn wanted(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDns
         return before;
     }
     let rows = catalog::Interest::CloudMap(model::Tenant::DEFAULT);
-    let has_source = config.sources.iter().any(|source| source.plug.holds.contains(&rows));
+    let has_source = config.sources.iter().any(|source| source.factory.holds.contains(&rows));
     let mut names = match block {
         Some(block) => block.dns.clone(),
         None if has_source || config.dev => CloudMapDns::default(),
@@ -96,9 +96,9 @@ pub fn wanted(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDns
 }
 
 fn name_servers(texts: &[String]) -> Result<Vec<String>, String> {
-    match texts.len() <= dns::MOST_NAME_SERVERS {
+    match texts.len() <= dns::MAX_NAME_SERVERS {
         true => texts.iter().map(|text| host_name(text)).collect(),
-        false => Err(format!("at most {} names are allowed", dns::MOST_NAME_SERVERS)),
+        false => Err(format!("at most {} names are allowed", dns::MAX_NAME_SERVERS)),
     }
 }
 
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<CloudMapDns, String> {
-        let block = super::super::CloudMap::read(lang::hcl::parse(text).expect(text));
+        let block = super::super::CloudMap::read(gocompat::hcl::parse(text).expect(text));
         block.map(|block| block.dns).map_err(|errors| errors[0].what.replace("cloud_map: ", ""))
     }
 
@@ -185,10 +185,10 @@ mod tests {
         let mut config = loaded.own.setup(&loaded.config);
         assert!(wanted(&config, None).is_some());
         config.dev = false;
-        for plug in integration::each(|it| it.sources) {
+        for factory in integration::each(|it| it.sources) {
             let (name, settings) = ("main".to_owned(), Settings::default());
-            config.sources = vec![sources::Configured { plug, name, settings }];
-            assert_eq!(wanted(&config, None).is_some(), plug.kind == "ecs", "{}", plug.kind);
+            config.sources = vec![sources::Configured { factory, name, settings }];
+            assert_eq!(wanted(&config, None).is_some(), factory.kind == "ecs", "{}", factory.kind);
         }
         config.sources.clear();
         config.blocks.insert(super::super::CloudMap::default());

@@ -1,7 +1,7 @@
 //! The keys of the block `cloud_map` for the API, and the values that `aws_compat` gives them.
 
 use super::dns;
-use lang::settings::Key;
+use gocompat::settings::Key;
 
 pub const PORT: Key = Key::whole(
     "port",

@@ -3,12 +3,12 @@
 //! SDKs act on the code. Tools such as Terraform also match texts, so those that are known from AWS are kept exactly.
 
 use crate::SignatureError;
-use catalog::cloud_map::{ATTRIBUTES_MAX, Quota, Rejection, TAGS_MAX};
+use catalog::cloud_map::{ATTRIBUTES_MAX, CloudMapError, Quota, TAGS_MAX};
 use http::StatusCode;
-use httpapi::problem::Problem;
 use model::cloud_map::OperationKind;
 use net::http::BodyError;
-use seams::{ReadError, WriteError};
+use rutter_core::{ReadError, WriteError};
+use rutter_http::problem::Problem;
 
 /// Why a request fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,35 +105,36 @@ impl Error {
     ///
     /// `resource` is the name or ARN in the request, and `service_arn` makes the ARN for the id of a service.
     pub fn of(
-        rejection: &Rejection,
+        rejection: &CloudMapError,
         resource: &str,
         service_arn: impl Fn(&str) -> String,
     ) -> Error {
+        use CloudMapError as Why;
         use Code::*;
         let duplicate = |kind: &str, id: &str, state: &str| {
             let text = format!("Another operation of type {kind} and id {id} {state}");
             Error::new(DuplicateRequest, text).with("DuplicateOperationId", id)
         };
         match rejection {
-            Rejection::NoNamespace(id) => {
+            Why::NoNamespace(id) => {
                 Error::new(NamespaceNotFound, format!("No namespace exists with id {id}"))
             }
-            Rejection::NoService(id) => {
+            Why::NoService(id) => {
                 Error::new(ServiceNotFound, format!("No service exists with id {id}"))
             }
-            Rejection::NoInstance(id) => Error::no_instance(id),
-            Rejection::NoCustomHealth(id) => Error::new(
+            Why::NoInstance(id) => Error::no_instance(id),
+            Why::NoCustomHealth(id) => Error::new(
                 CustomHealthNotFound,
                 format!("Service {id} was created without HealthCheckCustomConfig"),
             ),
-            Rejection::NamespaceExists(id, request) => {
+            Why::NamespaceExists(id, request) => {
                 let error = Error::new(
                     NamespaceAlreadyExists,
                     format!("Namespace {resource} already exists: {id}"),
                 );
                 error.with("CreatorRequestId", request).with("NamespaceId", id)
             }
-            Rejection::ServiceExists(id, request) => {
+            Why::ServiceExists(id, request) => {
                 let error = Error::new(
                     ServiceAlreadyExists,
                     format!("Service {resource} already exists: {id}"),
@@ -143,32 +144,29 @@ impl Error {
                     .with("ServiceId", id)
                     .with("ServiceArn", &service_arn(id))
             }
-            Rejection::InProgress(kind, id) => {
-                duplicate(operation_name(*kind), id, "is in progress")
-            }
-            Rejection::TokenUsed(kind, id) => duplicate(operation_name(*kind), id, "has completed"),
-            Rejection::TokenUsedForService(id) => duplicate("CreateService", id, "has completed"),
-            Rejection::HasServices => Error::new(
+            Why::InProgress(kind, id) => duplicate(operation_name(*kind), id, "is in progress"),
+            Why::TokenUsed(kind, id) => duplicate(operation_name(*kind), id, "has completed"),
+            Why::TokenUsedForService(id) => duplicate("CreateService", id, "has completed"),
+            Why::HasServices => Error::new(
                 ResourceInUse,
                 "Namespace has associated services; delete the services before deleting the namespace",
             ),
-            Rejection::HasInstances => Error::new(
+            Why::HasInstances => Error::new(
                 ResourceInUse,
                 "Service contains registered instances; delete the instances before deleting the service",
             ),
-            Rejection::OverQuota(quota, limit) => over_quota(*quota, *limit),
-            Rejection::TooManyTags => {
+            Why::OverQuota(quota, limit) => over_quota(*quota, *limit),
+            Why::TooManyTags => {
                 let text = format!("A resource can have at most {TAGS_MAX} tags");
                 Error::new(TooManyTagsException, text).with("ResourceName", resource)
             }
-            Rejection::TooManyAttributes => Error::new(
+            Why::TooManyAttributes => Error::new(
                 ServiceAttributesLimitExceededException,
                 format!("A service can have at most {ATTRIBUTES_MAX} attributes"),
             ),
-            Rejection::NotPrivate
-            | Rejection::VpcHasZone(_)
-            | Rejection::NoVpc
-            | Rejection::LastVpc => Error::invalid(rejection.to_string()),
+            Why::NotPrivate | Why::VpcHasZone(_) | Why::NoVpc | Why::LastVpc => {
+                Error::invalid(rejection.to_string())
+            }
         }
     }
 

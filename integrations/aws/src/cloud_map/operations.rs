@@ -6,7 +6,7 @@
 use super::error::{Code, Error};
 use super::paging::{Filter, Page, token};
 use super::scope::{Scope, Step, id_in, seconds, unless_empty};
-use catalog::cloud_map::Rejection;
+use catalog::cloud_map::CloudMapError;
 use model::cloud_map::{Conflict, Operation, OperationKind};
 use model::{Index, Timestamp};
 use serde_json::{Value, json};
@@ -91,7 +91,7 @@ pub fn running_deletion(scope: &Scope<'_>, namespace: &str) -> Option<Error> {
     let mut recent = scope.directory.operations(Index(u64::MAX)).take(EXAMINED_MAX);
     let last = recent.find(|row| row.namespace == *id_in(namespace))?;
     let is_running = last.kind == OperationKind::DeleteNamespace && last.is_running(scope.now);
-    let rejection = Rejection::InProgress(last.kind, last.id.clone());
+    let rejection = CloudMapError::InProgress(last.kind, last.id.clone());
     (is_running && is_visible(scope, last)).then(|| Error::of(&rejection, namespace, str::to_owned))
 }
 

@@ -8,7 +8,7 @@ use ciborium::Value as Cbor;
 use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
 use http::request::Parts;
-use httpapi::answer::{self, Answer, Content};
+use rutter_http::answer::{self, Answer, Content};
 use serde_json::{Map, Value, json};
 
 const TARGET: HeaderName = HeaderName::from_static("x-amz-target");

@@ -7,15 +7,15 @@ use super::{Api, CloudMap, shapes};
 use crate::Settings;
 use catalog::View;
 use catalog::acl::{Access, Resource};
-use catalog::cloud_map::{Change, Rejection, Request};
+use catalog::cloud_map::{Change, CloudMapError, Request};
 use http::StatusCode;
 use http::header::{AGE, HeaderValue};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use jiff::Timestamp;
 use model::{Owner, Text};
-use seams::{Consistency, ReadError, Reader};
+use rutter_core::{Consistency, ReadError, Reader};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,8 +153,8 @@ async fn propose(
     };
     let mut result = crate::id_of(submit(change, token).await?)?;
     let is_needed = |own: &Text| match &result {
-        Err(Rejection::TokenUsedForService(_)) => true,
-        Err(Rejection::ServiceExists(_, token)) => token == own,
+        Err(CloudMapError::TokenUsedForService(_)) => true,
+        Err(CloudMapError::ServiceExists(_, token)) => token == own,
         _ => false,
     };
     if let Some((token, change)) = own_token.filter(|(own, _)| is_needed(own)) {

@@ -9,7 +9,7 @@ use dns::{Apex, BadDomain};
 use dns::{Entry, Lookup, ResponseRules, Rows, Scheme, Subject, Ttl};
 use dnswire::Name;
 use model::Folded;
-use seams::NameServers;
+use rutter_core::NameServers;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The scheme. The scope of a zone is its index.

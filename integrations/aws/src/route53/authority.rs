@@ -2,7 +2,7 @@
 
 use super::input::{Input, Zone};
 use super::names::printed;
-use seams::NameServers;
+use rutter_core::NameServers;
 
 /// The name servers of every private zone on AWS.
 const PRIVATE: [&str; 4] = [

@@ -2,18 +2,18 @@
 
 use super::error::{self, bad_request, invalid, managed, not_found};
 use super::input::{Input, Zone};
-use super::zones::MOST_VPCS;
+use super::zones::MAX_VPCS;
 use super::{Output, timestamp};
 use catalog::cloud_map::Change;
 use http::StatusCode;
-use httpapi::problem::Problem;
 use model::Text;
 use model::cloud_map::{Operation, Vpc};
+use rutter_http::problem::Problem;
 
 /// The most characters of the id of a VPC, of its region, and of a comment.
-const LONGEST_ID: usize = 1024;
-const LONGEST_REGION: usize = 64;
-const LONGEST_COMMENT: usize = 256;
+const MAX_ID: usize = 1024;
+const MAX_REGION: usize = 64;
+const MAX_COMMENT: usize = 256;
 
 /// GetChange. DNS serves a change before it is acknowledged, so it is never pending.
 pub fn get(input: &Input) -> Output {
@@ -41,8 +41,8 @@ pub async fn associate(input: Input) -> Output {
         let text = format!("The hosted zone {} is public and cannot have a VPC", zone.hosted.id);
         return Err(bad_request("PublicZoneVPCAssociation", text));
     }
-    if zone.hosted.vpcs.len() >= MOST_VPCS {
-        let text = format!("A hosted zone can have at most {MOST_VPCS} VPCs");
+    if zone.hosted.vpcs.len() >= MAX_VPCS {
+        let text = format!("A hosted zone can have at most {MAX_VPCS} VPCs");
         return Err(bad_request("LimitsExceeded", text));
     }
     let change = Change::AssociateVpc(zone.namespace.id.clone(), vpc);
@@ -88,15 +88,15 @@ fn parameters(input: &Input, zone: Zone<'_>) -> Result<(Vpc, Option<String>), Pr
     let is_word = |text: &str, most| {
         (1..=most).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
     };
-    let id = vpc.text_of("VPCId").filter(|id| is_word(id, LONGEST_ID));
+    let id = vpc.text_of("VPCId").filter(|id| is_word(id, MAX_ID));
     let id = id.ok_or_else(|| bad_request("InvalidVPCId", "The VPC ID is invalid."))?;
     let region = vpc.text_of("VPCRegion").unwrap_or(&zone.namespace.region);
-    if !is_word(region, LONGEST_REGION) {
+    if !is_word(region, MAX_REGION) {
         return Err(invalid("VPCRegion is not the name of a region"));
     }
     let comment = request.text_of("Comment");
-    if comment.is_some_and(|comment| comment.chars().count() > LONGEST_COMMENT) {
-        return Err(invalid(format!("Comment must have at most {LONGEST_COMMENT} characters")));
+    if comment.is_some_and(|comment| comment.chars().count() > MAX_COMMENT) {
+        return Err(invalid(format!("Comment must have at most {MAX_COMMENT} characters")));
     }
     Ok((Vpc { id: id.into(), region: region.into() }, comment.map(str::to_owned)))
 }

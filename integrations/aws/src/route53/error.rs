@@ -4,11 +4,11 @@ use super::input::Zone;
 use super::xml::Document;
 use super::xml_answer;
 use crate::SignatureError;
-use catalog::cloud_map::{Rejection, TAGS_MAX};
+use catalog::cloud_map::{CloudMapError, TAGS_MAX};
 use http::{HeaderValue, StatusCode};
-use httpapi::answer::Answer;
-use httpapi::problem::Problem;
-use seams::{ReadError, WriteError};
+use rutter_core::{ReadError, WriteError};
+use rutter_http::answer::Answer;
+use rutter_http::problem::Problem;
 use uuid::Uuid;
 
 /// The response to an error. Some SDKs take the id of the request from the body and others from a header.
@@ -96,25 +96,25 @@ pub fn unsigned(error: SignatureError) -> Problem {
 }
 
 /// A change of a zone that the catalog rejected; nothing changed.
-pub fn rejected(rejection: &Rejection, zone: Zone<'_>) -> Problem {
+pub fn rejected(rejection: &CloudMapError, zone: Zone<'_>) -> Problem {
     let id = &zone.hosted.id;
     match rejection {
-        Rejection::NoNamespace(_) => no_such_zone(id),
-        Rejection::VpcHasZone(namespace) => bad_request(
+        CloudMapError::NoNamespace(_) => no_such_zone(id),
+        CloudMapError::VpcHasZone(namespace) => bad_request(
             "ConflictingDomainExists",
             format!(
                 "The VPC is already associated with a hosted zone of this name, that of namespace {namespace}"
             ),
         ),
-        Rejection::NoVpc | Rejection::NotPrivate => not_found(
+        CloudMapError::NoVpc | CloudMapError::NotPrivate => not_found(
             "VPCAssociationNotFound",
             format!("The VPC is not associated with hosted zone {id}"),
         ),
-        Rejection::LastVpc => bad_request(
+        CloudMapError::LastVpc => bad_request(
             "LastVPCAssociation",
             format!("The VPC is the last one of hosted zone {id}; associate another one first"),
         ),
-        Rejection::TooManyTags => {
+        CloudMapError::TooManyTags => {
             invalid(format!("A hosted zone can have at most {TAGS_MAX} tags"))
         }
         other => invalid(other.to_string()),

@@ -12,10 +12,10 @@ use super::{Output, timestamp};
 use crate::names::{PROTOCOLS, name_of};
 use catalog::NodeKey;
 use catalog::cloud_map::id_hash;
-use httpapi::problem::Problem;
 use jiff::Timestamp;
 use model::Instance;
 use model::cloud_map::{HealthConfig, HealthStatus, Namespace, Service, attribute};
+use rutter_http::problem::Problem;
 use uuid::Uuid;
 
 /// The most checks of a page.

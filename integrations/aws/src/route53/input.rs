@@ -7,11 +7,11 @@ use crate::Settings;
 use bytes::Bytes;
 use catalog::cloud_map::Directory;
 use catalog::{Authorizer, View};
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::xml::Element;
+use gocompat::xml::Element;
 use model::cloud_map::{HostedZone, Namespace, Service};
 use model::{Instance, Row};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use std::sync::Arc;
 
 /// An authenticated request, and the view that it reads.

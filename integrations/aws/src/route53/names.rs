@@ -1,6 +1,6 @@
 //! Domain names as Route 53 prints, reads and sorts them.
 
-use seams::escaped_name;
+use rutter_core::escaped_name;
 
 /// The longest name in a request, with its escapes.
 const LONGEST: usize = 1024;

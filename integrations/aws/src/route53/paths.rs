@@ -2,10 +2,10 @@
 
 use super::error::unsupported;
 use super::{changes, health, read, records, tags, test_answer, with_input, zones};
-use httpapi::admission::Class::{Bulk, Read, Write};
-use httpapi::problem::Problem;
-use httpapi::routes::Verb::{Delete, Get, Post};
-use httpapi::routes::{Endpoint, Handler, Route, Routes};
+use rutter_http::admission::Class::{Bulk, Read, Write};
+use rutter_http::problem::Problem;
+use rutter_http::routes::Verb::{Delete, Get, Post};
+use rutter_http::routes::{Endpoint, Handler, Route, Routes};
 
 /// The beginning of all paths.
 pub const BASE: &str = "/2013-04-01/";

@@ -6,10 +6,10 @@ use super::names::{self, BadName, printed};
 use super::xml::Document;
 use super::{Output, authority, health};
 use crate::names::{RECORD_TYPES, name_of, named};
-use httpapi::problem::Problem;
 use model::Instance;
 use model::cloud_map::{Membership, Record, RecordData, Routing, SRV_PRIORITY_AND_WEIGHT, Service};
-use seams::NameServers;
+use rutter_core::NameServers;
+use rutter_http::problem::Problem;
 
 /// The most record sets of a page.
 const PAGE: usize = 300;

@@ -5,13 +5,13 @@ use super::input::Input;
 use super::xml::Document;
 use super::{Output, changes, health, paths};
 use catalog::cloud_map::{Change, Tagged};
-use httpapi::problem::Problem;
-use lang::xml::Element;
+use gocompat::xml::Element;
 use model::Text;
 use model::cloud_map::Tags;
+use rutter_http::problem::Problem;
 
 /// The most items of a list in a request.
-const MOST_ITEMS: usize = 10;
+const MAX_ITEMS: usize = 10;
 
 /// The most characters of a key and of a value.
 const LONGEST: (usize, usize) = (128, 256);
@@ -74,8 +74,8 @@ fn unknown_kind() -> Problem {
 
 fn items<'r>(request: &'r Element, list: &str) -> Result<&'r [Element], Problem> {
     Some(request.items(list))
-        .filter(|items| items.len() <= MOST_ITEMS)
-        .ok_or_else(|| invalid(format!("{list} must have at most {MOST_ITEMS} items")))
+        .filter(|items| items.len() <= MAX_ITEMS)
+        .ok_or_else(|| invalid(format!("{list} must have at most {MAX_ITEMS} items")))
 }
 
 fn tag(tag: &Element) -> Result<(Text, Text), Problem> {

@@ -4,9 +4,9 @@ use super::error::invalid;
 use super::input::Input;
 use super::records::{parse_name, type_number};
 use super::{Output, authority, names};
-use httpapi::problem::Problem;
 use model::cloud_map::Namespace;
-use seams::{HostedAnswer, HostedQuestion};
+use rutter_core::{HostedAnswer, HostedQuestion};
+use rutter_http::problem::Problem;
 use std::net::IpAddr;
 
 /// TestDNSAnswer.

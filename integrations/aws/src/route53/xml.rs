@@ -1,6 +1,6 @@
 //! Writes responses and reads request bodies in Route 53's XML.
 
-use lang::xml::{Element, Limits};
+use gocompat::xml::{Element, Limits};
 use quick_xml::Writer;
 use quick_xml::events::{BytesEnd, BytesStart, BytesText, Event};
 use std::fmt::Display;

@@ -6,14 +6,14 @@ use super::xml::Document;
 use super::{Output, authority, names, paths, records};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use httpapi::problem::Problem;
 use model::cloud_map::NamespaceKind;
+use rutter_http::problem::Problem;
 
 /// The most zones of a page.
 const PAGE: usize = 100;
 
 /// The most VPCs of a zone, as on AWS.
-pub const MOST_VPCS: usize = 300;
+pub const MAX_VPCS: usize = 300;
 
 /// AWS's default quota for the record sets of a zone. It is reported, but Cloud Map's quotas apply.
 const RECORD_SETS: usize = 10_000;
@@ -136,7 +136,7 @@ pub fn limit(input: &Input) -> Output {
     let (zone, kind) = (input.zone(input.in_path(0))?, input.in_path(1));
     let (limit, count) = match kind {
         "MAX_RRSETS_BY_ZONE" => (RECORD_SETS, records::count(input, zone)?),
-        "MAX_VPCS_ASSOCIATED_BY_ZONE" if zone.is_private() => (MOST_VPCS, zone.hosted.vpcs.len()),
+        "MAX_VPCS_ASSOCIATED_BY_ZONE" if zone.is_private() => (MAX_VPCS, zone.hosted.vpcs.len()),
         "MAX_VPCS_ASSOCIATED_BY_ZONE" => {
             let text = format!("The hosted zone {} is public and has no VPCs", zone.hosted.id);
             return Err(bad_request("HostedZoneNotPrivate", text));

@@ -4,17 +4,17 @@ use aws::route53::Route53;
 use aws::{Settings, Signatures};
 use catalog::cloud_map::{Change, service_id};
 use catalog::{Acl, Outcome};
-use harness::http::{Face, Reply, socket, start_on};
-use httpapi::Listener;
+use harness::http::{Reply, TestServer, socket, start_on};
 use model::cloud_map::{
     DnsConfig, HealthConfig, Namespace, NamespaceKind, Probe, ProbeProtocol, RecordType, Routing,
     Service, Vpc,
 };
 use model::{Tenant, Text};
-use seams::{NameServers, Reader};
+use rutter_core::{NameServers, Reader};
+use rutter_http::Listener;
 use std::sync::Arc;
 
-struct Api(Face);
+struct Api(TestServer);
 
 fn start(settings: Settings) -> Api {
     let dialects = vec![Arc::new(Route53::new(Some(settings.shared()))) as _];

@@ -7,12 +7,12 @@ use super::body::{self, Need, is_name};
 use super::scope::{self, Scope};
 use super::token::MIN_TTL;
 use crate::jwt::Config;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::duration;
-use lang::json::Json;
+use gocompat::duration;
+use gocompat::json::Json;
 use model::acl::{AuthMethod, Kind, Object};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::Value;
 
 /// The type of auth methods with which clients can log in.

@@ -4,12 +4,12 @@ use super::super::json::{self, FieldPath};
 use super::body::{self, Need};
 use catalog::Authorizer;
 use catalog::acl::{Access, Resource};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::quote;
+use gocompat::json::Json;
+use gocompat::quote;
 use model::Text;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Value, json};
 
 /// The most rights in one request.

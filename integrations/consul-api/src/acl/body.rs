@@ -2,10 +2,10 @@
 
 use super::super::json::{self, FieldPath};
 use super::admit;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{Nanos, Text};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// The largest body, in bytes.
 const MAX_BODY_BYTES: usize = 512 << 10;

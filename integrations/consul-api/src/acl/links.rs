@@ -4,11 +4,11 @@ use super::super::json::FieldPath;
 use super::body::{self, is_name};
 use super::scope::{Scope, noun, uuid};
 use catalog::acl::templates::{self, Template};
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::quote;
+use gocompat::json::Json;
+use gocompat::quote;
 use model::Text;
 use model::acl::{Identity, Kind, Links, Object, Templated};
+use rutter_http::problem::Problem;
 use uuid::Uuid;
 
 /// The most links of one kind in a token or a role.

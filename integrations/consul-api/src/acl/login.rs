@@ -7,14 +7,14 @@ use super::scope::{self, Scope};
 use super::{admit, binding_rule, forbidden, token};
 use crate::jwt::{self, Config};
 use catalog::acl::Change;
+use gocompat::json::Json;
+use gocompat::quote;
 use http::StatusCode;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
-use lang::json::Json;
-use lang::quote;
 use model::acl::{AuthMethod, Links, Token};
 use model::{Text, TextMap};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
 use std::collections::BTreeMap;
 
 /// The body of a login.

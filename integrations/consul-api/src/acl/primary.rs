@@ -1,10 +1,10 @@
 //! Policies, roles and global tokens are changed in the primary datacenter, from which the others copy them.
 
 use catalog::Watch;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use model::Tenant;
 use model::acl::{Key, Kind, Object};
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use std::time::Duration;
 
 /// How long a response waits for the copy, so that the client can use its change here at once.

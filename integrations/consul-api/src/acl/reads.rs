@@ -6,13 +6,13 @@ use super::scope::{Scope, noun};
 use super::{admit, forbidden, shape};
 use catalog::Watch;
 use catalog::acl::{Stored, templates};
-use httpapi::access::DownPolicy;
-use httpapi::answer::{append, json};
-use httpapi::call::Call;
-use httpapi::long::{self, Rows};
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, Read, ReadInput, ReadOutput};
 use model::acl::{ANONYMOUS, ANONYMOUS_SECRET, Kind, Links, Object, Secret, Token};
+use rutter_http::access::DownPolicy;
+use rutter_http::answer::{append, json};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, Read, ReadInput, ReadOutput};
+use rutter_http::streaming::{self, Rows};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,7 +83,7 @@ fn by_id(input: &ReadInput, kind: Kind, what: &str) -> Result<ReadOutput, Stop> 
 fn by_name(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
     // Consul's Go client escapes the name twice.
     let name =
-        lang::url::query_unescape(&input.call.required_name(&format!("{} Name", noun(kind)))?);
+        gocompat::url::query_unescape(&input.call.required_name(&format!("{} Name", noun(kind)))?);
     let scope = readable(input)?;
     Ok(one(&scope, scope.objects.named(kind, &name)))
 }
@@ -108,7 +108,7 @@ fn list(input: &ReadInput, kind: Kind) -> Result<ReadOutput, Stop> {
         let secret = token.and_then(|token| view.secret_of(tenant, token.accessor).ok().flatten());
         append(out, &shape::listed(view.acl(tenant), row, secret));
     };
-    Ok(output(&scope, long::body(input.call, Rows::list(rows, render))))
+    Ok(output(&scope, streaming::body(input.call, Rows::list(rows, render))))
 }
 
 /// Whether an object matches all parameters that filter its list.

@@ -5,12 +5,12 @@ use super::body::{self, Need, is_name};
 use super::links;
 use super::scope::{self, Scope};
 use catalog::acl::Change;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
-use lang::json::Json;
+use gocompat::json::Json;
 use model::Text;
 use model::acl::{Kind, Object, Role};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
 use uuid::Uuid;
 
 /// The longest name of a role.

@@ -4,12 +4,12 @@ use super::super::error::invalid_uuid;
 use super::{admit, shape};
 use catalog::acl::{Change, Directory, Stored};
 use catalog::{Authorizer, View};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
 use model::acl::{Key, Kind, Object, Secret};
 use model::{Index, Timestamp};
-use seams::Consistency;
+use rutter_core::Consistency;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
@@ -98,7 +98,8 @@ impl<'v> Scope<'v> {
         if self.objects.named(kind, name).is_none_or(|holder| holder.key() == *key) {
             return Ok(());
         }
-        let (title, name) = (if kind == Kind::Role { "Role" } else { "Policy" }, lang::quote(name));
+        let (title, name) =
+            (if kind == Kind::Role { "Role" } else { "Policy" }, gocompat::quote(name));
         Err(Problem::Invalid(match is_new {
             true => format!("Invalid {title}: A {title} with Name {name} already exists"),
             false => format!("Invalid {title}: A {} with name {name} already exists", noun(kind)),

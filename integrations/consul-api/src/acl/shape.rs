@@ -4,9 +4,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use catalog::acl::templates::{self, Template};
 use catalog::acl::{Directory, Stored};
-use httpapi::read::time_text;
 use model::acl::{AuthMethod, BindingRule, Kind, Links, Object, Policy, Secret, Templated, Token};
 use model::{Index, Text};
+use rutter_http::read::time_text;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -109,7 +109,7 @@ fn auth_method(method: &AuthMethod) -> Value {
     add(&mut shape, "DisplayName", &*method.display_name);
     add(&mut shape, "Description", &*method.description);
     let ttl = method.max_token_ttl.0;
-    add(&mut shape, "MaxTokenTTL", (ttl != 0).then(|| lang::duration::format(ttl)));
+    add(&mut shape, "MaxTokenTTL", (ttl != 0).then(|| gocompat::duration::format(ttl)));
     add(&mut shape, "TokenLocality", &*method.token_locality);
     shape["Config"] = serde_json::from_str(&method.config).unwrap_or_default();
     shape

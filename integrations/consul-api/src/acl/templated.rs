@@ -4,10 +4,10 @@ use super::body::{self, Need};
 use super::scope::{self, Scope};
 use super::{admit, links, shape};
 use catalog::acl::templates::{self, Template};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::quote;
+use gocompat::quote;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 
 /// The JSON schema of the variables of a template that has one.

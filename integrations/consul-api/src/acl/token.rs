@@ -6,13 +6,13 @@ use super::primary;
 use super::scope::{self, Scope, uuid};
 use super::{forbidden, links};
 use catalog::acl::Change;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
-use lang::json::Json;
-use lang::{duration, quote};
+use gocompat::json::Json;
+use gocompat::{duration, quote};
 use model::acl::{ANONYMOUS, Kind, Links, Object, Secret, Token};
 use model::{Nanos, Text, Timestamp};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
 use uuid::Uuid;
 
 /// The shortest time for which a token can be valid.

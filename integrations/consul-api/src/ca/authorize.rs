@@ -7,10 +7,10 @@ use super::settings::member;
 use crate::config::validate::text;
 use crate::intentions;
 use crate::mesh_guards;
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
 use percent_encoding::percent_decode_str;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Map, Value, json};
 
 /// The service in `spiffe://HOST[/ap/PARTITION]/ns/NAMESPACE/dc/DC/svc/NAME`.

@@ -4,17 +4,17 @@
 //!
 //! Source: Consul, "Built-in certificate authority", whose limits these are.
 
-use lang::duration;
+use gocompat::duration;
 use model::acl::Secret;
 use model::authority::{KeyKind, Settings};
-use seams::AuthorityChange;
+use rutter_core::AuthorityChange;
 use serde_json::{Map, Value};
 
 /// The largest `Config` without its key and certificate, and the largest of each of these, in bytes.
 const LARGEST: usize = 16 << 10;
 
 const HOUR: i64 = 3600;
-const LONGEST_LEAF: i64 = 365 * 24 * HOUR;
+const MAX_LEAF: i64 = 365 * 24 * HOUR;
 
 /// The shortest lifetime with `SkipValidate`, in seconds.
 const SHORTEST_UNVALIDATED: i64 = 2;
@@ -100,7 +100,7 @@ pub fn of_config(config: &Map<String, Value>) -> Result<AuthorityChange, String>
     let root_lifetime = seconds(config, "RootCertTTL")?.unwrap_or(defaults.root_lifetime);
     seconds(config, "IntermediateCertTTL")?;
     let shortest = if truth(config, "SkipValidate")? { SHORTEST_UNVALIDATED } else { HOUR };
-    if !(shortest..=LONGEST_LEAF).contains(&leaf_lifetime) {
+    if !(shortest..=MAX_LEAF).contains(&leaf_lifetime) {
         let shortest = duration::format(shortest * 1_000_000_000);
         return Err(format!("LeafCertTTL must be between {shortest} and 8760h"));
     }

@@ -5,12 +5,12 @@
 //! list of one for its value. Decoding a result again does not change it.
 
 use super::schema::Type;
-use lang::json::Json;
-use lang::{duration, number};
+use gocompat::json::Json;
+use gocompat::{duration, number};
 use serde_json::{Map, Value, json};
 
 /// The most errors and unknown keys that are reported.
-const MOST_REPORTED: usize = 20;
+const MAX_REPORTED: usize = 20;
 
 /// Why a value does not fit its type.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ pub fn decode(members: &[(String, Json)], of: Type, ignored: &[&str]) -> Result<
 
 /// Brings a structure that was changed into its form: fields in their order, empty ones omitted.
 pub fn tidy(value: &Value, of: Type) -> Value {
-    let json = lang::json::parse(value.to_string().as_bytes()).unwrap_or(Json::Null);
+    let json = gocompat::json::parse(value.to_string().as_bytes()).unwrap_or(Json::Null);
     Mismatches::default().value(&json, of, "")
 }
 
@@ -77,7 +77,7 @@ impl Mismatches {
             |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
         let is_unknown = |key: &&String| !fields.iter().any(|(name, _)| is_key(key, name));
         let unknown = members.iter().map(|(key, _)| key).filter(is_unknown);
-        let room = MOST_REPORTED - self.unknown.len();
+        let room = MAX_REPORTED - self.unknown.len();
         self.unknown.extend(unknown.take(room).map(|key| inside(key)));
         let mut out = Map::new();
         for (name, of) in fields {
@@ -117,7 +117,7 @@ impl Mismatches {
     }
 
     fn error(&mut self, error: String) -> Value {
-        if self.errors.len() < MOST_REPORTED {
+        if self.errors.len() < MAX_REPORTED {
             self.errors.push(error);
         }
         Value::Null

@@ -4,10 +4,10 @@ use super::decode::{Mismatches, decode, go_kind, is_set, tidy};
 use super::hash::hash;
 use super::schema::{KINDS, Type};
 use super::validate::{self, list};
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::quote;
+use gocompat::json::Json;
+use gocompat::quote;
 use model::ConfigEntry;
+use rutter_http::problem::Problem;
 use serde_json::{Value, json};
 
 /// The kind of the entries that contain intentions.

@@ -22,7 +22,7 @@ pub fn hash(value: &Value, of: Type) -> u64 {
         (Type::Uint32, _) => fnv1(&value.as_u64().unwrap_or_default().to_le_bytes()[..4]),
         (Type::Percent, _) => fnv1(&(value.as_f64().unwrap_or_default() as f32).to_le_bytes()),
         (Type::DurationText, _) => {
-            fnv1(&lang::duration::parse(text).unwrap_or_default().to_le_bytes())
+            fnv1(&gocompat::duration::parse(text).unwrap_or_default().to_le_bytes())
         }
         (Type::Any, Value::Number(number)) => {
             fnv1(&number.as_f64().unwrap_or_default().to_le_bytes())

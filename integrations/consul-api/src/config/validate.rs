@@ -7,15 +7,15 @@
 use super::decode::is_set;
 use super::entry::INTENTIONS;
 use crate::error::format_errors;
-use lang::quote;
+use gocompat::quote;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
 type Checked = Result<(), String>;
 
-const MOST_META_PAIRS: usize = 64;
-const LONGEST_META_KEY: usize = 128;
-const LONGEST_META_VALUE: usize = 512;
+const MAX_META_PAIRS: usize = 64;
+const MAX_META_KEY: usize = 128;
+const MAX_META_VALUE: usize = 512;
 
 const METHODS: [&str; 9] =
     ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE"];
@@ -85,18 +85,18 @@ pub fn entry(kind: &str, fields: &Value, has_ids: bool) -> Checked {
 }
 
 fn meta(meta: &Value) -> Vec<String> {
-    if pairs(meta).count() > MOST_META_PAIRS {
-        return vec![format!("Meta exceeds maximum element count {MOST_META_PAIRS}")];
+    if pairs(meta).count() > MAX_META_PAIRS {
+        return vec![format!("Meta exceeds maximum element count {MAX_META_PAIRS}")];
     }
     let mut errors = Vec::new();
     for (key, value) in pairs(meta) {
         let quoted = quote(key);
-        if key.len() > LONGEST_META_KEY {
-            errors.push(format!("Meta key {quoted} exceeds maximum length {LONGEST_META_KEY}"));
+        if key.len() > MAX_META_KEY {
+            errors.push(format!("Meta key {quoted} exceeds maximum length {MAX_META_KEY}"));
         }
-        if text(value).len() > LONGEST_META_VALUE {
+        if text(value).len() > MAX_META_VALUE {
             errors.push(format!(
-                "Meta value for key {quoted} exceeds maximum length {LONGEST_META_VALUE}"
+                "Meta value for key {quoted} exceeds maximum length {MAX_META_VALUE}"
             ));
         }
     }
@@ -230,7 +230,7 @@ fn splitter(fields: &Value) -> Checked {
 fn resolver(fields: &Value) -> Checked {
     for (name, subset) in pairs(&fields["Subsets"]) {
         ensure!(!name.is_empty(), "Subset defined with empty name");
-        if let Some(Err(error)) = subset["Filter"].as_str().map(lang::filter::parse) {
+        if let Some(Err(error)) = subset["Filter"].as_str().map(gocompat::filter::parse) {
             return Err(format!(
                 "Filter for subset {} is not a valid expression: {error}",
                 quote(name)
@@ -381,8 +381,8 @@ fn intentions(fields: &Value, has_ids: bool) -> Checked {
         ensure!(is_whole(name), "{part}.{PARTIAL}");
         ensure!(!peer.contains('*'), "{part}.Peer: cannot use wildcard '*' in peer");
         ensure!(
-            text(&source["Description"]).len() <= LONGEST_META_VALUE,
-            "{part}.Description exceeds maximum length {LONGEST_META_VALUE}"
+            text(&source["Description"]).len() <= MAX_META_VALUE,
+            "{part}.Description exceeds maximum length {MAX_META_VALUE}"
         );
         ensure!(has_ids || !is_set(&source["LegacyMeta"]), "{part}.LegacyMeta must be omitted");
         if is_set(&source["Permissions"]) {

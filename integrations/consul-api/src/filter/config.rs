@@ -1,8 +1,8 @@
 //! The fields that filters can select in config entries and intentions, which are stored as JSON.
 
 use super::{EXPOSE, EXTENSION, INT, MESH_GATEWAY, PAIRS, TEXT, TEXTS, TRANSPARENT_PROXY};
-use lang::filter::{Fields, Kind, Schema, Value};
-use lang::json::{self, Json};
+use gocompat::filter::{Fields, Kind, Schema, Value};
+use gocompat::json::{self, Json};
 
 /// `config/service-defaults`.
 pub static SERVICE_DEFAULTS: Schema = Schema(&[

@@ -1,9 +1,9 @@
 //! Searches rows with a filter.
 
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::filter::{self, Fields, Filter, Halt};
-use seams::ReadError;
+use gocompat::filter::{self, Fields, Filter, Halt};
+use rutter_core::ReadError;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 
 /// The evaluation of a request's filter, with a limit on its total work.
 pub struct Search<'c>(filter::Search<'c>);

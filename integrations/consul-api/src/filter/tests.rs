@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::error;
-use lang::filter::Unsupervised;
+use gocompat::filter::Unsupervised;
 use model::{CheckDetails, InstanceDetails};
 use model::{CheckId, Index, InstanceId, NodeName, Owner, ServiceName, Status, TextMap, Weights};
 use std::net::{IpAddr, Ipv4Addr};
@@ -294,7 +294,7 @@ fn fields_that_consul_cannot_filter_are_in_no_table() {
 
 #[test]
 fn a_search_with_too_much_work_is_rejected() {
-    let refusal = search_error(lang::filter::Halt::TooMuchWork);
+    let refusal = search_error(gocompat::filter::Halt::TooMuchWork);
     assert_eq!(error::answer(&refusal).status, 400, "the same request will fail again");
     assert!(error::text(&refusal).contains("steps"), "{}", error::text(&refusal));
 }

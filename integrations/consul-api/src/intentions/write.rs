@@ -10,18 +10,18 @@ use crate::config::validate::{self, items, text};
 use crate::config::{must_write, schema, without_effect};
 use crate::json::wrong_type;
 use catalog::{Command, ConfigEntryKey, View};
-use httpapi::answer::Answer;
-use httpapi::call::Call;
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::quote;
+use gocompat::json::Json;
+use gocompat::quote;
 use model::{Index, Row};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// How often a write is tried while other writes change the same destination. In each round one of them succeeds.
-const MOST_ATTEMPTS: usize = 64;
+const MAX_ATTEMPTS: usize = 64;
 
 /// Parses an intention.
 fn read(body: &Json) -> Result<Value, Problem> {
@@ -55,7 +55,7 @@ async fn change(
     let (access, auth) = (call.access()?, call.authorizer());
     must_write(&auth, INTENTIONS, destination)?;
     let key = ConfigEntryKey::new(auth.tenant(), INTENTIONS, destination);
-    for _ in 0..MOST_ATTEMPTS {
+    for _ in 0..MAX_ATTEMPTS {
         let stored =
             call.evaluate_current(|view| Ok(view.config_entry(&key)?.value.cloned())).await?;
         let unchanged = Some(stored.as_ref().map_or(Index(0), |row| row.modified));

@@ -1,8 +1,8 @@
 //! The claims of a JWT: its issuer, audience and times, and those that binding rules may use.
 
 use super::config::Config;
-use lang::filter::{self, Fields, Kind, Schema};
-use lang::quote;
+use gocompat::filter::{self, Fields, Kind, Schema};
+use gocompat::quote;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 
 use super::keys::{Algorithm, Key, MAX_KEYS};
 use super::remote::Remote;
-use lang::quote;
+use gocompat::quote;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,7 +159,9 @@ impl Members {
         let nanos = match self.take(name) {
             Value::Null => Some(0),
             Value::Number(number) => number.as_f64().map(|nanos| nanos as i64),
-            Value::String(text) => text.parse().ok().or_else(|| lang::duration::parse(&text).ok()),
+            Value::String(text) => {
+                text.parse().ok().or_else(|| gocompat::duration::parse(&text).ok())
+            }
             _ => None,
         };
         match nanos.ok_or_else(|| wrong(name, "a duration"))? {

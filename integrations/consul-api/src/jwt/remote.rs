@@ -6,7 +6,7 @@
 use super::keys::{self, Key};
 use arc_swap::ArcSwapOption;
 use foldhash::HashMap;
-use lang::quote;
+use gocompat::quote;
 use net::client::{Client, Limits, Request};
 use net::tls::{self, Trust};
 use serde_json::Value;

@@ -1,13 +1,13 @@
 //! Lists of keys, which are read from the view while they are rendered, so that they need no memory for each
 //! key.
 
-use crate::shapes::{KvPair, KvPairIn, to_text};
+use crate::types::{KvPair, KvPairIn, to_text};
 use catalog::{Authorizer, KvRowKey, View};
-use httpapi::answer::append;
-use httpapi::blocked::{Blocked, Data};
-use httpapi::long::{List, Position};
-use httpapi::read::ReadInput;
 use model::{KvEntry, KvKey, Row};
+use rutter_http::answer::append;
+use rutter_http::blocked::{Blocked, Data};
+use rutter_http::read::ReadInput;
+use rutter_http::streaming::{List, Position};
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;

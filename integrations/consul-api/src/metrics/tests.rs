@@ -14,7 +14,7 @@ struct Labels {
 }
 
 struct Rig {
-    metrics: Metrics,
+    exposition: Exposition,
     odd: Labelled<Labels, Counter>,
     open: Gauge,
     took: Histogram,
@@ -27,7 +27,7 @@ fn rig() -> Rig {
     registry.register("odd_things", "Things that were odd", odd.clone());
     registry.register("open_things", "Things that are open", open.clone());
     registry.register("took", "How long it took", took.clone());
-    Rig { metrics: Metrics::new(registry), odd, open, took }
+    Rig { exposition: Exposition::new(registry), odd, open, took }
 }
 
 fn histogram<'j>(histograms: &'j [SampleShape], name: &str) -> &'j SampleShape {
@@ -43,7 +43,7 @@ fn json_has_current_gauges_and_the_growth_of_everything_else() {
     for seconds in [0.5, 1.5, 1.5, 9.0] {
         rig.took.observe(seconds);
     }
-    let json = changes(&rig.metrics);
+    let json = changes(&rig.exposition);
     assert_eq!((json.gauges[0].name.as_str(), json.gauges[0].value), ("consul.open.things", -7.0));
     let odd = histogram(&json.counters, "consul.odd.things");
     assert_eq!((odd.count, odd.sum), (3, 3.0));
@@ -59,21 +59,21 @@ async fn a_new_interval_reports_only_what_grew_since() {
     let rig = rig();
     let odd = rig.odd.get_or_create(&Labels { name: "x".to_owned() }).clone();
     odd.inc();
-    changes(&rig.metrics);
-    tokio::time::advance(httpapi::metrics::INTERVAL).await;
+    changes(&rig.exposition);
+    tokio::time::advance(rutter_http::exposition::INTERVAL).await;
     odd.inc_by(5);
-    assert_eq!(histogram(&changes(&rig.metrics).counters, "consul.odd.things").count, 6);
-    assert_eq!(histogram(&changes(&rig.metrics).counters, "consul.odd.things").count, 5);
-    tokio::time::advance(httpapi::metrics::INTERVAL).await;
-    changes(&rig.metrics);
-    assert!(changes(&rig.metrics).counters.is_empty());
+    assert_eq!(histogram(&changes(&rig.exposition).counters, "consul.odd.things").count, 6);
+    assert_eq!(histogram(&changes(&rig.exposition).counters, "consul.odd.things").count, 5);
+    tokio::time::advance(rutter_http::exposition::INTERVAL).await;
+    changes(&rig.exposition);
+    assert!(changes(&rig.exposition).counters.is_empty());
 }
 
 #[test]
 fn the_prometheus_format_names_a_counter_as_its_samples() {
     let rig = rig();
     rig.odd.get_or_create(&Labels { name: "x".to_owned() }).inc();
-    let text = rig.metrics.text();
+    let text = rig.exposition.text();
     assert!(text.contains("# TYPE rutter_odd_things counter\n") && text.ends_with("# EOF\n"));
     let converted = to_prometheus_text(&text);
     for line in [

@@ -4,10 +4,10 @@ use super::shape::HIDDEN;
 use crate::json::{FieldPath, each_member, members};
 use crate::services::node_meta_error;
 use catalog::query::check_template;
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::{duration, quote};
+use gocompat::json::Json;
+use gocompat::{duration, quote};
 use model::{FailoverTarget, PreparedQuery, QueryId, Text};
+use rutter_http::problem::Problem;
 
 /// The beginning of errors that Consul finds when it applies the write.
 pub const APPLY_FAILED: &str = "raft apply failed: ";

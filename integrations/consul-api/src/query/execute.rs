@@ -5,17 +5,17 @@ use super::{may_read, not_found};
 use crate::catalog::datacenter;
 use crate::health::adopted;
 use crate::params::consistency_name;
-use crate::shapes::{BareCheck, BareService, NodeShape};
+use crate::types::{BareCheck, BareService, NodeShape};
 use bytes::Bytes;
 use catalog::query::{self, Caller, Execution, Resolved, Unresolved};
 use catalog::{Offer, View};
-use httpapi::answer::{append, json};
-use httpapi::call::Call;
-use httpapi::problem::{Problem, Stop};
-use httpapi::read::{Body, ReadInput, ReadOptions, ReadOutput};
-use lang::number;
+use gocompat::number;
 use model::{Index, Tenant};
-use seams::Reader;
+use rutter_core::Reader;
+use rutter_http::answer::{append, json};
+use rutter_http::call::Call;
+use rutter_http::problem::{Problem, Stop};
+use rutter_http::read::{Body, ReadInput, ReadOptions, ReadOutput};
 use serde_json::json as value;
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -86,7 +86,7 @@ fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
 pub async fn fail_over(
     call: &Call,
     name: String,
-    sites: Arc<Vec<Arc<seams::Site>>>,
+    sites: Arc<Vec<Arc<rutter_core::Site>>>,
 ) -> Option<ReadOutput> {
     let (view, datacenters) = (call.here().reader.view(), &call.context.datacenters);
     let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
@@ -102,7 +102,7 @@ pub async fn fail_over(
         .filter(|it| it.served.is_empty())?;
     for (_, reader) in order.iter().map(|nth| others[*nth]) {
         reader.present(&call.token);
-        seams::introduce(&**reader, &call.token).await;
+        rutter_core::introduce(&**reader, &call.token).await;
     }
     let execute = |nth: usize, view: &View| {
         let there = found.elsewhere(view);
@@ -117,7 +117,7 @@ pub async fn fail_over(
             )
         }))
     };
-    let (result, tried) = seams::fail_over(&found, &others, execute).await;
+    let (result, tried) = rutter_core::fail_over(&found, &others, execute).await;
     result.or_else(|| Some(shown(&view, (tried.last()?, tried.len()), &found, &nothing)))
 }
 

@@ -5,10 +5,10 @@
 //! Source: Consul 1.22, "Service definition reference", `ports`.
 
 use crate::json::{FieldPath, members};
-use httpapi::problem::Problem;
-use lang::json::Json;
-use lang::quote;
+use gocompat::json::Json;
+use gocompat::quote;
 use model::{Instance, NAMED_PORTS_MAX, NamedPort, PortsError};
+use rutter_http::problem::Problem;
 
 /// Parses the list.
 pub(super) fn read(path: &FieldPath, json: &Json) -> Result<Vec<NamedPort>, Problem> {
@@ -62,13 +62,13 @@ pub(super) fn validation_error(instance: &Instance) -> Option<String> {
 mod tests {
     use crate::error::format_errors;
     use crate::services::agent_service;
-    use httpapi::problem::Problem;
     use model::NAMED_PORTS_MAX;
+    use rutter_http::problem::Problem;
 
     #[track_caller]
     fn check(members: &str, expected: Result<i64, &str>) {
         let body = format!(r#"{{"Name":"w",{members}}}"#);
-        let read = agent_service(&lang::json::parse(body.as_bytes()).unwrap());
+        let read = agent_service(&gocompat::json::parse(body.as_bytes()).unwrap());
         let expected = expected.map_err(|said| {
             Problem::Bad(format!("Validation failed: {}", format_errors(&[said.to_owned()])))
         });

@@ -8,9 +8,9 @@ use super::{ServiceDefinition, ports};
 use crate::error::format_errors;
 use crate::mesh::{CONNECT_PROXY, GATEWAYS, is_native};
 use crate::proxy::Block;
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{Instance, Weights};
+use rutter_http::problem::Problem;
 use std::net::IpAddr;
 
 /// Validates a definition for the agent, in Consul's order.
@@ -188,7 +188,7 @@ mod tests {
 
     #[track_caller]
     fn refused(body: &str, text: &str) {
-        match agent_service(&lang::json::parse(body.as_bytes()).unwrap()) {
+        match agent_service(&gocompat::json::parse(body.as_bytes()).unwrap()) {
             Err(Problem::Bad(said) | Problem::Decode(said)) => assert_eq!(said, text, "{body}"),
             other => panic!("{body}: {other:?}"),
         }
@@ -238,7 +238,7 @@ mod tests {
 
     #[track_caller]
     fn check_validation(body: &str, errors: &[&str]) {
-        let json = lang::json::parse(body.as_bytes()).unwrap();
+        let json = gocompat::json::parse(body.as_bytes()).unwrap();
         let given = ServiceDefinition::read(&json).unwrap();
         let errors: Vec<_> = errors.iter().map(|&said| said.to_owned()).collect();
         let expected = (!errors.is_empty()).then(|| format_errors(&errors));

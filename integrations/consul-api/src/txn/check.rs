@@ -6,9 +6,9 @@
 
 use crate::checks::{DefinedIn, run_member};
 use crate::json::{FieldPath, each_member, nanos};
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{Check, CheckDefinition, CheckId, InstanceId, NodeName, Status, Text};
+use rutter_http::problem::Problem;
 
 /// The members of a check, and its `ModifyIndex`.
 pub fn read(path: &FieldPath, given: &[(String, Json)]) -> Result<(Check, u64), Problem> {
@@ -91,7 +91,7 @@ mod tests {
     use model::Nanos;
 
     fn read(body: &str) -> Check {
-        let json = lang::json::parse(body.as_bytes()).unwrap();
+        let json = gocompat::json::parse(body.as_bytes()).unwrap();
         let Json::Object(members) = json else { panic!("{body}: an object") };
         super::read(&FieldPath::root("HealthCheck"), &members).unwrap().0
     }

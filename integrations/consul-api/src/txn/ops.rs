@@ -5,9 +5,9 @@
 use super::check;
 use crate::json::{self, FieldPath, each_member, members};
 use crate::services::{locality, node_service};
-use httpapi::problem::Problem;
-use lang::json::Json;
+use gocompat::json::Json;
 use model::{Check, CheckId, Instance, Node, NodeName, Text};
+use rutter_http::problem::Problem;
 
 /// An operation.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,15 +9,15 @@ use crate::mesh::destination;
 use crate::names::{check_check, check_instance, check_key, check_node};
 use crate::register::node_id;
 use crate::services::validation::{is_unspecified, validation_error};
-use crate::shapes::to_text;
+use crate::types::to_text;
 use catalog::{
-    Authorizer, Cause, Command, Condition, Expectation, KvCondition, KvWrite, MOST_SHOWN, NodeKey,
-    Operation, Refusal, RowName, Selection, View,
+    Authorizer, Cause, Command, Condition, Expectation, KvCondition, KvWrite, MAX_SHOWN, NodeKey,
+    Operation, Rejection, RowName, Selection, View,
 };
-use httpapi::context::Settings;
-use httpapi::problem::Problem;
-use lang::quote;
+use gocompat::quote;
 use model::{Check, Index, Instance, InstanceId, KvKey, Node, NodeName, SessionId};
+use rutter_http::context::Settings;
+use rutter_http::problem::Problem;
 
 /// Checks that a view holds the rows whose rights an operation needs.
 pub fn holds_replaced(op: &Op, view: &View, auth: &Authorizer) -> catalog::Held<()> {
@@ -371,7 +371,7 @@ fn what_of_key(verb: &str, kv: &Kv, index: u64, cause: &Cause) -> String {
         (Cause::LockDelayed, _) => format!("failed to lock key {key} due to lock delay"),
         (_, "lock" | "unlock") if kv.session.is_empty() => "missing session".to_owned(),
         (Cause::Refused(refusal), _) => match **refusal {
-            Refusal::InvalidSession(_) => format!("invalid session {}", quote(&kv.session)),
+            Rejection::InvalidSession(_) => format!("invalid session {}", quote(&kv.session)),
             ref other => refused(other),
         },
         (Cause::Absent, "check-index") => format!("failed to check index, key {key} doesn't exist"),
@@ -402,14 +402,14 @@ fn what_of_key(verb: &str, kv: &Kv, index: u64, cause: &Cause) -> String {
 }
 
 fn too_much() -> String {
-    format!("the transaction would show more than {MOST_SHOWN} bytes")
+    format!("the transaction would show more than {MAX_SHOWN} bytes")
 }
 
 /// The text for a rejected write, without the prefix that Consul adds outside of transactions.
-fn refused(refusal: &Refusal) -> String {
+fn refused(refusal: &Rejection) -> String {
     match refusal {
-        Refusal::MissingNode(_) => "Missing node registration".to_owned(),
-        Refusal::MissingInstance { .. } => "Missing service registration".to_owned(),
+        Rejection::MissingNode(_) => "Missing node registration".to_owned(),
+        Rejection::MissingInstance { .. } => "Missing service registration".to_owned(),
         other => {
             let text = refusal_text(other);
             text.strip_prefix("failed inserting node: ").map(str::to_owned).unwrap_or(text)

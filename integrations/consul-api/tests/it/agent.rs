@@ -1,6 +1,6 @@
 //! The agent's endpoints: maintenance, local health, blocking queries for a definition, leave and reload.
 
-use crate::support::{Face, Reply, ask, start, until};
+use crate::support::{Reply, TestServer, ask, start, until};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
@@ -8,7 +8,7 @@ use tokio::task::JoinHandle;
 const WEB: &str =
     r#"{"Name":"web","Port":1,"Tags":["v1"],"Check":{"TTL":"60s","Status":"passing"}}"#;
 
-async fn with_web() -> Face {
+async fn with_web() -> TestServer {
     let face = start();
     face.must("/v1/agent/service/register", WEB).await;
     face
@@ -127,14 +127,14 @@ async fn local_health_of_an_unknown_instance_is_404() {
     assert_eq!(empty.said(), (500, "Missing service Name"));
 }
 
-async fn hash(face: &Face) -> String {
+async fn hash(face: &TestServer) -> String {
     let reply = face.get("/v1/agent/service/web").await;
     let hash = reply.header("X-Consul-ContentHash").expect("a hash").to_owned();
     assert_eq!(reply.json()["ContentHash"], json!(hash));
     hash
 }
 
-fn wait(face: &Face, hash: &str, wait: &str) -> JoinHandle<(Reply, Duration)> {
+fn wait(face: &TestServer, hash: &str, wait: &str) -> JoinHandle<(Reply, Duration)> {
     let (at, began) = (face.address(), Instant::now());
     let path = format!("/v1/agent/service/web?hash={hash}&wait={wait}");
     tokio::spawn(async move { (ask(at, "GET", &path, "", "").await, began.elapsed()) })

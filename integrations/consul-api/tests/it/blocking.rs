@@ -1,11 +1,11 @@
 //! Blocking queries return when their own result has changed, and only then. The exception are empty lists of
 //! keys.
 
-use crate::support::{Face, Reply, start, until};
+use crate::support::{Reply, TestServer, start, until};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, View};
 use model::{Check, Instance, KvKey, Node, Session, Status, Tenant};
 use proptest::prelude::*;
-use seams::Reader;
+use rutter_core::Reader;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,7 +44,7 @@ struct Waiting {
     task: JoinHandle<Reply>,
 }
 
-async fn wait(face: &Face, path: &'static str) -> Waiting {
+async fn wait(face: &TestServer, path: &'static str) -> Waiting {
     let now = face.get(path).await;
     let task = face.begin(&format!("{path}&index={}&wait=60s", now.index()));
     Waiting { path, result: format!("{} {}", now.status, now.body), task }
@@ -205,7 +205,7 @@ async fn a_timeout_needs_a_leader_unless_the_query_is_stale() {
     let readers = ["", "&consistent", "&stale"]
         .map(|query| face.begin(&format!("/v1/kv/a?index={index}&wait=2s{query}")));
     until("all wait", || face.catalog.waiters().waiting() == 3).await;
-    face.catalog.set_leadership(seams::Leadership::default());
+    face.catalog.set_leadership(rutter_core::Leadership::default());
     let mut statuses = Vec::new();
     for reader in readers {
         statuses.push(reader.await.unwrap().status);
@@ -231,7 +231,7 @@ async fn losing_the_leader_fails_a_query_at_its_next_wakeup_unless_it_is_stale()
     let (fresh, stale) = (task(""), task("&stale"));
     let both = || face.catalog.waiters().waiting() == 2;
     until("both wait", both).await;
-    face.catalog.set_leadership(seams::Leadership::default());
+    face.catalog.set_leadership(rutter_core::Leadership::default());
     face.catalog.write(vec![put("a", 9)]);
     let fresh = fresh.await.unwrap();
     assert_eq!(fresh.said(), (500, "No cluster leader"));

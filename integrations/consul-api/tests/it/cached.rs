@@ -2,7 +2,7 @@
 
 use crate::support::{start, start_with};
 use catalog::Acl;
-use seams::Leadership;
+use rutter_core::Leadership;
 use std::time::Duration;
 
 #[tokio::test]

@@ -1,10 +1,10 @@
 //! `?filter=` at all endpoints that support it, and at some that do not.
 
-use crate::support::{Face, start};
+use crate::support::{TestServer, start};
 use serde_json::Value;
 
 /// Two nodes and three instances of two services, with checks of all kinds.
-async fn start_with_services() -> Face {
+async fn start_with_services() -> TestServer {
     let face = start();
     for body in [
         r#"{"Node":"a","Address":"10.0.0.1","NodeMeta":{"rack":"1"},"TaggedAddresses":{"wan":"1.0.0.1"},

@@ -1,10 +1,10 @@
 //! Lists that are rendered in pieces have the same content as those that are rendered at once.
 
-use crate::support::{Face, Reply, ask_bytes, start, start_with, until, with_metrics};
+use crate::support::{Reply, TestServer, ask_bytes, start, start_with, until, with_metrics};
 use catalog::{Acl, Command, KvCondition, KvWrite};
 use flate2::read::GzDecoder;
-use httpapi::Settings;
 use model::{Check, Instance, KvKey, Node, Session, Status};
+use rutter_http::Settings;
 use std::io::Read;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -86,7 +86,7 @@ fn in_pieces(settings: &mut Settings) {
     (settings.whole_bytes, settings.piece_bytes) = (0, 500);
 }
 
-fn face() -> Face {
+fn face() -> TestServer {
     start_with(Acl::Off, |context| {
         in_pieces(&mut context.settings);
         with_metrics(context);
@@ -94,14 +94,14 @@ fn face() -> Face {
 }
 
 /// The rendered bytes of long lists.
-async fn rendered(face: &Face) -> usize {
+async fn rendered(face: &TestServer) -> usize {
     let metrics = face.get("/metrics").await.body;
     let name = "http_lists_rendered_bytes_total ";
     let count = metrics.lines().find_map(|line| line.strip_prefix(name));
     count.expect("a count").parse().expect("a number")
 }
 
-fn fill(face: &Face) {
+fn fill(face: &TestServer) {
     let n1 = Node { name: "n1".into(), address: "10.0.0.1".into(), ..Node::default() };
     face.catalog.write(vec![Command::PutNode(n1)]);
     face.catalog.write((0..ROWS).flat_map(rows).collect());

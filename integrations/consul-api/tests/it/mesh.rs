@@ -1,12 +1,12 @@
 //! The instances that serve a service in a mesh, and the errors in their registrations.
 
-use crate::support::{Face, Reply, start, until};
+use crate::support::{Reply, TestServer, start, until};
 use serde_json::{Value, json};
 
 const ENDPOINTS: [(&str, &str); 2] = [("catalog", "/ServiceID"), ("health", "/Service/ID")];
 
 /// Registers an instance on its own node.
-async fn register(face: &Face, node: &str, service: Value) {
+async fn register(face: &TestServer, node: &str, service: Value) {
     let body = json!({"Node": node, "Address": "10.0.0.1", "Service": service});
     face.must("/v1/catalog/register", &body.to_string()).await;
 }
@@ -62,7 +62,12 @@ async fn proxies_and_native_instances_serve_a_service_in_a_mesh() {
 }
 
 /// Starts a blocking query, makes a change and returns the response.
-async fn woken(face: &Face, path: &str, change: Option<(&str, Value)>, remove: &str) -> Reply {
+async fn woken(
+    face: &TestServer,
+    path: &str,
+    change: Option<(&str, Value)>,
+    remove: &str,
+) -> Reply {
     let now = face.get(path).await.index();
     let reader = face.begin(&format!("{path}?index={now}&wait=60s"));
     until("the reader waits", || face.catalog.waiters().watched() > 0).await;

@@ -1,10 +1,10 @@
 //! Names in requests fit into the paths of later requests. Objects whose names were stored without this rule
 //! can be read and removed.
 
-use crate::support::{Face, Reply, start, start_with};
+use crate::support::{Reply, TestServer, start, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
 use model::{Author, Check, Instance, KvKey, Node, Registration};
-use seams::{ExistingChecks, Reader, Registrar};
+use rutter_core::{ExistingChecks, Reader, Registrar};
 use serde_json::{Value, json};
 
 /// Every body that contains a name, with the field that is invalid.
@@ -95,7 +95,7 @@ async fn the_setting_for_unprintable_paths_applies_to_transactions() {
 }
 
 /// A server whose catalog and agent have objects with names that would be rejected today.
-async fn with_old_names(names: &[&str]) -> Face {
+async fn with_old_names(names: &[&str]) -> TestServer {
     let face = start();
     let node = |name: &str| Command::PutNode(Node { name: name.into(), ..Node::default() });
     for name in names {

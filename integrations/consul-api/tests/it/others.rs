@@ -1,6 +1,6 @@
 //! Events, the operator's endpoints, unsupported endpoints, and settings that affect all responses.
 
-use crate::support::{Face, ask, start, start_with};
+use crate::support::{TestServer, ask, start, start_with};
 use catalog::Acl;
 use http::header::{HeaderName, HeaderValue};
 
@@ -45,7 +45,7 @@ async fn a_list_of_events_waits_until_there_is_a_newer_one() {
 
 #[track_caller]
 fn check(
-    face: &Face,
+    face: &TestServer,
     (method, path, body): (&'static str, &'static str, &'static str),
     (status, text): (u16, &'static str),
 ) -> impl Future<Output = ()> {
@@ -107,14 +107,14 @@ async fn the_operator_endpoints_describe_the_only_server() {
     check(&face, ("PUT", path, r#"{"MaxTrailingLogs":10}"#), (200, "true")).await;
     let text = "Error parsing autopilot config: a duration must not be negative";
     check(&face, ("PUT", path, r#"{"LastContactThreshold":"-1s"}"#), (400, text)).await;
-    face.catalog.set_leadership(seams::Leadership::default());
+    face.catalog.set_leadership(rutter_core::Leadership::default());
     let text = "No cluster leader";
     check(&face, ("GET", "/v1/operator/autopilot/health", ""), (500, text)).await;
 }
 
 #[tokio::test]
 async fn agent_self_has_consuls_keys_and_xds_unless_disabled() {
-    let keys = async |face: &Face| {
+    let keys = async |face: &TestServer| {
         let own = face.json("/v1/agent/self").await;
         let mut keys: Vec<String> = own.as_object().unwrap().keys().cloned().collect();
         keys.sort();

@@ -1,14 +1,14 @@
 //! Requests that are served while all permits are in use, and responses that are made once for many clients.
 
-use crate::support::{Face, Reply, ask, start, start_with, until, with_metrics};
+use crate::support::{Reply, TestServer, ask, start, start_with, until, with_metrics};
 use catalog::{Acl, Command};
-use httpapi::Settings;
 use model::{Instance, Node};
+use rutter_http::Settings;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
 /// Occupies all permits with lists of the agent's services that do not end.
-async fn occupy_all_permits(face: &Face) -> Vec<JoinHandle<Reply>> {
+async fn occupy_all_permits(face: &TestServer) -> Vec<JoinHandle<Reply>> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let list = || face.begin("/v1/agent/services");
     let lists = (0..threads).map(|_| list()).collect();
@@ -78,7 +78,7 @@ async fn small_requests_are_served_while_all_permits_are_in_use() {
 const INSTANCES: i64 = 1000;
 
 /// Instances of one service with more than 256 KiB in JSON.
-fn many_instances(face: &Face) {
+fn many_instances(face: &TestServer) {
     let commands = (0..INSTANCES).flat_map(|n| {
         let node = format!("node-{n:04}");
         let put =
@@ -95,14 +95,14 @@ fn put_web(node: &str, port: i64) -> Command {
 }
 
 /// The sum of the samples with this prefix.
-async fn counted(face: &Face, name: &str) -> u64 {
+async fn counted(face: &TestServer, name: &str) -> u64 {
     let metrics = face.ask("GET", "/metrics", TOKEN, "").await.body;
     let samples = metrics.lines().filter(|line| line.starts_with(name));
     samples.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
 /// The number of rows that were looked up in the cache to render responses.
-async fn rows_rendered(face: &Face) -> u64 {
+async fn rows_rendered(face: &TestServer) -> u64 {
     counted(face, r#"http_kept_looked_total{kind="row""#).await
 }
 

@@ -1,6 +1,6 @@
 //! Several named ports of a service, at all endpoints that write and read them.
 
-use crate::support::{Face, start};
+use crate::support::{TestServer, start};
 use serde_json::{Value, json};
 
 fn ports() -> Value {
@@ -11,7 +11,7 @@ fn ports() -> Value {
 }
 
 /// An instance from each endpoint that registers one, and one without named ports.
-async fn start_with_services() -> Face {
+async fn start_with_services() -> TestServer {
     let face = start();
     let by_agent = json!({"Name": "own", "Ports": ports()});
     face.must("/v1/agent/service/register", &by_agent.to_string()).await;

@@ -1,13 +1,13 @@
 //! Cached responses equal new ones: a server with a cache and one without return the same for a shared
 //! catalog, whatever changes in between.
 
-use crate::support::{Face, ask, start, start_with, with_metrics};
+use crate::support::{TestServer, ask, start, start_with, with_metrics};
 use catalog::{Acl, Command, Interest, View, Watch};
 use doubles::FakeCatalog;
 use model::{Check, Instance, Node, Status};
-use seams::{
-    BoxFuture, CatalogAccess, Consistency, Datacenters, Leadership, LogPosition, Marks, ReadError,
-    Reader, Subscription,
+use rutter_core::{
+    BoxFuture, CatalogAccess, Consistency, Datacenters, KeyVersions, Leadership, LogPosition,
+    ReadError, Reader, Subscription,
 };
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,7 +38,7 @@ const READS: &[&str] = &[
 ];
 
 /// A server without a cache for the catalog of another one.
-fn without_cache(face: &Face) -> Face {
+fn without_cache(face: &TestServer) -> TestServer {
     let datacenters = face.catalog.datacenters();
     start_with(Acl::Off, |context| {
         context.settings.cache_bytes = 0;
@@ -196,7 +196,7 @@ impl Reader for OutdatedReader {
         self.inner.view()
     }
 
-    fn marks(&self) -> Option<&Marks> {
+    fn marks(&self) -> Option<&KeyVersions> {
         self.inner.marks()
     }
 
@@ -216,7 +216,7 @@ impl Reader for OutdatedReader {
         self.inner.subscribe(watches)
     }
 
-    fn consumers(&self) -> &seams::Consumers {
+    fn consumers(&self) -> &rutter_core::Consumers {
         self.inner.consumers()
     }
 

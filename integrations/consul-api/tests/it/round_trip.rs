@@ -97,7 +97,7 @@ fn check() -> impl Strategy<Value = Value> {
             ("TCP", tcp.map(Value::from)),
             (
                 "Interval",
-                seconds.map(|s| json!(lang::duration::format(i64::from(s) * 1_000_000_000))),
+                seconds.map(|s| json!(gocompat::duration::format(i64::from(s) * 1_000_000_000))),
             ),
             ("Body", body.filter(|body| !body.is_empty()).map(Value::from)),
             ("TCPUseTLS", tls.then(|| json!(true))),

@@ -3,14 +3,14 @@
 pub use harness::http::*;
 
 use catalog::Acl;
-use httpapi::{Context, Listener};
+use rutter_http::{Context, Listener};
 
-pub fn start() -> Face {
+pub fn start() -> TestServer {
     start_with(Acl::Off, |_| {})
 }
 
 /// A server on node `n1`, after `change` has modified its context.
-pub fn start_with(acl: Acl, change: impl FnOnce(&mut Context)) -> Face {
+pub fn start_with(acl: Acl, change: impl FnOnce(&mut Context)) -> TestServer {
     start_on(vec![port()], acl, change)
 }
 

@@ -1,24 +1,24 @@
 //! `PUT /v1/txn`, operation by operation. Story 13 has those on keys.
 
-use crate::support::{Face, Reply, start, start_with};
+use crate::support::{Reply, TestServer, start, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
 use model::{Instance, KvKey};
 use serde_json::{Value, json};
 
-async fn txn(face: &Face, ops: &Value) -> (u16, Value) {
+async fn txn(face: &TestServer, ops: &Value) -> (u16, Value) {
     let reply = face.put("/v1/txn", &ops.to_string()).await;
     (reply.status, reply.json())
 }
 
 /// Sends a transaction that succeeds, and returns its results.
-async fn done(face: &Face, ops: Value) -> Vec<Value> {
+async fn done(face: &TestServer, ops: Value) -> Vec<Value> {
     let (status, body) = txn(face, &ops).await;
     assert_eq!((status, &body["Errors"]), (200, &Value::Null), "{ops}: {body}");
     body["Results"].as_array().expect("a list").clone()
 }
 
 /// Sends a transaction that fails, and returns its errors as "index: text".
-async fn failed(face: &Face, ops: Value) -> Vec<String> {
+async fn failed(face: &TestServer, ops: Value) -> Vec<String> {
     let (status, body) = txn(face, &ops).await;
     assert_eq!((status, &body["Results"]), (409, &Value::Null), "{ops}: {body}");
     let errors = body["Errors"].as_array().expect("a list").iter();
@@ -49,7 +49,7 @@ const LIVE: &str = "aaaaaaaa-0000-0000-0000-000000000003";
 const OTHER: &str = "aaaaaaaa-0000-0000-0000-000000000002";
 
 /// Sets a node, a service and a check.
-async fn set(face: &Face) -> Vec<Value> {
+async fn set(face: &TestServer) -> Vec<Value> {
     let meta = json!({"k": "v"});
     let x =
         json!({"ID": ID, "Node": "x", "Address": "10.0.0.1", "Datacenter": "far", "Meta": meta});
@@ -384,7 +384,7 @@ async fn get_or_empty_returns_the_request_for_a_missing_key() {
     assert_eq!(shown.len(), 3);
 }
 
-fn with_limits(kv: usize, txn: usize) -> Face {
+fn with_limits(kv: usize, txn: usize) -> TestServer {
     start_with(Acl::Off, |context| {
         context.settings.kv_max_value_size = kv;
         context.settings.txn_max_req_len = txn;
@@ -422,7 +422,7 @@ async fn bodies_values_and_lists_are_limited() {
 async fn a_read_obtains_missing_data_and_writes_no_entry() {
     let face = start();
     face.must("/v1/kv/t/1", "one").await;
-    let index = seams::Reader::view(&*face.catalog).index();
+    let index = rutter_core::Reader::view(&*face.catalog).index();
     let ops = json!([
         kv("get", "t/1"),
         kv("get-tree", "t/"),
@@ -437,7 +437,7 @@ async fn a_read_obtains_missing_data_and_writes_no_entry() {
     assert_eq!(face.catalog.held_on_demand(), 4);
     assert_eq!(reply.header("X-Consul-KnownLeader"), Some("true"));
     assert_eq!(reply.header("X-Consul-Index"), None);
-    assert_eq!(seams::Reader::view(&*face.catalog).index(), index);
+    assert_eq!(rutter_core::Reader::view(&*face.catalog).index(), index);
     face.catalog.set_leadership(Default::default());
     let get = json!([kv("get", "t/1")]).to_string();
     let reply = face.put("/v1/txn", &get).await;
@@ -449,7 +449,7 @@ async fn a_read_obtains_missing_data_and_writes_no_entry() {
 }
 
 /// A server without any rights for clients, and a catalog with a key and a service.
-fn deny_all() -> Face {
+fn deny_all() -> TestServer {
     let face = start_with(Acl::DENY, |_| {});
     let key = KvKey::new(b"k");
     let write = KvWrite { key, value: (*b"v").into(), flags: 0, condition: KvCondition::Always };
@@ -466,7 +466,7 @@ fn deny_all() -> Face {
 #[tokio::test]
 async fn missing_rights_are_reported_for_each_operation() {
     let face = deny_all();
-    let index = seams::Reader::view(&*face.catalog).index();
+    let index = rutter_core::Reader::view(&*face.catalog).index();
     let denied = |n: usize, right: &str, name: &str| {
         format!("{n}: Permission denied: token lacks permission '{right}' on \"{name}\"")
     };
@@ -501,7 +501,7 @@ async fn missing_rights_are_reported_for_each_operation() {
             denied(9, "service:write", "new"),
         ]
     );
-    assert_eq!(seams::Reader::view(&*face.catalog).index(), index, "nothing was written");
+    assert_eq!(rutter_core::Reader::view(&*face.catalog).index(), index, "nothing was written");
 }
 
 /// Not even whether the object exists.

@@ -23,7 +23,7 @@ use tracing::warn;
 /// How long before their end credentials are renewed.
 const EARLY: Duration = Duration::from_secs(300);
 /// How long credentials without an end are used.
-const LONGEST_USE: Duration = Duration::from_secs(900);
+const MAX_USE: Duration = Duration::from_secs(900);
 /// The shortest time between two loads, so that the calls of one poll share one.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The same while the old credentials can still be used.
@@ -88,7 +88,7 @@ impl Loaded {
     fn is_due(&self, is_rejected: bool) -> bool {
         let pause = match &self.credentials {
             Ok(valid) if !is_rejected && !ends_within(valid, Duration::ZERO) => {
-                if ends_within(valid, EARLY) { LONG_PAUSE } else { LONGEST_USE }
+                if ends_within(valid, EARLY) { LONG_PAUSE } else { MAX_USE }
             }
             _ => PAUSE,
         };

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// The most calls of a bucket that are under way at once.
-const MOST_PARALLEL: usize = 20;
+const MAX_PARALLEL: usize = 20;
 /// A bucket holds the calls of this time.
 const BURST: Duration = Duration::from_secs(5);
 
@@ -46,7 +46,7 @@ impl Limiter {
         Limiter {
             step: Duration::from_secs(1) / calls_per_second,
             full_at: Mutex::new([Instant::now(); _]),
-            parallel: std::array::from_fn(|_| Semaphore::new(MOST_PARALLEL)),
+            parallel: std::array::from_fn(|_| Semaphore::new(MAX_PARALLEL)),
             deadlines: std::array::from_fn(|_| Deadline::new(interval)),
         }
     }

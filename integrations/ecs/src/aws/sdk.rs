@@ -5,8 +5,8 @@
 
 use super::credentials::CredentialCache;
 use super::limiter::Bucket;
-use super::{Aws, AwsError, Failure, LARGEST_RESPONSE, chain, convert};
-use crate::cluster::{Descriptions, MOST_TASKS};
+use super::{Aws, AwsError, Failure, MAX_RESPONSE, chain, convert};
+use crate::cluster::{Descriptions, MAX_TASKS};
 use crate::documents::{Definition, Host, Service, last_segment};
 use crate::settings::Access;
 use aws_config::SdkConfig;
@@ -25,7 +25,7 @@ pub const SERVICES_PER_CALL: usize = 10;
 /// The size of pages. Without it, `ListServices` would return 10.
 const PAGE: i32 = 100;
 /// The most pages of a list.
-const MOST_PAGES: usize = MOST_TASKS / PAGE as usize;
+const MAX_PAGES: usize = MAX_TASKS / PAGE as usize;
 
 /// The ARNs of a page, and the token for the next one.
 type Page = (Option<Vec<String>>, Option<String>);
@@ -152,7 +152,7 @@ impl Aws {
         F: Future<Output = Result<Page, SdkError<E>>>,
     {
         let (mut all, mut token) = (BTreeSet::new(), None);
-        for _ in 0..MOST_PAGES {
+        for _ in 0..MAX_PAGES {
             let (arns, next) = self.send(call, bucket, page(token)).await?;
             let arns = arns.ok_or_else(|| AwsError::incomplete(call, "a page has no list"))?;
             all.extend(arns.into_iter().map(Text::from));
@@ -161,7 +161,7 @@ impl Aws {
                 return Ok(all.into_iter().collect());
             }
         }
-        Err(AwsError::incomplete(call, format!("the list has more than {MOST_PAGES} pages")))
+        Err(AwsError::incomplete(call, format!("the list has more than {MAX_PAGES} pages")))
     }
 
     async fn send<T, E>(
@@ -232,7 +232,7 @@ fn missing<'d>(
     checked.collect()
 }
 
-/// Ends a response at [`LARGEST_RESPONSE`]; the SDK has no such limit.
+/// Ends a response at [`MAX_RESPONSE`]; the SDK has no such limit.
 #[derive(Debug)]
 struct LimitsResponses;
 
@@ -248,7 +248,7 @@ impl Intercept for LimitsResponses {
         _: &mut ConfigBag,
     ) -> Result<(), BoxError> {
         let response = context.response_mut();
-        let limited = Limited::new(response.take_body(), LARGEST_RESPONSE);
+        let limited = Limited::new(response.take_body(), MAX_RESPONSE);
         *response.body_mut() = SdkBody::from_body_1_x(limited);
         Ok(())
     }

@@ -5,8 +5,8 @@
 
 use super::limiter::Bucket;
 use super::{
-    ATTEMPT_LIMIT, ATTEMPTS, Aws, AwsError, CONNECT_LIMIT, FIRST_BACKOFF, Failure,
-    LARGEST_RESPONSE, XML_LIMITS, chain,
+    ATTEMPT_LIMIT, ATTEMPTS, Aws, AwsError, CONNECT_LIMIT, FIRST_BACKOFF, Failure, MAX_RESPONSE,
+    XML_LIMITS, chain,
 };
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
@@ -20,8 +20,8 @@ use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
 use aws_smithy_types::body::SdkBody;
 use aws_types::service_config::ServiceConfigKey;
 use bytes::Bytes;
+use gocompat::xml::Element;
 use http_body_util::{BodyExt, Limited};
-use lang::xml::Element;
 use serde_json::Value;
 use std::time::SystemTime;
 use url::form_urlencoded::Serializer;
@@ -158,7 +158,7 @@ impl Aws {
     }
 
     async fn attempts(&self, call: &Call) -> Result<Bytes, AwsError> {
-        let mut backoff = algorithms::Backoff::new(FIRST_BACKOFF, super::LONGEST_BACKOFF);
+        let mut backoff = algorithms::Backoff::new(FIRST_BACKOFF, super::MAX_BACKOFF);
         for _ in 1..ATTEMPTS {
             match self.attempt(call).await {
                 Err(error) if error.is_transient() => {}
@@ -180,7 +180,7 @@ impl Aws {
         let exchange = async {
             let response = self.connector.call(call.request(&self.region, credentials)?).await?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), LARGEST_RESPONSE).collect().await?;
+            let body = Limited::new(response.into_body(), MAX_RESPONSE).collect().await?;
             Ok::<_, BoxError>((status, body.to_bytes()))
         };
         match tokio::time::timeout(ATTEMPT_LIMIT, exchange).await {

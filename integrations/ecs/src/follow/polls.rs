@@ -7,7 +7,7 @@ use crate::read;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Text;
-use seams::{Complaint, Consistency};
+use rutter_core::{Consistency, Diagnostic};
 use sources::deadline::RETRY;
 use sources::upstream::Backoff;
 use std::collections::BTreeSet;
@@ -47,7 +47,7 @@ impl Follower {
         loop {
             let began = Instant::now();
             let found = match &self.config.clusters[..] {
-                [] => self.aws.list_clusters().await.map_err(Complaint::from),
+                [] => self.aws.list_clusters().await.map_err(Diagnostic::from),
                 configured => Ok(configured.to_vec()),
             };
             let result =
@@ -85,7 +85,7 @@ impl Follower {
             let mut polled = polled.map_err(|error| about(name, error));
             // A server that has just taken over may not have the newest services yet.
             if let Err(error) = self.catalog.current(Consistency::Default).await {
-                polled = polled.and(Err(Complaint {
+                polled = polled.and(Err(Diagnostic {
                     cause: "catalog cannot be read",
                     detail: error.to_string(),
                 }));
@@ -150,7 +150,7 @@ impl Follower {
     }
 }
 
-fn about(cluster: &str, error: AwsError) -> Complaint {
-    let Complaint { cause, detail } = error.into();
-    Complaint { cause, detail: format!("cluster {cluster}: {detail}") }
+fn about(cluster: &str, error: AwsError) -> Diagnostic {
+    let Diagnostic { cause, detail } = error.into();
+    Diagnostic { cause, detail: format!("cluster {cluster}: {detail}") }
 }

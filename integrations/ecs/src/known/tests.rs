@@ -7,7 +7,7 @@ use crate::documents::{
     Registry, Service,
 };
 use crate::settings::tests::read;
-use seams::{CloudMapInstance, Complaint, ServiceRef};
+use rutter_core::{CloudMapInstance, Diagnostic, ServiceRef};
 use serde_json::json;
 
 const NOW: Duration = Duration::from_secs(1);
@@ -83,7 +83,7 @@ impl Case {
             for lookup in due {
                 let found = match lookup {
                     _ if fails(&lookup) => {
-                        Err(Complaint { cause: "failed", detail: String::new() })
+                        Err(Diagnostic { cause: "failed", detail: String::new() })
                     }
                     Lookup::Definition(_) => Ok(Found::Definition(self.definition.clone())),
                     Lookup::Host(..) => Ok(Found::Host(self.host.clone())),
@@ -292,7 +292,7 @@ fn the_tasks_of_a_cluster_that_is_not_read_become_unhealthy_only_if_that_is_conf
         case.complete(&mut known, |_| false);
         known.apply_poll(
             "Prod",
-            Err(Complaint { cause: "", detail: String::new() }),
+            Err(Diagnostic { cause: "", detail: String::new() }),
             [Duration::from_secs(seconds); 2],
         );
         let set = known.set(&|_| false, NOW);

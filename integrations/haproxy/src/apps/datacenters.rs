@@ -4,9 +4,9 @@ use super::Apps;
 use crate::app::{App, Condition};
 use crate::settings::{DATACENTERS, Options};
 use catalog::{Held, Interest, View};
-use lang::settings::Settings;
+use gocompat::settings::Settings;
 use model::{Folded, Tenant};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sinks::outside::{Follows, Need, Needs, Outside};
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl Datacenters {
     }
 
     /// Their rows; the last known ones of those that do not respond come last. Only the first call waits for them.
-    pub async fn views(&mut self, own: &Arc<View>) -> Result<Vec<Place>, Complaint> {
+    pub async fn views(&mut self, own: &Arc<View>) -> Result<Vec<Place>, Diagnostic> {
         let need = |name: &String| {
             (Need::Rows(name.clone()), [Interest::Registry(Tenant::DEFAULT)].into())
         };
@@ -50,7 +50,7 @@ impl Datacenters {
     }
 
     /// Why some are missing or old.
-    pub fn complaints(&self) -> Vec<Complaint> {
+    pub fn complaints(&self) -> Vec<Diagnostic> {
         self.follows.complaints()
     }
 

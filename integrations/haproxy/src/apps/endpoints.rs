@@ -1,7 +1,7 @@
 //! Where an instance is reached.
 
 use model::{Instance, Mesos, MesosTask, Node, PortPlace, TaskPort, Text};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::net::{IpAddr, SocketAddr};
 
 /// The host of an instance.
@@ -39,7 +39,7 @@ impl Host {
     }
 
     /// Why a service's instance has no endpoint. The sources report tasks without an address.
-    pub fn why_unreachable(&self, row: &Instance) -> Option<Complaint> {
+    pub fn why_unreachable(&self, row: &Instance) -> Option<Diagnostic> {
         let why = if row.mesos.is_some() {
             return None;
         } else if ports(row).all(|port| port.is_none()) {
@@ -51,7 +51,7 @@ impl Host {
         };
         let (id, node) = (row.id.as_str().escape_debug(), row.node.as_str().escape_debug());
         let detail = format!("instance {id} on {node}: {why}");
-        Some(Complaint { cause: "instance cannot be reached", detail })
+        Some(Diagnostic { cause: "instance cannot be reached", detail })
     }
 }
 

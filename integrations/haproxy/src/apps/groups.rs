@@ -3,7 +3,7 @@
 
 use super::super::app::{App, Condition, Task};
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 
 const GROUP: &str = "HAPROXY_DEPLOYMENT_GROUP";
@@ -41,7 +41,7 @@ impl Member<'_> {
 }
 
 /// The apps by id, with those of a group as one.
-pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Complaint>) -> Vec<App> {
+pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<App> {
     let mut groups: BTreeMap<Text, Vec<Member<'_>>> = BTreeMap::new();
     let mut apps = Vec::with_capacity(members.len());
     for member in members {
@@ -59,7 +59,7 @@ pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Complaint>) -> Vec<Ap
             let (first, id) = (members[0].app.id.escape_debug(), id.escape_debug());
             let detail =
                 format!("app {first}: label {GROUP}: there is an app {id}; use another name");
-            complaints.push(Complaint { cause: "label cannot be used", detail });
+            complaints.push(Diagnostic { cause: "label cannot be used", detail });
             continue;
         }
         // The stable sort keeps the order of ids.

@@ -5,7 +5,7 @@ use super::groups::{self, Member};
 use super::{Apps, labels_of, marathon_definition};
 use catalog::InstanceKey;
 use model::{Folded, Index, Tenant};
-use seams::{BalancedApp, BalancedTask, Complaint};
+use rutter_core::{BalancedApp, BalancedTask, Diagnostic};
 use std::sync::Arc;
 
 /// The apps with the tasks that may get traffic: all, or with `health_check` the healthy ones.
@@ -21,7 +21,7 @@ pub fn apps(listed: &[BalancedApp], health_check: bool) -> Apps {
 fn member<'l>(
     listed: &'l BalancedApp,
     health_check: bool,
-    complaints: &mut Vec<Complaint>,
+    complaints: &mut Vec<Diagnostic>,
 ) -> Member<'l> {
     let BalancedApp { app, settings, tasks } = listed;
     let pairs = settings.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));

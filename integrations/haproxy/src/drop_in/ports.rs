@@ -12,10 +12,10 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// The most connections of a server. Its clients are one HAProxy or one Marathon.
-const MOST_CONNECTIONS: usize = 200;
+const MAX_CONNECTIONS: usize = 200;
 
 /// The longest event that is read. Those that matter have less than a kilobyte.
-const LONGEST_EVENT: usize = 1 << 20;
+const MAX_EVENT: usize = 1 << 20;
 
 /// The paths of port 9090 that HAProxy passes on.
 pub struct Admin {
@@ -36,7 +36,7 @@ pub fn admin_port(config: &Path) -> std::io::Result<TcpListener> {
 
 /// Serves a port for as long as the runtime exists.
 pub fn serve(listener: TcpListener, service: impl Service) -> Result<(), String> {
-    let limits = Limits { connections: MOST_CONNECTIONS, ..Limits::default() };
+    let limits = Limits { connections: MAX_CONNECTIONS, ..Limits::default() };
     let listeners = vec![(listener, Arc::new(service) as Arc<dyn Service>)];
     let served = net::http::serve(listeners, limits, Traffic::default(), CancellationToken::new());
     served.map(drop).map_err(|error| format!("cannot serve HTTP: {error}"))
@@ -72,7 +72,7 @@ impl Service for Callback {
     fn call(&self, mut request: net::http::Request) -> ResponseFuture {
         let shared = Arc::clone(&self.0);
         Box::pin(async move {
-            let body = request.body(LONGEST_EVENT).await.unwrap_or_default();
+            let body = request.body(MAX_EVENT).await.unwrap_or_default();
             let event: Value = serde_json::from_slice(&body).unwrap_or_default();
             match event["eventType"].as_str() {
                 Some("status_update_event") => shared.request(Request::Read),

@@ -7,7 +7,7 @@ use client::failure::{Failure, Outcome};
 use client::output;
 use client::signals;
 use mesos::{AppsConfigured, MarathonClient, MarathonEvents};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -48,7 +48,7 @@ pub enum Request {
 pub struct Shared {
     requests: Mutex<BTreeSet<Request>>,
     requested: Notify,
-    complaints: Mutex<BTreeSet<Complaint>>,
+    complaints: Mutex<BTreeSet<Diagnostic>>,
 }
 
 /// Marathon, and the router that follows it.
@@ -90,7 +90,7 @@ impl Shared {
     }
 
     /// Logs the complaints that are new.
-    fn report(&self, complaints: BTreeSet<Complaint>) {
+    fn report(&self, complaints: BTreeSet<Diagnostic>) {
         let mut known = lock(&self.complaints);
         complaints.difference(&known).for_each(|new| warn!("{}: {}", new.cause, new.detail));
         *known = complaints;

@@ -6,7 +6,7 @@ use crate::route::is_host_name;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The most prefixes of a path.
-const MOST_PATHS: usize = 500;
+const MAX_PATHS: usize = 500;
 
 /// How the options of `bind` begin that go with a certificate.
 const TLS_OPTIONS: &[&str] = &[
@@ -148,8 +148,8 @@ pub fn paths(value: &str) -> Result<Option<String>, String> {
     let words: Vec<&str> = value.split_whitespace().collect();
     match words.len() {
         0 => Ok(None),
-        count if count > MOST_PATHS => {
-            Err(format!("{count} prefixes are too many; use at most {MOST_PATHS}"))
+        count if count > MAX_PATHS => {
+            Err(format!("{count} prefixes are too many; use at most {MAX_PATHS}"))
         }
         _ => Ok(Some(words.join(" "))),
     }

@@ -10,7 +10,7 @@ use super::trial::Trials;
 use super::validate::validate;
 use super::{Inner, ports};
 use crate::configuration::Configuration;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sinks::mutex::lock;
 use std::collections::BTreeMap;
 
@@ -48,16 +48,16 @@ impl<'a> Attempts<'a> {
     }
 
     /// Prepares the newest configuration that HAProxy accepts.
-    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, Complaint> {
+    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, Diagnostic> {
         let complaint = match self.trials.isolate(subject, &mut |it, trials| {
             self.trials = trials;
             self.run(it)
         }) {
             Ok(()) => return Ok(self.last),
             Err(Failure::Shared(detail)) => {
-                Complaint { cause: "HAProxy rejects the configuration", detail }
+                Diagnostic { cause: "HAProxy rejects the configuration", detail }
             }
-            Err(Failure::Other(detail)) => Complaint { cause: self.cause, detail },
+            Err(Failure::Other(detail)) => Diagnostic { cause: self.cause, detail },
         };
         self.target.discard(&self.last.files);
         Err(complaint)

@@ -7,7 +7,7 @@ use super::validate::Rejection;
 use crate::configuration::Configuration;
 use crate::templates::section;
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest line that is quoted in a complaint, in bytes.
@@ -73,7 +73,7 @@ impl Candidate {
     }
 
     /// What is missing in the files, and why.
-    pub fn complaints(&self) -> Vec<Complaint> {
+    pub fn complaints(&self) -> Vec<Diagnostic> {
         let apps: BTreeMap<&str, &Text> = self
             .configuration
             .binds
@@ -83,7 +83,7 @@ impl Candidate {
         let omitted = self.omitted.iter().map(|Omitted { address, reason }| {
             let whose =
                 apps.get(address.as_str()).map_or("shared".to_owned(), |app| format!("app {app}:"));
-            Complaint {
+            Diagnostic {
                 cause: "port not opened",
                 detail: format!("{whose} port {address}: {reason}"),
             }
@@ -93,7 +93,7 @@ impl Candidate {
                 Some(_) => "a copy of its last good version is in use",
                 None => "it is left out",
             };
-            Complaint {
+            Diagnostic {
                 cause: "certificate cannot be used",
                 detail: format!("{path}: {}; {result}", bad.reason),
             }

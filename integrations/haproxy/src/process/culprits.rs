@@ -8,10 +8,10 @@ use model::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often the apps that HAProxy names are left out before all are searched. Some errors hide the later ones.
-const MOST_HINTS: usize = 3;
+const MAX_HINTS: usize = 3;
 
 /// How often apps are refused for one configuration. Each brings back an older definition, or gives a port to another app.
-const MOST_ROUNDS: usize = 32;
+const MAX_ROUNDS: usize = 32;
 
 /// The ids of apps.
 pub type Apps = BTreeSet<Text>;
@@ -69,7 +69,7 @@ pub fn isolate(
     subject: &mut dyn Subject,
     attempt: &mut dyn FnMut(Configuration) -> Result<Verdict, String>,
 ) -> Result<(), Failure> {
-    for _ in 0..MOST_ROUNDS {
+    for _ in 0..MAX_ROUNDS {
         let newest = subject.newest();
         let all: Apps = newest.backends().map(|backend| backend.app.clone()).collect();
         let Err(fault) = attempt(newest).map_err(Failure::Other)? else { return Ok(()) };
@@ -104,7 +104,7 @@ pub fn isolate(
             );
         }
     }
-    Err(Failure::Other(format!("other apps are at fault after each of {MOST_ROUNDS} searches")))
+    Err(Failure::Other(format!("other apps are at fault after each of {MAX_ROUNDS} searches")))
 }
 
 /// The search in one configuration that fails.
@@ -153,7 +153,7 @@ impl Search<'_> {
     fn named(&mut self) -> Result<Apps, Failure> {
         let first = if self.established < self.order.len() { self.established } else { 0 };
         let mut out = Apps::new();
-        for _ in 0..=MOST_HINTS {
+        for _ in 0..=MAX_HINTS {
             let Err(fault) = self.verdict(&out)? else { return Ok(out) };
             out.extend(fault.apps.into_keys().filter(|app| self.order[first..].contains(app)));
         }

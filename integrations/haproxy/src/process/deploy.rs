@@ -15,7 +15,7 @@ use super::status::LastReload;
 use super::trial::Trials;
 use super::{Deployed, Inner, SOCKET_LIMIT, ports};
 use crate::configuration::Configuration;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sinks::mutex::lock;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,7 +24,11 @@ use tracing::warn;
 
 impl Inner {
     /// Blocks until HAProxy has loaded the newest configuration.
-    pub fn deploy(&self, subject: &mut dyn Subject, reason: String) -> Result<Deployed, Complaint> {
+    pub fn deploy(
+        &self,
+        subject: &mut dyn Subject,
+        reason: String,
+    ) -> Result<Deployed, Diagnostic> {
         let _changing = lock(&self.changing);
         let began = Instant::now();
         lock(&self.pace).begin(began);
@@ -57,7 +61,7 @@ impl Inner {
     }
 
     /// Blocks until the files have the servers and maps of the configuration.
-    pub fn write(&self, configuration: &Configuration) -> Result<bool, Complaint> {
+    pub fn write(&self, configuration: &Configuration) -> Result<bool, Diagnostic> {
         let Ok(_changing) = self.changing.try_lock() else { return Ok(false) };
         let target = self.target()?;
         let present = target.read().unwrap_or_default();
@@ -108,7 +112,7 @@ impl Inner {
         &self,
         subject: &mut dyn Subject,
         running: Option<&Running>,
-    ) -> Result<Deployed, Complaint> {
+    ) -> Result<Deployed, Diagnostic> {
         self.restore_run_directory()?;
         let target = self.target()?;
         if !self.replaces_others
@@ -119,7 +123,7 @@ impl Inner {
             let detail = format!(
                 "{config}: it has `{section}`, which rutter did not write; move that file, or set `config` to another one"
             );
-            return Err(Complaint { cause: "configuration file has other sections", detail });
+            return Err(Diagnostic { cause: "configuration file has other sections", detail });
         }
         if let Some(running) = running {
             let ready = is_ready(running);
@@ -156,7 +160,7 @@ impl Inner {
             self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
         {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
-            complaints.push(Complaint { cause: "certificates not copied", detail });
+            complaints.push(Diagnostic { cause: "certificates not copied", detail });
         }
         self.has_written();
         let mut state = lock(&self.state);
@@ -182,7 +186,7 @@ impl Inner {
         &self,
         running: Option<&Running>,
         previous: Option<&Files>,
-    ) -> Result<Option<Complaint>, String> {
+    ) -> Result<Option<Diagnostic>, String> {
         let config = self.launch.config.display();
         match running {
             Some(running) if running.is_master => reload::reload(running)?,
@@ -198,13 +202,13 @@ impl Inner {
             None => {
                 let detail =
                     format!("start it with `haproxy -W -D -f {config}`, or set `start = true`");
-                return Ok(Some(Complaint { cause: "HAProxy does not run", detail }));
+                return Ok(Some(Diagnostic { cause: "HAProxy does not run", detail }));
             }
         }
         Ok(None)
     }
 
-    fn superfluous(&self, running: &Running) -> Option<Complaint> {
+    fn superfluous(&self, running: &Running) -> Option<Diagnostic> {
         // One that was replaced has only its last connections. A master has ports by its workers.
         let accepts = |pid: &&i32| {
             running::children(**pid).into_iter().chain([**pid]).any(ports::is_listening)
@@ -218,12 +222,12 @@ impl Inner {
             others.join(", ")
         );
         (!others.is_empty())
-            .then_some(Complaint { cause: "several HAProxys have the same file", detail })
+            .then_some(Diagnostic { cause: "several HAProxys have the same file", detail })
     }
 }
 
 /// Puts the files back that HAProxy still has, and returns why it could not load the new ones.
-fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: String) -> Complaint {
+fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: String) -> Diagnostic {
     let restored = match previous {
         Some(files) => target.prepare(&files).and_then(|_| target.install(false)).map(drop),
         None => target.remove(),
@@ -232,7 +236,7 @@ fn restore(target: &Target, previous: Option<Files>, was_running: bool, why: Str
         Ok(()) => why,
         Err(error) => format!("{why}; the last configuration was not restored: {error}"),
     };
-    Complaint {
+    Diagnostic {
         cause: if was_running { "HAProxy not reloaded" } else { "HAProxy not started" },
         detail,
     }
@@ -243,8 +247,8 @@ fn certificates(binds: &[BindLine]) -> impl Iterator<Item = &str> {
 }
 
 /// Whether the HAProxy can be reloaded now.
-pub fn is_ready(running: &Running) -> Result<(), Complaint> {
-    let processes = reload::processes(running).map_err(|why| Complaint {
+pub fn is_ready(running: &Running) -> Result<(), Diagnostic> {
+    let processes = reload::processes(running).map_err(|why| Diagnostic {
         cause: "HAProxy does not respond",
         detail: format!("process {}: {why}; restart it", running.pid),
     })?;
@@ -252,7 +256,7 @@ pub fn is_ready(running: &Running) -> Result<(), Complaint> {
     if old < MAX_OLD_WORKERS {
         return Ok(());
     }
-    Err(Complaint {
+    Err(Diagnostic {
         cause: "HAProxy not reloaded",
         detail: format!(
             "{old} old workers still have connections; lower `hard_stop_after` to end them earlier"

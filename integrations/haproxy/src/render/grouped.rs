@@ -15,7 +15,7 @@ use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
 /// The longest name of a socket without a file is 107 bytes.
-const LONGEST_NAME: usize = 107;
+const MAX_NAME: usize = 107;
 
 /// The hosts with their rules.
 #[derive(Default)]
@@ -84,11 +84,11 @@ impl Groups {
 /// The name of a host's frontend, backend and socket. A hash makes it unique where its characters do not.
 fn name(host: &str) -> String {
     let cleaned = cleaned(host);
-    if cleaned.len() <= LONGEST_NAME && is_host_name(host) && !host.contains('_') {
+    if cleaned.len() <= MAX_NAME && is_host_name(host) && !host.contains('_') {
         return cleaned;
     }
     let hash = hex(&Sha1::digest(host)[..8]);
-    let length = cleaned.len().min(LONGEST_NAME - hash.len() - 1);
+    let length = cleaned.len().min(MAX_NAME - hash.len() - 1);
     format!("{}_{hash}", &cleaned[..length])
 }
 

@@ -2,7 +2,7 @@
 
 use crate::configuration::Section;
 use crate::settings::{LIMIT_TOO_LOW, Options};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::sync::Arc;
 
 /// Open files besides those of connections, ports and checks. HAProxy 2.6 needs 21, and 3 for each of at most 64 threads.
@@ -15,7 +15,7 @@ pub fn maxconn(
     options: &Options,
     ports: usize,
     sections: &[Arc<Section>],
-) -> (usize, Option<Complaint>) {
+) -> (usize, Option<Diagnostic>) {
     let backends = sections.iter().filter_map(|section| section.backend.as_ref());
     let checked = backends.filter(|it| {
         it.is_static
@@ -38,7 +38,7 @@ pub fn maxconn(
          (`LimitNOFILE` of the service) or lower maxconn",
         options.maxconn
     );
-    (fits.max(LEAST), Some(Complaint { cause: LIMIT_TOO_LOW, detail }))
+    (fits.max(LEAST), Some(Diagnostic { cause: LIMIT_TOO_LOW, detail }))
 }
 
 /// The open files that HAProxy reserves when it starts.

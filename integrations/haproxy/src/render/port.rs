@@ -9,7 +9,7 @@ use crate::configuration::Section;
 use crate::route::{Auth, Route, cleaned};
 use crate::settings::{Dialect, Options};
 use crate::templates::{self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub struct PortText {
     pub users: String,
     pub frontend: Option<String>,
     pub backend: Section,
-    pub unused: Vec<Complaint>,
+    pub unused: Vec<Diagnostic>,
 }
 
 impl<'a> Port<'a> {

@@ -1,10 +1,10 @@
 //! The labels of a port that have left nothing in the configuration.
 
 use super::port::Port;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 
 /// A complaint for each, once the port is rendered.
-pub fn labels(port: &Port<'_>) -> Vec<Complaint> {
+pub fn labels(port: &Port<'_>) -> Vec<Diagnostic> {
     let (route, written) = (port.route, port.written.borrow());
     let (is_tcp, has_no_host) = (!route.is_http, route.hosts.is_empty());
     let is_open = has_no_host
@@ -40,7 +40,7 @@ pub fn labels(port: &Port<'_>) -> Vec<Complaint> {
             Some((*name, why))
         },
     );
-    let complaint = |(name, why)| Complaint {
+    let complaint = |(name, why)| Diagnostic {
         cause: "label has no effect",
         detail: format!("app {}: label {}: {why}", route.app.escape_debug(), route.label(name)),
     };

@@ -5,7 +5,7 @@ use super::super::settings::Options;
 use super::plan::Plan;
 use crate::templates::lines::{arguments, unquoted};
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
@@ -78,7 +78,7 @@ pub fn claims_of(plan: &Plan<'_>, options: &Options) -> Vec<(Claim, usize)> {
 }
 
 /// The end of a complaint about a port that a template may have opened.
-pub fn label_with_bind(plan: &Plan<'_>, conflict: &Complaint) -> Option<String> {
+pub fn label_with_bind(plan: &Plan<'_>, conflict: &Diagnostic) -> Option<String> {
     plan.ports.iter().filter(|_| conflict.cause == PORT_TAKEN).find_map(|port| {
         let (name, _) = port
             .route
@@ -161,7 +161,7 @@ impl Holders {
     }
 
     /// The first of the claims that someone else has, as a complaint.
-    pub fn conflict(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Complaint> {
+    pub fn conflict(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Diagnostic> {
         claims.iter().find_map(|(claim, index)| {
             let holder = self.other_holder(app, claim)?;
             (!self.is_shared(claim, &holder)).then(|| complaint(claim, *index, &holder))
@@ -169,16 +169,16 @@ impl Holders {
     }
 
     /// The first of the claims that the app gets although another one has it too, as a complaint.
-    pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Complaint> {
+    pub fn shared(&self, app: &Text, claims: &[(Claim, usize)]) -> Option<Diagnostic> {
         claims.iter().filter(|_| self.may_share).find_map(|(claim, index)| {
-            let Complaint { cause, detail } =
+            let Diagnostic { cause, detail } =
                 complaint(claim, *index, &self.other_holder(app, claim)?);
             let result = match claim {
                 Claim::Port(..) => "each connection goes to one of them at random",
                 _ => "the one with the higher weight gets all requests, else the first by id",
             };
             let detail = format!("app {}: {detail}; until then {result}", app.escape_debug());
-            Some(Complaint { cause, detail })
+            Some(Diagnostic { cause, detail })
         })
     }
 
@@ -204,7 +204,7 @@ fn overlaps(one: &str, other: &str) -> bool {
     one == other || is_any(one) || is_any(other)
 }
 
-fn complaint(claim: &Claim, index: usize, holder: &Holder) -> Complaint {
+fn complaint(claim: &Claim, index: usize, holder: &Holder) -> Diagnostic {
     let holder = match holder {
         Holder::App(app) => format!("app {}", app.escape_debug()),
         Holder::Reserved(what) => (*what).to_owned(),
@@ -226,5 +226,5 @@ fn complaint(claim: &Claim, index: usize, holder: &Holder) -> Complaint {
             format!("its backend has the same name, {name}, as that of {holder}; rename one"),
         ),
     };
-    Complaint { cause, detail }
+    Diagnostic { cause, detail }
 }

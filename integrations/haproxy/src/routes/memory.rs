@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 
 /// The most refused definitions that are remembered of an app.
-const MOST_REFUSED: usize = 8;
+const MAX_REFUSED: usize = 8;
 
 /// The most apps without tasks that are remembered.
-const MOST_ABSENT: usize = 1_000;
+const MAX_ABSENT: usize = 1_000;
 
 /// The last good definition of each app, the definitions that were refused, and who has each port and host.
 ///
@@ -103,7 +103,7 @@ impl Memory {
         app.refused.retain(|refused| refused.definition.as_ref() != Some(definition));
         app.refused
             .push(Refused { definition: Some(Arc::clone(definition)), reason: reason.to_owned() });
-        if app.refused.len() > MOST_REFUSED {
+        if app.refused.len() > MAX_REFUSED {
             app.refused.remove(0);
         }
     }
@@ -181,7 +181,7 @@ impl Memory {
         });
         let mut absent: Vec<App> = absent.collect();
         absent.sort_by(|one, other| other.definition.version.cmp(&one.definition.version));
-        absent.truncate(MOST_ABSENT);
+        absent.truncate(MAX_ABSENT);
         absent
     }
 }

@@ -16,7 +16,7 @@ const SERVICE_INTERVAL_S: u32 = 10;
 const SERVICE_FAILURES: u32 = 2;
 
 /// The most labels without effect that are reported with the errors of an app.
-const MOST_OTHERS: usize = 10;
+const MAX_OTHERS: usize = 10;
 
 /// The published ports of an app.
 #[derive(Debug, Clone)]
@@ -84,7 +84,7 @@ pub fn plan<'a>(
         return Ok(plan);
     }
     // All at once, so that they can be corrected at once.
-    let others = plan.ignored.iter().chain(&labels.ignored).take(MOST_OTHERS);
+    let others = plan.ignored.iter().chain(&labels.ignored).take(MAX_OTHERS);
     errors.extend(others.map(Ignored::to_string));
     Err(errors)
 }

@@ -8,7 +8,7 @@ use super::socket::Socket;
 use super::state::{self, Identity, Mode, Running};
 use crate::configuration::Configuration;
 use crate::settings::Runtime;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ pub struct Followed {
     /// How many commands have succeeded, and how many have failed.
     pub commands: (u64, u64),
     /// What is wrong with servers.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 impl Live {
@@ -296,12 +296,12 @@ fn put_into_use(Arrival { backend, server, .. }: Arrival) -> Command {
     Command::Set { backend, server, mode: Mode::Ready }
 }
 
-fn late(arrival: &Arrival, error: &str) -> Complaint {
+fn late(arrival: &Arrival, error: &str) -> Diagnostic {
     let Arrival { backend, server, address } = arrival;
     let detail = format!(
         "backend {backend}: server {server} at {address}: {error}; it gets traffic as soon as it accepts a connection"
     );
-    Complaint { cause: "server does not accept connections", detail }
+    Diagnostic { cause: "server does not accept connections", detail }
 }
 
 #[cfg(test)]

@@ -1,17 +1,17 @@
 //! Validation of the block's values beyond the limits of their keys.
 
 use super::*;
-use lang::settings::Settings;
+use gocompat::settings::Settings;
 use std::net::IpAddr;
 
 /// HAProxy reads at most 64 words a line, and each certificate needs two.
-const MOST_CERTIFICATES: usize = 30;
+const MAX_CERTIFICATES: usize = 30;
 
 /// Returns what is wrong with the values of a block.
 pub fn check(settings: &Settings) -> Vec<String> {
     let mut wrong = Vec::new();
     let mut refuse = |key: &Key, value: &str, what: &str| {
-        wrong.push(format!("{}: {} {what}", key.name, lang::hcl::quote(value)));
+        wrong.push(format!("{}: {} {what}", key.name, gocompat::hcl::quote(value)));
     };
     for key in [&CONFIG, &TEMPLATES, &RUN_DIR] {
         let path = settings.text(key);
@@ -52,8 +52,8 @@ pub fn check(settings: &Settings) -> Vec<String> {
     if certificates.is_empty() {
         wrong.push("ssl_certs: there is no certificate; without this key, port 443 is opened as soon as the default one exists".to_owned());
     }
-    if certificates.len() > MOST_CERTIFICATES {
-        wrong.push(format!("ssl_certs: at most {MOST_CERTIFICATES} files are possible; put them into a directory and name that"));
+    if certificates.len() > MAX_CERTIFICATES {
+        wrong.push(format!("ssl_certs: at most {MAX_CERTIFICATES} files are possible; put them into a directory and name that"));
     }
     let (first, last) =
         (settings.whole(&MIN_SERV_PORT_IP_PER_TASK), settings.whole(&MAX_SERV_PORT_IP_PER_TASK));
@@ -94,7 +94,7 @@ mod tests {
 
     #[track_caller]
     fn check(line: &str, expected: &[&str]) {
-        let block = lang::hcl::parse(&format!("groups = [\"external\"]\n{line}")).unwrap();
+        let block = gocompat::hcl::parse(&format!("groups = [\"external\"]\n{line}")).unwrap();
         assert_eq!(super::check(&Settings::read("sink", block, KEYS).unwrap()), expected);
     }
 

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::templates;
-use lang::settings::Settings;
-use seams::Complaint;
+use gocompat::settings::Settings;
+use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -160,8 +160,8 @@ impl Options {
 
     /// Whether a complaint only says that this machine lacks what a default needs: a certificate, or open files. Then no
     /// one has to act, unless an app redirects its clients to port 443.
-    pub fn has_expected(&self, complaint: &Complaint, redirects_to_https: bool) -> bool {
-        let Complaint { cause, detail } = complaint;
+    pub fn has_expected(&self, complaint: &Diagnostic, redirects_to_https: bool) -> bool {
+        let Diagnostic { cause, detail } = complaint;
         match *cause {
             LIMIT_TOO_LOW => !self.is_maxconn_set,
             "port not opened" => {
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn the_options_are_those_of_the_block_and_the_machine() {
-        let block = lang::hcl::parse(
+        let block = gocompat::hcl::parse(
             r#"groups = ["external"] config = "/srv/lb/haproxy.cfg" runtime = "slots""#,
         );
         let settings = Settings::read("sink", block.unwrap(), KEYS).unwrap();
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn what_a_default_lacks_is_no_complaint() {
-        let complaint = |cause, detail: &str| Complaint { cause, detail: detail.to_owned() };
+        let complaint = |cause, detail: &str| Diagnostic { cause, detail: detail.to_owned() };
         let port = "shared port *:443: it has no certificate: /etc/ssl/cert.pem cannot be used";
         let cases = [
             (complaint(LIMIT_TOO_LOW, "maxconn = 50000 needs …"), true),

@@ -9,7 +9,7 @@ use crate::runtime::Socket;
 use crate::settings::{Options, Runtime};
 use catalog::InstanceKey;
 use model::Text;
-use seams::{AtEdge, BoxFuture, Complaint, Page, SinkAccess};
+use rutter_core::{AtEdge, BoxFuture, Diagnostic, Page, SinkAccess};
 use sinks::ServerState;
 use sinks::mutex::lock;
 use std::collections::BTreeSet;
@@ -39,7 +39,7 @@ pub struct Snapshot {
     pub process: Process,
     pub options: Arc<Options>,
     pub configuration: Arc<Configuration>,
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     pub left_out: Vec<Text>,
     pub apps: Arc<Apps>,
     pub servers: Vec<ServerState>,
@@ -72,7 +72,7 @@ impl Access {
         self.requested.notify_one();
     }
 
-    fn snapshot(&self) -> Result<Arc<Snapshot>, Complaint> {
+    fn snapshot(&self) -> Result<Arc<Snapshot>, Diagnostic> {
         lock(&self.snapshot).clone().ok_or_else(|| {
             failed("it has not been applied yet; see `rutter sinks` for the cause".to_owned())
         })
@@ -90,11 +90,11 @@ impl SinkAccess for Access {
             .unwrap_or_default()
     }
 
-    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
+    fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
         Box::pin(async move { self.snapshot()?.connections(&instance).await })
     }
 
-    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
+    fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
         Box::pin(async move {
             // Port 9090 passes on only the last part of a path.
             let page = page.rsplit('/').next().unwrap_or(page);
@@ -121,7 +121,7 @@ impl Snapshot {
     async fn connections(
         self: Arc<Snapshot>,
         instance: &InstanceKey,
-    ) -> Result<Option<u64>, Complaint> {
+    ) -> Result<Option<u64>, Diagnostic> {
         let servers: Vec<(&Backend, &ServerLine)> = self
             .configuration
             .backends()
@@ -191,7 +191,7 @@ impl Snapshot {
             "_haproxy_getrender" => Page::Text(self.configuration.text()),
             "_haproxy_getcomplaints" => {
                 let mut text = String::new();
-                for Complaint { cause, detail } in &self.complaints {
+                for Diagnostic { cause, detail } in &self.complaints {
                     let _ = writeln!(text, "{cause}: {detail}");
                 }
                 Page::Text(text)
@@ -221,8 +221,8 @@ fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u6
     .sum()
 }
 
-fn failed(detail: String) -> Complaint {
-    Complaint { cause: "HAProxy cannot be queried", detail }
+fn failed(detail: String) -> Diagnostic {
+    Diagnostic { cause: "HAProxy cannot be queried", detail }
 }
 
 #[cfg(test)]

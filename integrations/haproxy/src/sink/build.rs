@@ -8,7 +8,7 @@ use crate::routes::{Memory, Routed, routes};
 use crate::settings::Options;
 use catalog::Held;
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::sync::Arc;
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
@@ -28,7 +28,7 @@ pub struct Inputs {
 pub struct Built {
     pub inputs: Inputs,
     /// The labels without effect.
-    unused: Vec<Complaint>,
+    unused: Vec<Diagnostic>,
     /// Whether an app is missing because it cannot be rendered.
     has_refused: bool,
     pub configuration: Arc<Configuration>,
@@ -36,7 +36,7 @@ pub struct Built {
     pub structure: String,
     /// The routes; the servers in them may be older.
     pub routed: Arc<Routed>,
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
     /// The apps that are left out because something is wrong with them.
     pub left_out: Vec<Text>,
 }

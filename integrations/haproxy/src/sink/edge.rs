@@ -16,7 +16,7 @@ use crate::runtime::{Followed, Live, Mode, Server, Socket};
 use crate::settings::Options;
 use catalog::View;
 use model::Index;
-use seams::{Applied, Complaint};
+use rutter_core::{Applied, Diagnostic};
 use sinks::mutex::lock;
 use sinks::{Reload, ServerState, Way};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub struct Edge {
     process: Process,
     options: Arc<Options>,
     /// The templates that could not be read with the options.
-    unread_templates: Vec<Complaint>,
+    unread_templates: Vec<Diagnostic>,
     memory: Arc<Memory>,
     newest: Newest,
     reviews: Reviews,
@@ -44,7 +44,7 @@ pub struct Edge {
     loaded: Option<(Arc<Configuration>, String)>,
     deploying: Option<Deploying>,
     /// What the last deploy had to leave out, or why it has failed.
-    deploy_complaints: Vec<Complaint>,
+    deploy_complaints: Vec<Diagnostic>,
     retry: Retry,
     check: Check,
     /// Why a reload is needed although nothing has changed.
@@ -54,9 +54,9 @@ pub struct Edge {
 /// A deploy in the background.
 struct Deploying {
     reason: String,
-    task: AbortOnDropHandle<Result<(Deployed, Selection), Complaint>>,
+    task: AbortOnDropHandle<Result<(Deployed, Selection), Diagnostic>>,
 
-    result: Option<Result<(Deployed, Selection), Complaint>>,
+    result: Option<Result<(Deployed, Selection), Diagnostic>>,
 }
 
 impl Edge {
@@ -87,7 +87,7 @@ impl Edge {
     }
 
     /// Starts HAProxy with its last file if it does not run.
-    pub async fn start_last(&self) -> Result<(), Complaint> {
+    pub async fn start_last(&self) -> Result<(), Diagnostic> {
         self.process.start_last().await
     }
 
@@ -123,7 +123,7 @@ impl Edge {
         complaints.extend(followed.complaints.iter().cloned());
         if let (Some(detail), true) = (&followed.error, self.loaded.is_some()) {
             // Not at the first start, when it cannot run yet.
-            complaints.push(Complaint {
+            complaints.push(Diagnostic {
                 cause: "HAProxy does not run or respond",
                 detail: detail.clone(),
             });
@@ -178,7 +178,7 @@ impl Edge {
         self.built = None;
     }
 
-    async fn build(&mut self, view: &Arc<View>) -> Result<Built, Complaint> {
+    async fn build(&mut self, view: &Arc<View>) -> Result<Built, Diagnostic> {
         if let Some((index, built)) = &self.built
             && *index == view.index()
         {
@@ -193,7 +193,7 @@ impl Edge {
             let built = updated.unwrap_or_else(|| inputs.build());
             Ok((inputs, built))
         };
-        let failed = |detail: String| Complaint { cause: "configuration not rendered", detail };
+        let failed = |detail: String| Diagnostic { cause: "configuration not rendered", detail };
         let (inputs, mut built) = tokio::task::spawn_blocking(build)
             .await
             .map_err(|error| failed(error.to_string()))?
@@ -256,15 +256,15 @@ impl Edge {
         else {
             return;
         };
-        let meters = &self.block.meters;
+        let metrics = &self.block.metrics;
         match result {
             Ok((deployed, selection)) => {
                 let elapsed_s = deployed.took.as_secs_f64();
                 info!(sink = self.options.name, reason, elapsed_s, "HAProxy has loaded its file");
-                meters.reloaded(Reload::Done);
-                meters.applied(Way::Reload, deployed.took);
+                metrics.reloaded(Reload::Done);
+                metrics.applied(Way::Reload, deployed.took);
                 if selection.has_refused() {
-                    meters.rejected();
+                    metrics.rejected();
                 }
                 selection.remember(&mut self.memory);
                 Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
@@ -283,7 +283,7 @@ impl Edge {
                 self.built = None;
             }
             Err(complaint) => {
-                meters.reloaded(Reload::Failed);
+                metrics.reloaded(Reload::Failed);
                 self.deploy_complaints = vec![complaint];
                 self.retry.postpone();
             }
@@ -291,15 +291,15 @@ impl Edge {
     }
 
     fn count(&self, followed: &Followed, began: Instant, servers: &[ServerState]) {
-        let meters = &self.block.meters;
+        let metrics = &self.block.metrics;
         let (succeeded, failed) = followed.commands;
         if succeeded + failed > 0 {
-            meters.ran_commands(succeeded, failed);
-            meters.applied(Way::Runtime, began.elapsed());
+            metrics.ran_commands(succeeded, failed);
+            metrics.applied(Way::Runtime, began.elapsed());
         }
         if let Some((_, built)) = &self.built {
-            meters.set_excluded_apps(built.left_out.len());
-            meters.set_servers(|state| servers.iter().filter(|one| **one == state).count());
+            metrics.set_excluded_apps(built.left_out.len());
+            metrics.set_servers(|state| servers.iter().filter(|one| **one == state).count());
         }
     }
 
@@ -345,7 +345,7 @@ async fn deployed(deploying: &mut Option<Deploying>) {
     if deploying.result.is_none() {
         let result = (&mut deploying.task).await;
         deploying.result = Some(result.unwrap_or_else(|error| {
-            Err(Complaint { cause: "HAProxy not updated", detail: error.to_string() })
+            Err(Diagnostic { cause: "HAProxy not updated", detail: error.to_string() })
         }));
     }
 }

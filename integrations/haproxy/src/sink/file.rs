@@ -4,7 +4,7 @@
 use crate::configuration::Configuration;
 use crate::process::Process;
 use crate::routes::Memory;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,9 +32,9 @@ pub struct Files {
     due: Option<Instant>,
     /// Nothing is written before.
     earliest: Instant,
-    writing: Option<JoinHandle<(Contents, Result<bool, Complaint>)>>,
+    writing: Option<JoinHandle<(Contents, Result<bool, Diagnostic>)>>,
     /// Why the last attempt has failed.
-    pub complaint: Option<Complaint>,
+    pub complaint: Option<Diagnostic>,
 }
 
 /// `None` before the first.
@@ -102,7 +102,7 @@ impl Files {
     }
 
     /// Returns whether there is another complaint.
-    fn ended(&mut self, ended: Option<(Contents, Result<bool, Complaint>)>) -> bool {
+    fn ended(&mut self, ended: Option<(Contents, Result<bool, Diagnostic>)>) -> bool {
         let complaint = match ended {
             Some((contents, Ok(is_written))) => {
                 if is_written {
@@ -124,13 +124,13 @@ impl Files {
 }
 
 /// Writes what is new; false if a deploy writes the configuration, possibly without the newest changes.
-async fn write(process: &Process, new: &Contents, before: &Contents) -> Result<bool, Complaint> {
+async fn write(process: &Process, new: &Contents, before: &Contents) -> Result<bool, Diagnostic> {
     if new.memory != before.memory
         && let Some(memory) = new.memory.clone()
     {
         let path = path(process);
         let saved = tokio::task::spawn_blocking(move || {
-            save(&path, &memory).map_err(|error| Complaint {
+            save(&path, &memory).map_err(|error| Diagnostic {
                 cause: "earlier definitions of apps not saved",
                 detail: format!("{}: {error}", path.display()),
             })

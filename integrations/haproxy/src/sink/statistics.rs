@@ -7,7 +7,7 @@ use crate::apps::datacenters::distant;
 use crate::configuration::{Backend, ServerLine};
 use crate::settings::Runtime;
 use catalog::InstanceKey;
-use seams::AtEdge;
+use rutter_core::AtEdge;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The command for all servers.
@@ -39,7 +39,7 @@ pub fn is_of(row: &Row<'_>, server: &ServerLine, by_address: bool) -> bool {
     }
 }
 
-/// See [`seams::SinkAccess::explain`].
+/// See [`rutter_core::SinkAccess::explain`].
 pub fn explain(
     snapshot: &Snapshot,
     instances: &BTreeSet<InstanceKey>,

@@ -27,7 +27,7 @@ struct Status {
     servers_in_maintenance: usize,
     servers_with_last_connections: usize,
     apps_left_out: Vec<App>,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
     old_workers: Vec<Worker>,
 }
 
@@ -37,7 +37,7 @@ struct App {
 }
 
 #[derive(Serialize)]
-struct Complaint {
+struct Diagnostic {
     cause: &'static str,
     detail: String,
 }
@@ -83,7 +83,10 @@ pub fn json(snapshot: &Snapshot) -> String {
         complaints: snapshot
             .complaints
             .iter()
-            .map(|complaint| Complaint { cause: complaint.cause, detail: complaint.detail.clone() })
+            .map(|complaint| Diagnostic {
+                cause: complaint.cause,
+                detail: complaint.detail.clone(),
+            })
             .collect(),
         old_workers: found
             .workers

@@ -5,11 +5,11 @@ use crate::process::tests::edge::end;
 use crate::rows;
 use crate::runtime::testing::{Load, Origin};
 use catalog::Command;
-use lang::tree::{Place, Tree, Value};
+use gocompat::tree::{Place, Tree, Value};
 use model::Instance;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use seams::Page;
+use rutter_core::Page;
 use std::time::Instant;
 use tempfile::TempDir;
 
@@ -89,13 +89,13 @@ fn block(place: &Path) -> Block {
         testkit::reserve_port(),
         testkit::reserve_port(),
     );
-    let settings = Settings::read("sink", lang::hcl::parse(&text).unwrap(), settings::KEYS);
+    let settings = Settings::read("sink", gocompat::hcl::parse(&text).unwrap(), settings::KEYS);
     let settings = settings.unwrap();
     Block {
         name: "edge".into(),
         settings,
         http: None,
-        meters: Meters::default(),
+        metrics: Metrics::default(),
         outside: Outside::default(),
     }
 }

@@ -58,7 +58,7 @@ impl Check {
                 info!(sink = block.name, certificate = %certificate.display(), "certificate renewed");
             }
             block
-                .meters
+                .metrics
                 .set_old_workers(status.workers.iter().filter(|worker| worker.is_old).count());
             if let Some(reason) = outdated {
                 // It may be outdated again after the next deploy, for example if a port cannot be opened.

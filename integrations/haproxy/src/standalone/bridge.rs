@@ -8,7 +8,7 @@ use crate::configuration::{Backend, Configuration, Section};
 use crate::process::culprits::{Apps, Subject};
 use crate::templates::lines;
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sinks::outside::hosts;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -49,7 +49,7 @@ listen stats
 /// The sections for a response, and what is left out because HAProxy would reject the whole file for it.
 ///
 /// An error means that the text is something else, such as the page of a proxy.
-pub fn sections(tasks: &str) -> Result<(String, Vec<Complaint>), String> {
+pub fn sections(tasks: &str) -> Result<(String, Vec<Diagnostic>), String> {
     let (mut text, mut left_out, mut names) = (String::new(), Vec::new(), BTreeSet::new());
     for line in tasks.lines() {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
@@ -80,13 +80,13 @@ pub fn sections(tasks: &str) -> Result<(String, Vec<Complaint>), String> {
     if !has_fields || first.starts_with(['<', '{', '[']) {
         return Err("it is no list of apps, ports and tasks".to_owned());
     }
-    let complaint = |detail| Complaint { cause: "left out because HAProxy cannot use it", detail };
+    let complaint = |detail| Diagnostic { cause: "left out because HAProxy cannot use it", detail };
     Ok((text, left_out.into_iter().map(complaint).collect()))
 }
 
 /// The sections, in which HAProxy disables a server whose host name does not resolve instead of rejecting the file. The text
 /// changes again when it resolves, which causes a reload.
-pub async fn with_unresolved(sections: &str) -> (String, Vec<Complaint>) {
+pub async fn with_unresolved(sections: &str) -> (String, Vec<Diagnostic>) {
     fn host(line: &str) -> Option<&str> {
         let (host, _) =
             lines::arguments(line, "server").next()?.split(' ').nth(1)?.rsplit_once(':')?;
@@ -107,7 +107,7 @@ pub async fn with_unresolved(sections: &str) -> (String, Vec<Complaint>) {
         unresolved
             .into_values()
             .filter_map(Result::err)
-            .map(|detail| Complaint { cause: hosts::CAUSE, detail })
+            .map(|detail| Diagnostic { cause: hosts::CAUSE, detail })
             .collect(),
     )
 }
@@ -116,7 +116,7 @@ pub async fn with_unresolved(sections: &str) -> (String, Vec<Complaint>) {
 pub fn install(
     sections: &str,
     destination: &mut Destination,
-) -> Result<(Outcome, Vec<Complaint>), UpdateError> {
+) -> Result<(Outcome, Vec<Diagnostic>), UpdateError> {
     let sections = sections.split("\nlisten ").skip(1).collect();
     let mut proxies = Proxies { sections, complaints: Vec::new() };
     Ok((Attempts::new(destination, false).deploy(&mut proxies)?, proxies.complaints))
@@ -125,7 +125,7 @@ pub fn install(
 /// The sections, each from its name on.
 struct Proxies<'t> {
     sections: Vec<&'t str>,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
 }
 
 impl Subject for Proxies<'_> {
@@ -150,7 +150,7 @@ impl Subject for Proxies<'_> {
     fn refuse(&mut self, app: &Text, reason: &str) {
         self.sections.retain(|text| text.lines().next() != Some(app));
         self.complaints
-            .push(Complaint { cause: "app is refused", detail: format!("{app}: {reason}") });
+            .push(Diagnostic { cause: "app is refused", detail: format!("{app}: {reason}") });
     }
 }
 

@@ -13,7 +13,7 @@ use crate::routes::Memory;
 use crate::settings::LIMIT_TOO_LOW;
 use crate::sink::build::{Built, Inputs};
 use crate::templates::Templates;
-use seams::{BalancedApp, Complaint};
+use rutter_core::{BalancedApp, Diagnostic};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -25,7 +25,7 @@ pub struct Router {
     /// The last good definition of each app, and those that HAProxy has rejected.
     memory: Arc<Memory>,
     /// What is wrong with the apps of the last update.
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
     last: Option<Installed>,
 }
 
@@ -106,7 +106,7 @@ impl Router {
     }
 
     /// What is wrong with the apps of the last update or preview.
-    pub fn complaints(&self) -> &[Complaint] {
+    pub fn complaints(&self) -> &[Diagnostic] {
         &self.complaints
     }
 
@@ -127,7 +127,7 @@ impl Router {
 }
 
 /// What is wrong with apps and ports. No one has chosen the default of `maxconn`.
-fn complaints(built: &Built, candidate: &Candidate) -> Vec<Complaint> {
+fn complaints(built: &Built, candidate: &Candidate) -> Vec<Diagnostic> {
     let of_apps = built.complaints.iter().filter(|it| it.cause != LIMIT_TOO_LOW);
     of_apps.cloned().chain(candidate.complaints()).collect()
 }

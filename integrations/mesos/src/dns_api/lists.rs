@@ -3,10 +3,10 @@
 use super::{MesosDns, pretty, serial};
 use catalog::{Held, Interest};
 use catalog::{InstanceKey, Watch};
-use httpapi::problem::Stop;
-use httpapi::read::{Body, ReadInput, ReadOutput};
 use model::Mesos;
-use seams::{RecordData, ZoneRecord};
+use rutter_core::{RecordData, ZoneRecord};
+use rutter_http::problem::Stop;
+use rutter_http::read::{Body, ReadInput, ReadOutput};
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,9 +1,9 @@
 //! The addresses and ports of a name. Both are looked up in the records that the DNS face serves.
 
 use super::{output, pretty};
-use httpapi::problem::Stop;
-use httpapi::read::{Body, ReadInput, ReadOutput};
-use seams::{RecordData, ZoneRecord};
+use rutter_core::{RecordData, ZoneRecord};
+use rutter_http::problem::Stop;
+use rutter_http::read::{Body, ReadInput, ReadOutput};
 use serde::Serialize;
 use std::net::IpAddr;
 

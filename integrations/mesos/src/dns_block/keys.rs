@@ -1,6 +1,6 @@
 //! The keys of the block `mesos_dns`, and where the subjects of Mesos-DNS's other keys are configured.
 
-use lang::settings::Key;
+use gocompat::settings::Key;
 
 pub const DOMAIN: Key = Key::text_or("domain", "the domain of all names", "mesos");
 pub const HTTP_PORT: Key = Key::whole(

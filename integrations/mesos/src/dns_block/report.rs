@@ -2,8 +2,8 @@
 
 use super::MesosDns;
 use crate::dns_api::{self as api, Credentials, MASKED_SECRET};
+use gocompat::settings::Key;
 use integration::Setup;
-use lang::settings::Key;
 use sources::Configured;
 use std::net::{IpAddr, SocketAddr};
 
@@ -44,9 +44,9 @@ impl MesosDns {
 
 /// The settings of the first source that reads a Mesos master.
 fn master(sources: &[Configured]) -> api::Config {
-    let source = sources.iter().find(|source| source.plug.kind == "mesos");
+    let source = sources.iter().find(|source| source.factory.kind == "mesos");
     let key = |name| -> Option<(&Configured, &Key)> {
-        Some((source?, source?.plug.keys.iter().find(|key| key.name == name)?))
+        Some((source?, source?.factory.keys.iter().find(|key| key.name == name)?))
     };
     let text = |name| key(name).map_or("", |(source, key)| source.settings.text(key)).to_owned();
     let urls = key("masters").map_or(&[][..], |(source, key)| source.settings.texts(key));

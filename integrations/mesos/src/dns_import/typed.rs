@@ -4,8 +4,8 @@
 //! string, because templates write them so.
 
 use crate::dns_api::{Config, MASKED_SECRET};
-use lang::settings::Kind;
-use lang::tree::{Member, Place, Tree, Value};
+use gocompat::settings::Kind;
+use gocompat::tree::{Member, Place, Tree, Value};
 use serde_json::{Map, Value as Json};
 use std::collections::BTreeMap;
 
@@ -23,9 +23,9 @@ pub struct Typed {
 
 /// Reads the content of a file, whose name in error messages is `shown`. The error has a line for each problem.
 pub fn read(bytes: Vec<u8>, shown: &str) -> Result<Typed, String> {
-    let text = lang::text::decode(bytes);
+    let text = gocompat::text::decode(bytes);
     let text = text.map_err(|error| format!("{shown}:{}: {error}", error.line()))?;
-    let tree = lang::hcl::parse_json(&text).map_err(|error| {
+    let tree = gocompat::hcl::parse_json(&text).map_err(|error| {
         let place = error.place;
         format!("{shown}:{}:{}: {}", place.line, place.column, error.why)
     })?;
@@ -79,7 +79,7 @@ fn set(value: &mut Json, key: &str, tree: Tree) -> Result<(), String> {
         given => given,
     };
     let read = kind.read(key, Tree { place: tree.place, value: given })?;
-    if read != lang::json::Json::Null {
+    if read != gocompat::json::Json::Null {
         *value = serde_json::from_str(&read.canonical()).expect("canonical JSON can be parsed");
     }
     Ok(())

@@ -1,9 +1,9 @@
 //! Apps and tasks in one form for all versions of Marathon.
 
 use super::definition::Definition;
-use super::shapes::{self, Part, reason, text};
+use super::types::{self, Part, reason, text};
 use model::{Phase, Text};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ pub struct App {
     /// Whether there are tasks that cannot be read.
     pub is_partial: bool,
     /// What is wrong with it.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// A task.
@@ -149,7 +149,7 @@ pub struct Apps {
     /// The apps that are not listed, and were not found when they were looked up.
     pub deleted: BTreeSet<Text>,
     /// What is wrong with them.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// The response to `/v2/apps`, with each app unparsed, so that one that cannot be read costs only itself.
@@ -161,7 +161,7 @@ pub struct ManyApps<'a> {
 
 #[derive(Deserialize)]
 struct OneApp {
-    app: shapes::App,
+    app: types::App,
 }
 
 /// Anything with an id.
@@ -176,13 +176,13 @@ pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
     let ManyApps { apps } = serde_json::from_slice(body)?;
     let mut read = Apps::default();
     for raw in apps {
-        match serde_json::from_str::<shapes::App>(raw.get()) {
+        match serde_json::from_str::<types::App>(raw.get()) {
             Ok(app) if !app.id.is_empty() => read.apps.push(one(&app)),
             failed => {
                 let why = failed.err().map_or("it has no id".to_owned(), |error| reason(&error));
                 let id = id_in(raw);
                 let detail = format!("app {}: {why}", id.escape_debug());
-                read.complaints.push(Complaint { cause: "app cannot be read", detail });
+                read.complaints.push(Diagnostic { cause: "app cannot be read", detail });
                 read.unread.insert(id);
             }
         }
@@ -202,7 +202,7 @@ fn id_in(raw: &RawValue) -> Text {
 }
 
 /// Takes over what is needed of an app.
-pub fn one(app: &shapes::App) -> App {
+pub fn one(app: &types::App) -> App {
     let mut wrong = Vec::new();
     let mut read = App {
         id: Text::new(&app.id),
@@ -240,7 +240,7 @@ pub fn one(app: &shapes::App) -> App {
             }
         }
     }
-    let complaint = |why| Complaint {
+    let complaint = |why| Diagnostic {
         cause: "part of an app cannot be read",
         detail: format!("app {}: {why}", app.id.escape_debug()),
     };
@@ -248,7 +248,7 @@ pub fn one(app: &shapes::App) -> App {
     read
 }
 
-fn task(task: &shapes::Task) -> Task {
+fn task(task: &types::Task) -> Task {
     let state = match &task.state {
         Some(name) => State::parse(name, true),
         // Up to 1.1.
@@ -272,7 +272,7 @@ fn task(task: &shapes::Task) -> Task {
 }
 
 /// Marathon ignores failures after a start. Then the result has neither a success nor a failure.
-fn health(result: &shapes::HealthResult) -> Health {
+fn health(result: &types::HealthResult) -> Health {
     let has_result = result.last_success.is_some() || result.last_failure.is_some();
     Health {
         is_alive: (result.alive || has_result).then_some(result.alive),
@@ -286,7 +286,7 @@ pub fn host_ports(ports: &[i64]) -> Vec<u16> {
 }
 
 /// The addresses that can be parsed.
-pub fn addresses(addresses: &[shapes::Address]) -> Vec<IpAddr> {
+pub fn addresses(addresses: &[types::Address]) -> Vec<IpAddr> {
     let texts = addresses.iter().filter_map(|address| address.ip_address.as_deref());
     texts.filter_map(|address| address.parse().ok()).collect()
 }

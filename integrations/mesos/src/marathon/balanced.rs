@@ -6,10 +6,10 @@
 use super::app::{ManyApps, State, addresses, host_ports};
 use super::definition::Definition;
 use super::ports::{self, Mode, Place};
-use super::shapes::{self, Part, reason};
+use super::types::{self, Part, reason};
 use crate::hosts::Hosts;
 use model::{Text, TextMap};
-use seams::{BalancedApp, BalancedTask, Complaint};
+use rutter_core::{BalancedApp, BalancedTask, Diagnostic};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -30,7 +30,7 @@ pub struct Reading {
     /// Those that can be read.
     pub apps: Vec<ReadApp>,
     /// What is wrong with them and the others.
-    pub complaints: Vec<Complaint>,
+    pub complaints: Vec<Diagnostic>,
 }
 
 /// An app of a response.
@@ -58,7 +58,7 @@ struct ReadTask {
 #[serde(default)]
 struct Others {
     id: String,
-    env: shapes::Labels,
+    env: types::Labels,
 }
 
 /// Reads the response; an error means that it is incomplete or something else.
@@ -68,7 +68,7 @@ pub fn parse(body: &[u8], configured: Configured) -> Result<Reading, serde_json:
     for raw in apps {
         let others = || serde_json::from_str::<Others>(raw.get()).unwrap_or_default();
         let mut wrong = Vec::new();
-        match serde_json::from_str::<shapes::App>(raw.get()) {
+        match serde_json::from_str::<types::App>(raw.get()) {
             Ok(given) if !given.id.is_empty() => {
                 let mut app = one(&given, &mut wrong);
                 if configured == Configured::ByEnvironment {
@@ -80,7 +80,7 @@ pub fn parse(body: &[u8], configured: Configured) -> Result<Reading, serde_json:
             Ok(_) => wrong.push("it has no id".to_owned()),
             Err(error) => wrong.push(reason(&error)),
         }
-        read.complaints.extend(wrong.into_iter().map(|why| Complaint {
+        read.complaints.extend(wrong.into_iter().map(|why| Diagnostic {
             cause: "app cannot be read completely",
             detail: format!("app {}: {why}", others().id.escape_debug()),
         }));
@@ -88,7 +88,7 @@ pub fn parse(body: &[u8], configured: Configured) -> Result<Reading, serde_json:
     Ok(read)
 }
 
-fn one(given: &shapes::App, wrong: &mut Vec<String>) -> ReadApp {
+fn one(given: &types::App, wrong: &mut Vec<String>) -> ReadApp {
     let Definition { labels, ports, checks, app, .. } = Definition::of(given, wrong);
     let in_container =
         (ports::mode(given) == Mode::Container).then(|| container_ports(given, &ports));
@@ -103,7 +103,7 @@ fn one(given: &shapes::App, wrong: &mut Vec<String>) -> ReadApp {
 }
 
 /// The ports of an app's containers, also of those that are mapped to the host.
-fn container_ports(app: &shapes::App, ports: &[ports::Port]) -> Vec<u16> {
+fn container_ports(app: &types::App, ports: &[ports::Port]) -> Vec<u16> {
     let mappings = app.port_mappings();
     let number = |(index, port): (usize, &ports::Port)| match port.place {
         Place::Container { number, .. } => Some(number),
@@ -114,7 +114,7 @@ fn container_ports(app: &shapes::App, ports: &[ports::Port]) -> Vec<u16> {
 
 /// `None` for a task that cannot get traffic.
 fn task(
-    task: &shapes::Task,
+    task: &types::Task,
     ports: &[ports::Port],
     in_container: Option<&[u16]>,
 ) -> Option<ReadTask> {
@@ -150,7 +150,7 @@ impl Reading {
         self,
         hosts: &mut Hosts,
         healthy: &mut BTreeSet<Text>,
-    ) -> (Vec<BalancedApp>, Vec<Complaint>) {
+    ) -> (Vec<BalancedApp>, Vec<Diagnostic>) {
         let Reading { apps, mut complaints } = self;
         let before = std::mem::take(healthy);
         let mut finish = |task: ReadTask, has_checks: bool| {
@@ -170,7 +170,7 @@ impl Reading {
             BalancedApp { app, settings, tasks }
         });
         let apps = apps.collect();
-        complaints.extend(hosts.unresolved().map(|(host, why)| Complaint {
+        complaints.extend(hosts.unresolved().map(|(host, why)| Diagnostic {
             cause: "host name cannot be resolved",
             detail: format!("host {}: {why}", host.escape_debug()),
         }));

@@ -2,17 +2,17 @@
 //! again after each change.
 
 use super::balanced::{self, Configured, Reading};
-use super::shapes::explained;
 use super::sse::{Event, Parser};
+use super::types::explained;
 use super::{read, stream};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
+use gocompat::url::query_escape;
 use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
-use lang::url::query_escape;
 use model::Text;
 use net::client::{Limits, Request, Response};
-use seams::{BalancedApp, Complaint};
+use rutter_core::{BalancedApp, Diagnostic};
 use sources::upstream::{Account, Upstream, UpstreamError, at};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ const EVENTS: Limits =
 const CHANGES: [&str; 3] = ["api_post_event", "health_status_changed_event", "status_update_event"];
 
 /// The most host names that are looked up at once.
-const MOST_LOOKUPS: usize = 32;
+const MAX_LOOKUPS: usize = 32;
 
 /// The servers of one Marathon. Each request goes to the one that answered last, then to the others in their order.
 ///
@@ -73,7 +73,7 @@ impl MarathonClient {
     pub async fn apps(
         &mut self,
         configured: Configured,
-    ) -> Result<(Vec<BalancedApp>, Vec<Complaint>), String> {
+    ) -> Result<(Vec<BalancedApp>, Vec<Diagnostic>), String> {
         let parse = |body: &[u8]| {
             let read = balanced::parse(body, configured).map_err(|error| explained(&error))?;
             match read.complaints.first() {
@@ -147,14 +147,14 @@ impl MarathonClient {
 
     async fn body(&self, request: Request) -> Result<Vec<u8>, UpstreamError> {
         let mut response = self.upstream.send_to(request).await?;
-        Ok(response.body.read(read::LARGEST_RESPONSE).await?)
+        Ok(response.body.read(read::MAX_RESPONSE).await?)
     }
 
     /// Looks up the names of hosts that are new, or whose addresses are old.
     async fn look_up(&mut self, read: &Reading) {
         read.hosts().for_each(|host| drop(self.hosts.addresses(host)));
         self.hosts.forget_unused();
-        let mut lookups = Lookups::new(MOST_LOOKUPS);
+        let mut lookups = Lookups::new(MAX_LOOKUPS);
         lookups.add(self.hosts.due(self.began.elapsed()));
         while let Some((name, found)) = lookups.next().await {
             self.hosts.found(&name, found, self.began.elapsed());

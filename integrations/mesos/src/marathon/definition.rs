@@ -1,7 +1,7 @@
 //! What the tasks of an app have in common.
 
 use super::ports::{self, Mode, Port};
-use super::shapes::{self, HealthCheck, Part, text};
+use super::types::{self, HealthCheck, Part, text};
 use model::{AppCheck, Text, TextMap};
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ pub struct Definition {
 
 impl Definition {
     /// The definition in an app as Marathon returns it. Adds what is wrong with it to `wrong`.
-    pub fn of(app: &shapes::App, wrong: &mut Vec<String>) -> Definition {
+    pub fn of(app: &types::App, wrong: &mut Vec<String>) -> Definition {
         let info = app.version_info.as_ref();
         let changed = info.and_then(|info| info.last_config_change_at.as_deref());
         let kind = app.container.as_ref().and_then(|container| container.kind.as_deref());

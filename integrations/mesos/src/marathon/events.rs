@@ -18,7 +18,7 @@
 //!
 //! Source: Marathon, "Event Bus"; `Events.scala`.
 
-use super::shapes;
+use super::types;
 use serde::Deserialize;
 
 /// What follows from an event.
@@ -35,7 +35,7 @@ pub enum Action {
     /// Read all pods.
     ReadPods,
     /// Take over the new definition of an app, whose deployment begins.
-    Define(Box<shapes::App>),
+    Define(Box<types::App>),
     /// Remove an app with its tasks.
     RemoveApp(String),
     /// Take over a task's state.
@@ -74,7 +74,7 @@ pub struct Status {
     pub task_status: String,
     pub slave_id: Option<String>,
     pub host: Option<String>,
-    pub ip_addresses: Option<Vec<shapes::Address>>,
+    pub ip_addresses: Option<Vec<types::Address>>,
     pub ports: Option<Vec<i64>>,
     pub version: Option<String>,
 }
@@ -90,7 +90,7 @@ struct Fields {
     group_id: Option<String>,
     healthy: Option<bool>,
     alive: Option<bool>,
-    app_definition: Option<Box<shapes::App>>,
+    app_definition: Option<Box<types::App>>,
     plan: Option<Plan>,
 }
 

@@ -10,7 +10,7 @@ use crate::lookups::Lookups;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Text;
-use seams::{BoxFuture, Complaint, Part, Publisher, Unread};
+use rutter_core::{BoxFuture, Diagnostic, Part, Publisher, Unread};
 use sources::deadline::Deadline;
 use sources::upstream::Upstream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,25 +22,25 @@ use tokio::time::{Instant, sleep_until};
 
 /// How much news is kept while other news is applied. Then the stream is no longer read, and Marathon drops events,
 /// which the next full read makes up for.
-const MOST_NEWS: usize = 1024;
+const MAX_NEWS: usize = 1024;
 
 /// After publishing, the next change waits so many times as long as that took: of many events in a row, several are
 /// published together.
 const REST: u32 = 4;
 
 /// How long the first set waits for the addresses of hosts that are known by name.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// When an app is read again whose tasks wait for something that no event reports.
 const SOON: Duration = Duration::from_secs(1);
 /// The most host names that are looked up at once.
-const MOST_LOOKUPS: usize = 16;
+const MAX_LOOKUPS: usize = 16;
 
 /// A read that has ended.
 struct Reading {
     scope: Scope,
     began: Instant,
-    result: Result<Found, Complaint>,
+    result: Result<Found, Diagnostic>,
 }
 
 struct Follower {
@@ -51,11 +51,11 @@ struct Follower {
     /// What was not read since the start. Nothing is published until the apps were read and the rest was tried.
     unread: BTreeSet<Scope>,
     /// Why the pods or the name cannot be read, although the apps were.
-    failures: BTreeMap<Scope, Complaint>,
+    failures: BTreeMap<Scope, Diagnostic>,
     /// For each lane.
     deadlines: [Deadline; LANES],
     /// Why there are no events.
-    silence: Option<Complaint>,
+    silence: Option<Diagnostic>,
     lookups: Lookups,
     /// Whether there are changes that were not published.
     is_changed: bool,
@@ -69,7 +69,7 @@ struct Follower {
 
 /// Follows Marathon for ever.
 pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) {
-    let (sender, mut news) = mpsc::channel(MOST_NEWS);
+    let (sender, mut news) = mpsc::channel(MAX_NEWS);
     let mut stream = pin!(stream::follow(upstream.clone(), sender));
     let mut known = Known::default();
     known.set_framework(DEFAULT_FRAMEWORK);
@@ -82,7 +82,7 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
         plan: Plan::new(resync, Instant::now()),
         unread: [Scope::Info, Scope::All, Scope::Pods].into(),
         silence: None,
-        lookups: Lookups::new(MOST_LOOKUPS),
+        lookups: Lookups::new(MAX_LOOKUPS),
         is_changed: false,
         is_read: false,
         failures: BTreeMap::new(),
@@ -104,7 +104,7 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
         let publish_at = follower.rests_until;
         tokio::select! {
             () = &mut stream => unreachable!("the stream is followed while news are received"),
-            _ = news.recv_many(&mut batch, MOST_NEWS) => follower.apply(batch.drain(..)),
+            _ = news.recv_many(&mut batch, MAX_NEWS) => follower.apply(batch.drain(..)),
             Some(reading) = readings.next() => follower.finish(reading),
             Some((name, addresses)) = follower.lookups.next() => {
                 follower.resolved(&name, addresses);
@@ -200,7 +200,7 @@ impl Follower {
         let began = Instant::now();
 
         let mut set = self.known.set();
-        let patient_until = self.began + PATIENCE;
+        let patient_until = self.began + TIMEOUT;
         if !self.is_published && self.known.is_resolving() && began < patient_until {
             (self.is_changed, self.rests_until) = (true, patient_until);
             return;

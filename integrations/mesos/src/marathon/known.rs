@@ -14,12 +14,12 @@ mod service_ports;
 use super::app::{App, Apps, Health, Readiness, State, Task, addresses, host_ports, one};
 use super::definition::{Definition, reversed};
 use super::events::{Action, Status};
-use super::shapes::text;
+use super::types::text;
 use crate::hosts::Hosts;
 use crate::task::container;
 use listing::instance_id;
 use model::Text;
-use seams::{Complaint, Listed, Set};
+use rutter_core::{Diagnostic, Listed, Set};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ const LOST: &str = "TASK_LOST";
 const MEMORY: Duration = Duration::from_secs(300);
 
 /// The most ids that are remembered.
-const MOST_ENDED: usize = 100_000;
+const MAX_ENDED: usize = 100_000;
 
 /// How long Marathon may still list a task that has ended.
 const LAG: Duration = Duration::from_secs(5);
@@ -47,14 +47,14 @@ pub struct Known {
     ended: BTreeMap<Text, Ended>,
     hosts: Hosts,
     /// What the last read of all apps, and that of all pods, could not read.
-    complaints: BTreeMap<Scope, Vec<Complaint>>,
+    complaints: BTreeMap<Scope, Vec<Diagnostic>>,
     changed: Changed,
     /// The tasks from before the start by app, until that is read, each with whether it was in use.
     earlier: BTreeMap<Text, BTreeMap<Text, bool>>,
     /// The apps whose instances are made again for the next set.
     outdated: BTreeSet<Text>,
     /// The apps with a service port of another; `None` if they must be found again.
-    shared_ports: Option<Vec<Complaint>>,
+    shared_ports: Option<Vec<Diagnostic>>,
     /// The apps and pods that the last list had in a form that cannot be read, by its lane.
     unread: [BTreeSet<Text>; LANES],
     set: Set,
@@ -85,7 +85,7 @@ struct KnownApp {
     /// Whether it has tasks that cannot be read.
     is_partial: bool,
     tasks: BTreeMap<Text, KnownTask>,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
 }
 
 #[derive(Debug, Default)]
@@ -451,7 +451,7 @@ impl Known {
     pub fn forget(&mut self, began: Instant, now: Instant) {
         self.set.ended.expire(now - began);
         self.ended.retain(|_, ended| now.duration_since(ended.at) < MEMORY);
-        while self.ended.len() > MOST_ENDED {
+        while self.ended.len() > MAX_ENDED {
             self.ended.pop_first();
         }
     }
@@ -462,8 +462,8 @@ impl KnownApp {
     fn define(
         &mut self,
         definition: Arc<Definition>,
-        complaints: Vec<Complaint>,
-        shared_ports: &mut Option<Vec<Complaint>>,
+        complaints: Vec<Diagnostic>,
+        shared_ports: &mut Option<Vec<Diagnostic>>,
     ) {
         if self.definition != definition {
             shared_ports

@@ -12,13 +12,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long the first full read waits for the stream of events: a read before it would have to be repeated.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The least time between two reads of the same.
 const REST: Duration = Duration::from_secs(1);
 /// After a read that took long, the rest is so many times as long.
 const REST_FACTOR: u32 = 5;
 /// The most apps and groups that are read one by one.
-const MOST_SINGLE: usize = 10;
+const MAX_SINGLE: usize = 10;
 /// The waits before everything is read again after tasks were missing without a reason. Many that are missing together
 /// are held by the loss guard until two reads, half a minute apart, have confirmed it.
 const CONFIRMATIONS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(30)];
@@ -40,7 +40,7 @@ pub struct Plan {
 impl Plan {
     /// Everything is due soon, and again after each `resync`.
     pub fn new(resync: Duration, now: Instant) -> Plan {
-        let soon = now + PATIENCE;
+        let soon = now + TIMEOUT;
         Plan {
             resync,
             due: [(Scope::Info, now), (Scope::All, soon), (Scope::Pods, soon)].into(),
@@ -61,7 +61,7 @@ impl Plan {
     /// Takes the next read that is due; the error is when to call again.
     pub fn next(&mut self, now: Instant) -> Result<Scope, Instant> {
         self.resting.retain(|_, until| *until > now);
-        if self.due.keys().filter(|scope| scope.is_single()).count() > MOST_SINGLE {
+        if self.due.keys().filter(|scope| scope.is_single()).count() > MAX_SINGLE {
             self.due.retain(|scope, _| !scope.is_single());
             self.want(Scope::All, now);
         }
@@ -131,11 +131,11 @@ mod tests {
         let start = Instant::now();
         let mut plan = Plan::new(SECOND * 60, start);
         assert_eq!(due(&mut plan, start), [Scope::Info]);
-        assert_eq!(plan.next(start), Err(start + PATIENCE));
+        assert_eq!(plan.next(start), Err(start + TIMEOUT));
         // The stream of events is open.
         plan.want(Scope::All, start);
         assert_eq!(due(&mut plan, start), [Scope::All]);
-        assert_eq!(due(&mut plan, start + PATIENCE), [Scope::Pods]);
+        assert_eq!(due(&mut plan, start + TIMEOUT), [Scope::Pods]);
         let both = [Scope::All, Scope::Pods];
         both.iter().for_each(|scope| plan.succeeded(scope, start, start, 0));
         assert_eq!(plan.next(start), Err(start + SECOND * 60));
@@ -146,7 +146,7 @@ mod tests {
     fn a_loss_is_confirmed_by_two_more_reads() {
         let mut now = Instant::now();
         let mut plan = Plan::new(SECOND * 60, now);
-        due(&mut plan, now + PATIENCE);
+        due(&mut plan, now + TIMEOUT);
         plan.succeeded(&app(1), now, now, 3);
         for wait in [CONFIRMATIONS[0], CONFIRMATIONS[1], SECOND * 60, SECOND * 60] {
             assert_eq!(plan.next(now), Err(now + wait));
@@ -160,7 +160,7 @@ mod tests {
     fn the_same_is_read_once_a_second_and_less_often_if_that_takes_long() {
         let start = Instant::now();
         let mut plan = Plan::new(SECOND * 60, start);
-        due(&mut plan, start + PATIENCE);
+        due(&mut plan, start + TIMEOUT);
         plan.succeeded(&Scope::All, start, start + SECOND, 0);
         plan.succeeded(&app(1), start, start, 0);
         let now = start + SECOND;
@@ -174,10 +174,10 @@ mod tests {
     fn many_changed_apps_are_read_together() {
         let start = Instant::now();
         let mut plan = Plan::new(SECOND * 60, start);
-        due(&mut plan, start + PATIENCE);
-        (0..MOST_SINGLE).for_each(|number| plan.want(app(number), start));
-        assert_eq!(due(&mut plan, start).len(), MOST_SINGLE);
-        (0..=MOST_SINGLE).for_each(|number| plan.want(app(number), start));
+        due(&mut plan, start + TIMEOUT);
+        (0..MAX_SINGLE).for_each(|number| plan.want(app(number), start));
+        assert_eq!(due(&mut plan, start).len(), MAX_SINGLE);
+        (0..=MAX_SINGLE).for_each(|number| plan.want(app(number), start));
         assert_eq!(due(&mut plan, start), [Scope::All]);
     }
 

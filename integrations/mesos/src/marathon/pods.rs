@@ -5,9 +5,9 @@
 use super::app::{App, Apps, Health, State, Task, addresses};
 use super::definition::{Definition, reversed};
 use super::ports::{self, Place, Port};
-use super::shapes::{Address, Labels, Network, Part, text};
+use super::types::{Address, Labels, Network, Part, text};
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use serde::Deserialize;
 use std::sync::Arc;
 
@@ -103,7 +103,7 @@ pub fn many(body: &[u8]) -> Result<Apps, serde_json::Error> {
             Ok(pod) if !pod.id.is_empty() => read.apps.push(one(&pod)),
             failed => {
                 let why = failed.err().unwrap_or_else(|| "it has no id".to_owned());
-                read.complaints.push(Complaint { cause: "pod cannot be read", detail: why });
+                read.complaints.push(Diagnostic { cause: "pod cannot be read", detail: why });
                 read.unread.insert(Text::EMPTY);
             }
         }
@@ -125,7 +125,7 @@ fn one(pod: &Pod) -> App {
             tasks.push(task(instance, status, found.map(|(_, definition)| definition)));
         }
     }
-    let complaint = |why| Complaint {
+    let complaint = |why| Diagnostic {
         cause: "part of a pod cannot be read",
         detail: format!("pod {}: {why}", pod.id.escape_debug()),
     };

@@ -12,7 +12,7 @@
 //!
 //! Source: Marathon, "Ports", "Networking"; `PortDiscovery.scala`.
 
-use super::shapes::{App, DiscoveryPort, Labels, Part, PortDefinition, PortMapping, text};
+use super::types::{App, DiscoveryPort, Labels, Part, PortDefinition, PortMapping, text};
 use model::{PortScope, TaskPort, Text, TextMap};
 
 const SCOPE: &str = "network-scope";

@@ -3,18 +3,18 @@
 use super::app::{self, Apps};
 use super::known::{Scope, is_below};
 use super::pods;
-use super::shapes::explained;
+use super::types::explained;
 use futures_util::StreamExt;
-use lang::url::{path_escape, query_escape};
+use gocompat::url::{path_escape, query_escape};
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use serde::Deserialize;
 use sources::deadline::Deadline;
 use sources::upstream::{Upstream, UpstreamError};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The largest response that is read. A task has about a kilobyte.
-pub const LARGEST_RESPONSE: usize = 256 << 20;
+pub const MAX_RESPONSE: usize = 256 << 20;
 
 /// The parts of apps that are only returned on request.
 const EMBED: &str = "embed=apps.tasks&embed=apps.readiness";
@@ -23,7 +23,7 @@ const EMBED: &str = "embed=apps.tasks&embed=apps.readiness";
 pub const DEFAULT_FRAMEWORK: &str = "marathon";
 
 /// The most apps that are looked up at once.
-const MOST_LOOKUPS: usize = 8;
+const MAX_LOOKUPS: usize = 8;
 /// If at least so many apps and most of all lack tasks at once, or none is listed, Marathon may have lost its state, or this
 /// source its permissions. A lookup fails in the same way then, so it confirms nothing.
 const MANY_APPS: usize = 5;
@@ -60,7 +60,7 @@ pub async fn read(
     scope: Scope,
     expected: Expected,
     deadline: Deadline,
-) -> Result<Found, Complaint> {
+) -> Result<Found, Diagnostic> {
     let mut found = request(&upstream, scope, &deadline).await?;
     if let Found::Apps(apps) = &mut found {
         // The loss guard decides about those that are not looked up in time.
@@ -86,7 +86,7 @@ async fn look_up(upstream: &Upstream, list: &mut Apps, expected: &Expected, dead
         !listed.is_empty() && (doubtful.len() < MANY_APPS || doubtful.len() * 2 <= expected.len());
     let one =
         |id: Text| async move { (request(upstream, Scope::App(id.clone()), deadline).await, id) };
-    let mut lookups = futures_util::stream::iter(doubtful).map(one).buffer_unordered(MOST_LOOKUPS);
+    let mut lookups = futures_util::stream::iter(doubtful).map(one).buffer_unordered(MAX_LOOKUPS);
     while let Some((found, id)) = lookups.next().await {
         match found {
             Ok(Found::Apps(found)) => {
@@ -108,7 +108,7 @@ async fn request(
     upstream: &Upstream,
     scope: Scope,
     deadline: &Deadline,
-) -> Result<Found, Complaint> {
+) -> Result<Found, Diagnostic> {
     let path = match &scope {
         Scope::Info => "/v2/info".to_owned(),
         Scope::App(id) => format!("/v2/apps/{}?{EMBED}", path_escape(id.trim_start_matches('/'))),
@@ -117,20 +117,20 @@ async fn request(
         Scope::All => format!("/v2/apps?{EMBED}"),
         Scope::Pods => "/v2/pods/::status".to_owned(),
     };
-    let (url, body) = match upstream.read(&path, LARGEST_RESPONSE, deadline).await {
+    let (url, body) = match upstream.read(&path, MAX_RESPONSE, deadline).await {
         Ok(response) => response,
         Err(error) => return without_response(&scope, error),
     };
 
     let parsed = tokio::task::spawn_blocking(move || parse(&scope, &body)).await;
-    parsed.expect("parsing does not panic").map_err(|error| Complaint {
+    parsed.expect("parsing does not panic").map_err(|error| Diagnostic {
         cause: "response cannot be read",
         detail: format!("{url}: {}", explained(&error)),
     })
 }
 
 /// What an error says about the objects. Versions before 1.4 have no pods, and the framework's name may be hidden.
-fn without_response(scope: &Scope, error: UpstreamError) -> Result<Found, Complaint> {
+fn without_response(scope: &Scope, error: UpstreamError) -> Result<Found, Diagnostic> {
     match scope {
         Scope::App(_) if error.is_not_found() => Ok(Found::NoApp),
         Scope::Pods if error.is_not_found() => Ok(Found::Apps(Apps::default())),

@@ -8,7 +8,7 @@
 use memchr::memchr2;
 
 /// The most bytes of an event. The definition of an app is part of some, with all its labels.
-const LONGEST_EVENT: usize = 8 << 20;
+const MAX_EVENT: usize = 8 << 20;
 
 /// An event.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -21,7 +21,7 @@ pub struct Event {
 
 /// An event is longer than any that Marathon sends; the rest of the stream cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("an event is longer than {LONGEST_EVENT} bytes")]
+#[error("an event is longer than {MAX_EVENT} bytes")]
 pub struct TooLong;
 
 /// Reads events from the bytes of a stream.
@@ -47,7 +47,7 @@ impl Parser {
             }
             let end = memchr2(b'\r', b'\n', bytes);
             let part = &bytes[..end.unwrap_or(bytes.len())];
-            if self.line.len() + self.event.data.len() + part.len() > LONGEST_EVENT {
+            if self.line.len() + self.event.data.len() + part.len() > MAX_EVENT {
                 return Err(TooLong);
             }
             self.line.extend_from_slice(part);

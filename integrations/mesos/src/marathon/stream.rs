@@ -3,7 +3,7 @@
 use super::sse::{Event, Parser};
 use http::header::{ACCEPT, HeaderValue};
 use net::client::{Limits, Request, Response};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sources::upstream::{Backoff, Upstream, UpstreamError};
 use std::time::Duration;
 use tokio::sync::mpsc::Sender;
@@ -23,7 +23,7 @@ pub enum News {
     /// An event.
     Event(Event),
     /// It ended, or cannot be opened. It will be tried again.
-    Closed(Complaint),
+    Closed(Diagnostic),
 }
 
 /// Follows the stream until nobody receives the news any more.
@@ -33,9 +33,9 @@ pub async fn follow(upstream: Upstream, news: Sender<News>) {
         let limits = Limits { silence: SILENCE, total: None, ..Limits::default() };
         let why = match open(&upstream, PATH, limits).await {
             Ok(response) => receive(response, &news, &mut backoff).await,
-            Err(error) => Complaint::from(error).detail,
+            Err(error) => Diagnostic::from(error).detail,
         };
-        let complaint = Complaint { cause: "events cannot be received", detail: why };
+        let complaint = Diagnostic { cause: "events cannot be received", detail: why };
         if news.send(News::Closed(complaint)).await.is_err() {
             return;
         }

@@ -4,13 +4,13 @@
 //! leader. A leader that is neither configured nor in ZooKeeper gets no credentials.
 
 use super::members::HostPort;
-use super::state::{Marks, ReadError, Reader, STATE, Snapshot, StateOnly};
+use super::state::{KeyVersions, ReadError, Reader, STATE, Snapshot, StateOnly};
 use super::zookeeper::{Directory, Found};
 use http::StatusCode;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use model::Text;
 use net::client::{Body, ClientError, Limits, Request, Response};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use sources::deadline::Deadline;
 use sources::upstream::{Upstream, UpstreamError};
 use std::future::pending;
@@ -89,7 +89,7 @@ impl Leaders {
     }
 
     /// Why ZooKeeper has no current list.
-    pub fn failure(&self) -> Option<Complaint> {
+    pub fn failure(&self) -> Option<Diagnostic> {
         self.zookeeper.as_ref()?.borrow().failure.clone()
     }
 
@@ -119,7 +119,10 @@ impl Leaders {
     }
 
     /// Reads the state of the leading master, and begins again when ZooKeeper names another.
-    pub async fn read(&mut self, marks: Arc<Marks>) -> Result<(Leader, Snapshot), Complaint> {
+    pub async fn read(
+        &mut self,
+        marks: Arc<KeyVersions>,
+    ) -> Result<(Leader, Snapshot), Diagnostic> {
         loop {
             let reading = find(
                 self.upstream.clone(),
@@ -135,7 +138,7 @@ impl Leaders {
     }
 
     /// The masters in the order in which they are tried.
-    fn servers(&mut self) -> Result<Vec<Url>, Complaint> {
+    fn servers(&mut self) -> Result<Vec<Url>, Diagnostic> {
         let Found { masters, names, .. } =
             self.zookeeper.as_ref().map(|found| found.borrow().clone()).unwrap_or_default();
         let before = std::mem::replace(&mut self.first, masters.first().cloned());
@@ -159,7 +162,7 @@ impl Leaders {
         }
         if servers.is_empty() {
             let detail = "ZooKeeper has not listed one yet".to_owned();
-            return Err(self.failure().unwrap_or(Complaint { cause: "no master", detail }));
+            return Err(self.failure().unwrap_or(Diagnostic { cause: "no master", detail }));
         }
         // The last leader usually still leads.
         servers.sort_by_key(|server| {
@@ -173,9 +176,9 @@ impl Leaders {
 async fn find(
     upstream: Upstream,
     servers: Vec<Url>,
-    marks: Arc<Marks>,
+    marks: Arc<KeyVersions>,
     deadline: Deadline,
-) -> Result<(Leader, Snapshot), Complaint> {
+) -> Result<(Leader, Snapshot), Diagnostic> {
     let upstream = upstream.with_servers(&servers);
     let (leader, snapshot) = read(&upstream, &servers, &marks, &deadline).await?;
     let (leader, snapshot) = match other_leader(&leader, &snapshot)? {
@@ -200,11 +203,11 @@ impl Leader {
     }
 
     /// Reads its state again.
-    pub async fn read(self, marks: Arc<Marks>) -> Result<Snapshot, Complaint> {
+    pub async fn read(self, marks: Arc<KeyVersions>) -> Result<Snapshot, Diagnostic> {
         let (leader, snapshot) =
             read(&self.upstream, std::slice::from_ref(&self.url), &marks, &self.deadline).await?;
         if leader.url != self.url || other_leader(&leader, &snapshot)?.is_some() {
-            return Err(Complaint {
+            return Err(Diagnostic {
                 cause: "leader has changed",
                 detail: format!("{} no longer leads", self.url),
             });
@@ -239,10 +242,10 @@ fn is_unsupported(status: StatusCode) -> bool {
 async fn read(
     upstream: &Upstream,
     servers: &[Url],
-    marks: &Arc<Marks>,
+    marks: &Arc<KeyVersions>,
     deadline: &Deadline,
-) -> Result<(Leader, Snapshot), Complaint> {
-    let (mut failures, mut elsewhere, limits) = (Vec::<Complaint>::new(), None, deadline.limits());
+) -> Result<(Leader, Snapshot), Diagnostic> {
+    let (mut failures, mut elsewhere, limits) = (Vec::<Diagnostic>::new(), None, deadline.limits());
     let leader = |upstream, (url, snapshot)| {
         (Leader { upstream, deadline: deadline.clone(), url }, snapshot)
     };
@@ -268,7 +271,7 @@ async fn read(
         return Ok(leader(upstream, state));
     }
     failures.dedup();
-    let all = failures.into_iter().reduce(|one, other| Complaint {
+    let all = failures.into_iter().reduce(|one, other| Diagnostic {
         detail: format!("{}; {}", one.detail, other.detail),
         ..one
     });
@@ -291,8 +294,11 @@ async fn request_state(
 }
 
 /// Returns the URL of the master with its state.
-async fn receive(mut response: Response, marks: &Arc<Marks>) -> Result<(Url, Snapshot), Complaint> {
-    let unreadable = |error: ReadError| Complaint {
+async fn receive(
+    mut response: Response,
+    marks: &Arc<KeyVersions>,
+) -> Result<(Url, Snapshot), Diagnostic> {
+    let unreadable = |error: ReadError| Diagnostic {
         cause: "state cannot be read",
         detail: format!("{}: {error}", response.url),
     };
@@ -305,7 +311,7 @@ async fn receive(mut response: Response, marks: &Arc<Marks>) -> Result<(Url, Sna
 }
 
 /// The leader that a state names, if another master returned it; an error if there is no leader.
-fn other_leader(from: &Leader, snapshot: &Snapshot) -> Result<Option<Url>, Complaint> {
+fn other_leader(from: &Leader, snapshot: &Snapshot) -> Result<Option<Url>, Diagnostic> {
     let Some(StateOnly { master, leader, .. }) = &snapshot.state else { return Ok(None) };
     if master == leader {
         return Ok(None);
@@ -314,8 +320,8 @@ fn other_leader(from: &Leader, snapshot: &Snapshot) -> Result<Option<Url>, Compl
     Ok(url(from.url.scheme(), &leader))
 }
 
-fn no_leader(from: &Leader) -> Complaint {
-    Complaint { cause: "no master leads", detail: format!("{} says so", from.url) }
+fn no_leader(from: &Leader) -> Diagnostic {
+    Diagnostic { cause: "no master leads", detail: format!("{} says so", from.url) }
 }
 
 /// The URL of a master.

@@ -13,14 +13,14 @@ use model::{
     Check, CheckId, Instance, InstanceId, Mesos, MesosAgent, MesosFramework, MesosTask,
     Registration, Status, Text,
 };
-use seams::{Complaint, Item, Listed, Part, Set, Unread};
+use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The most agents, tasks and hosts that complaints name.
-const MOST_NAMED: usize = 20;
+const MAX_NAMED: usize = 20;
 
 /// The key of the item with the agents, frameworks and masters, after those of all tasks.
 const MEMBERS: &str = "\u{10ffff}";
@@ -70,7 +70,7 @@ impl Listing {
             .iter()
             .for_each(|(task, agent)| waiting.entry(agent).or_insert((0, task)).0 += 1);
         let waiting =
-            waiting.into_iter().take(MOST_NAMED).map(|(agent, (count, first))| Complaint {
+            waiting.into_iter().take(MAX_NAMED).map(|(agent, (count, first))| Diagnostic {
                 cause: "agent or framework is not listed",
                 detail: format!("{agent}: {count} of its tasks wait for it, such as {first}"),
             });
@@ -91,7 +91,7 @@ impl Listing {
             cluster
                 .unreadable
                 .iter()
-                .map(|what| Complaint { cause: "object cannot be read", detail: what.clone() }),
+                .map(|what| Diagnostic { cause: "object cannot be read", detail: what.clone() }),
         );
         hosts.forget_unused();
         self.set.put(&MEMBERS.into(), Item { instances, complaints, ..Item::default() });
@@ -143,12 +143,12 @@ impl Listing {
             };
             match listed(task, place, framework, std::mem::replace(&mut is_second, true)) {
                 Some(listed) => item.instances.push(listed),
-                None => item.complaints.push(Complaint {
+                None => item.complaints.push(Diagnostic {
                     cause: "task has no usable name",
                     detail: format!("{:?} of {id}: it needs a letter or digit", task.known_as()),
                 }),
             }
-            item.complaints.extend(task.wrong_ports.iter().take(MOST_NAMED).map(|why| Complaint {
+            item.complaints.extend(task.wrong_ports.iter().take(MAX_NAMED).map(|why| Diagnostic {
                 cause: "port cannot be read",
                 detail: format!("task {}: {why}", id.escape_debug()),
             }));
@@ -191,7 +191,7 @@ fn listed(task: &Task, place: &Place, framework: &Text, is_second: bool) -> Opti
 }
 
 /// The hosts without an address, each with a task that has none because of it.
-fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Complaint> {
+fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Diagnostic> {
     let task_on = |name: &Text| {
         let agent = cluster.agents.values().find(|agent| agent.reached_at == *name)?;
         cluster.tasks.iter().find(|task| task.agent == agent.id)
@@ -202,9 +202,9 @@ fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Complaint> {
             None => "it has no addresses".to_owned(),
         };
         let detail = format!("{name}: {error}; {without}");
-        Complaint { cause: "host name cannot be resolved", detail }
+        Diagnostic { cause: "host name cannot be resolved", detail }
     };
-    hosts.unresolved().take(MOST_NAMED).map(complaint).collect()
+    hosts.unresolved().take(MAX_NAMED).map(complaint).collect()
 }
 
 fn framework_addresses(framework: &Framework, hosts: &mut Hosts) -> Vec<IpAddr> {

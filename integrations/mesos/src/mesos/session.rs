@@ -10,7 +10,7 @@ use super::records::{Received, Records};
 use super::state::Snapshot;
 use super::tracker::Tracker;
 use net::client::Body;
-use seams::{BoxFuture, Complaint};
+use rutter_core::{BoxFuture, Diagnostic};
 use sources::deadline::RETRY;
 use sources::upstream::{Backoff, UpstreamError};
 use std::future::pending;
@@ -27,7 +27,7 @@ const SOON: Duration = Duration::from_secs(5);
 /// How often it is read while the master still waits for its agents.
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The most bytes of events that are kept while the state is read.
-const MOST_KEPT: usize = 64 << 20;
+const MAX_KEPT: usize = 64 << 20;
 
 const NO_EVENTS: &str = "events cannot be followed";
 
@@ -49,7 +49,7 @@ async fn session(
     tracker: &mut Tracker,
     resync: Duration,
     backoff: &mut Backoff,
-) -> Result<(), Complaint> {
+) -> Result<(), Diagnostic> {
     let (marks, began) = (tracker.marks(), Instant::now());
     let (leader, snapshot) = tracker.during(leaders.read(marks)).await?;
     tracker.masters.leader_read_at = leader.at();
@@ -63,7 +63,7 @@ async fn session(
         stream = tracker.during(leader.subscribe(resync)) => stream,
         () = leaders.replaced() => return Ok(()),
     };
-    tracker.notes = Vec::from_iter(stream.as_ref().err().map(|error| Complaint {
+    tracker.notes = Vec::from_iter(stream.as_ref().err().map(|error| Diagnostic {
         cause: NO_EVENTS,
         detail: format!("{error}; the state is read every {resync:?} instead"),
     }));
@@ -128,14 +128,14 @@ struct Following {
 
 /// A read of the state that is under way.
 struct Reading {
-    work: BoxFuture<'static, Result<Snapshot, Complaint>>,
+    work: BoxFuture<'static, Result<Snapshot, Diagnostic>>,
     /// The events since it began.
     events: Vec<Vec<u8>>,
     size: usize,
 }
 
 impl Following {
-    async fn run(mut self, leaders: &mut Leaders, tracker: &mut Tracker) -> Result<(), Complaint> {
+    async fn run(mut self, leaders: &mut Leaders, tracker: &mut Tracker) -> Result<(), Diagnostic> {
         loop {
             tokio::select! {
                 part = self.stream.next() => {
@@ -164,7 +164,7 @@ impl Following {
     }
 
     /// Takes over the records that end in a part of the stream.
-    fn receive(&mut self, part: &[u8], tracker: &mut Tracker) -> Result<(), Complaint> {
+    fn receive(&mut self, part: &[u8], tracker: &mut Tracker) -> Result<(), Diagnostic> {
         let (mut all, mut unreadable) = (Effect::default(), None);
         for received in self.records.push(part).map_err(|error| ended(&error.to_string()))? {
             let effect = match received {
@@ -179,7 +179,7 @@ impl Following {
                 }
                 Received::Unreadable(error) => {
                     let detail = format!("{error}; the state is read instead");
-                    unreadable = Some(Complaint { cause: "event cannot be read", detail });
+                    unreadable = Some(Diagnostic { cause: "event cannot be read", detail });
                     Effect { is_changed: false, needs_read: true }
                 }
             };
@@ -201,7 +201,7 @@ impl Following {
         if let Some(reading) = &mut self.reading {
             reading.size += event.len();
             reading.events.push(event);
-            if reading.size > MOST_KEPT {
+            if reading.size > MAX_KEPT {
                 self.reading = None;
                 self.next_read = Instant::now() + RECOVERY;
             }
@@ -223,15 +223,15 @@ impl Following {
 }
 
 /// Returns the result of a read, if one is under way.
-async fn read(reading: &mut Option<Reading>) -> Result<Snapshot, Complaint> {
+async fn read(reading: &mut Option<Reading>) -> Result<Snapshot, Diagnostic> {
     match reading {
         Some(reading) => reading.work.as_mut().await,
         None => pending().await,
     }
 }
 
-fn ended(why: &str) -> Complaint {
-    Complaint { cause: "event stream has ended", detail: format!("{why}; it is opened again") }
+fn ended(why: &str) -> Diagnostic {
+    Diagnostic { cause: "event stream has ended", detail: format!("{why}; it is opened again") }
 }
 
 #[cfg(test)]

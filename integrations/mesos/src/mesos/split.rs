@@ -8,9 +8,9 @@ use algorithms::json::Scanner;
 use std::mem;
 
 /// The largest value that is delivered alone.
-const LARGEST_PIECE: usize = 16 << 20;
+const MAX_PIECE: usize = 16 << 20;
 /// The most that may be left over.
-const LARGEST_REST: usize = 64 << 20;
+const MAX_REST: usize = 64 << 20;
 
 /// What happens with a value.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ pub enum SplitError {
     #[error("the JSON ends in the middle, after {0} bytes")]
     Cut(u64),
     /// Too much is left over.
-    #[error("the JSON is too large: more than {LARGEST_REST} bytes besides tasks and agents")]
+    #[error("the JSON is too large: more than {MAX_REST} bytes besides tasks and agents")]
     TooLarge,
 }
 
@@ -131,7 +131,7 @@ impl<K: Copy> Splitter<K> {
                     used.ok_or(SplitError::Invalid(self.read + at as u64))?
                 }
             };
-            if self.rest.len() > LARGEST_REST {
+            if self.rest.len() > MAX_REST {
                 return Err(SplitError::TooLarge);
             }
         }
@@ -239,7 +239,7 @@ impl<K: Copy> Splitter<K> {
             Way::Nowhere => {}
             // One byte more than the limit marks a value as too large.
             Way::Out(_) if !is_whole || !self.held.is_empty() => {
-                let room = (LARGEST_PIECE + 1).saturating_sub(self.held.len());
+                let room = (MAX_PIECE + 1).saturating_sub(self.held.len());
                 self.held.extend_from_slice(&read[..used.min(room)]);
             }
             Way::Out(_) => {}
@@ -250,7 +250,7 @@ impl<K: Copy> Splitter<K> {
         if let Way::Out(kind) = way {
             let held = mem::take(&mut self.held);
             let json = if held.is_empty() { read } else { &held };
-            let json = Some(json).filter(|json| json.len() <= LARGEST_PIECE);
+            let json = Some(json).filter(|json| json.len() <= MAX_PIECE);
             deliver(Piece { kind, parent: self.parent(), json });
             self.held = held;
             self.held.clear();

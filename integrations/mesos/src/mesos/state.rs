@@ -17,12 +17,12 @@ use std::mem;
 use std::sync::Arc;
 
 /// The most errors that are reported.
-const MOST_UNREADABLE: usize = 20;
+const MAX_UNREADABLE: usize = 20;
 /// How many bytes of the JSON they show.
 const SHOWN: usize = 100;
 
 /// The most completed tasks whose ids are read. A master keeps 1,000 for each framework.
-const MOST_COMPLETED: usize = 500_000;
+const MAX_COMPLETED: usize = 500_000;
 
 /// What a piece of the JSON is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -92,7 +92,7 @@ const GET_STATE: &[(&str, Plan<Kind>)] = &[
 
 /// Tasks by the hash of their JSON and its length. The hash differs in each process, so that nobody can choose JSON
 /// that is taken for another task.
-pub type Marks = HashMap<(u64, usize), Arc<Task>, RandomState>;
+pub type KeyVersions = HashMap<(u64, usize), Arc<Task>, RandomState>;
 
 /// A whole cluster as it was read.
 #[derive(Debug, Default)]
@@ -121,7 +121,7 @@ pub struct StateOnly {
     /// The leading master.
     pub leader: Text,
     /// The tasks by their JSON.
-    pub marks: Marks,
+    pub marks: KeyVersions,
 }
 
 /// Why a state or record cannot be read. It is dropped as a whole.
@@ -147,8 +147,8 @@ pub struct Reader {
 
 #[derive(Debug, Default)]
 struct Parts {
-    known: Arc<Marks>,
-    marks: Marks,
+    known: Arc<KeyVersions>,
+    marks: KeyVersions,
     /// Each task with the position of its framework.
     tasks: Vec<(usize, Arc<Task>)>,
     completed: Vec<Text>,
@@ -159,8 +159,8 @@ struct Parts {
 
 impl Reader {
     /// Begins to read what has this plan; `known` has the tasks of the last read.
-    pub fn new(plan: &'static Plan<Kind>, known: Arc<Marks>) -> Reader {
-        let marks = Marks::with_hasher(known.hasher().clone());
+    pub fn new(plan: &'static Plan<Kind>, known: Arc<KeyVersions>) -> Reader {
+        let marks = KeyVersions::with_hasher(known.hasher().clone());
         Reader { splitter: Splitter::new(plan), parts: Parts { known, marks, ..Parts::default() } }
     }
 
@@ -219,7 +219,7 @@ impl Parts {
         if kind == Kind::CompletedTask {
             return self
                 .completed
-                .extend(json.filter(|_| self.completed.len() < MOST_COMPLETED).and_then(id_of));
+                .extend(json.filter(|_| self.completed.len() < MAX_COMPLETED).and_then(id_of));
         }
         let Some(json) = json else { return self.complain(kind, "it is too large", b"") };
         let text = || text(json);
@@ -256,7 +256,7 @@ impl Parts {
     }
 
     fn complain(&mut self, kind: Kind, why: &str, json: &[u8]) {
-        if self.unreadable.len() < MOST_UNREADABLE {
+        if self.unreadable.len() < MAX_UNREADABLE {
             let shown = String::from_utf8_lossy(&json[..json.len().min(SHOWN)]);
             self.unreadable.push(format!("{}: {why}: {}", kind.name(), model::escaped(&shown)));
         }

@@ -5,7 +5,7 @@ use model::{AddressSource, Phase, PortScope, TaskAddress, TaskPort, Text, TextMa
 use std::net::IpAddr;
 
 /// The most host ports of a task. A task may be given a whole range, and each port has DNS records of its own.
-const MOST_PORTS: usize = 1_024;
+const MAX_PORTS: usize = 1_024;
 
 const DOCKER_ADDRESS: &str = "Docker.NetworkSettings.IPAddress";
 const MESOS_ADDRESS: &str = "MesosContainerizer.NetworkSettings.IPAddress";
@@ -220,7 +220,7 @@ fn mapped_from(port: &objects::Port<'_>, container: &objects::Mappings<'_>) -> O
 
 fn host_ports(ranges: &[(u16, u16)]) -> Vec<u16> {
     let mut ports: Vec<u16> =
-        ranges.iter().flat_map(|(first, last)| *first..=*last).take(MOST_PORTS).collect();
+        ranges.iter().flat_map(|(first, last)| *first..=*last).take(MAX_PORTS).collect();
     ports.sort_unstable();
     ports.dedup();
     ports

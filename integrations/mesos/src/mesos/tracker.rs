@@ -7,11 +7,11 @@ use super::cluster::{Cluster, Effect};
 use super::listing::Listing;
 use super::loose;
 use super::masters::Masters;
-use super::state::{Marks, Snapshot};
+use super::state::{KeyVersions, Snapshot};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
 use model::Mesos;
-use seams::{Complaint, Publisher};
+use rutter_core::{Diagnostic, Publisher};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 /// After publishing, the next change waits so many times as long as that took.
 const REST: u32 = 4;
 /// How long the first set waits for host names.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// How many host names are looked up at once.
 const LOOKUPS: usize = 8;
 /// When host names are looked at although none is due.
@@ -34,7 +34,7 @@ pub struct Tracker {
     /// The masters, which the session finds.
     pub masters: Masters,
     /// Complaints about the source itself.
-    pub notes: Vec<Complaint>,
+    pub notes: Vec<Diagnostic>,
     publisher: Publisher,
     began: Instant,
     lookups: Lookups,
@@ -76,7 +76,7 @@ impl Tracker {
     }
 
     /// The tasks of the last read by their JSON.
-    pub fn marks(&self) -> Arc<Marks> {
+    pub fn marks(&self) -> Arc<KeyVersions> {
         self.cluster.marks()
     }
 
@@ -121,7 +121,7 @@ impl Tracker {
     }
 
     /// Reports that the source cannot be read.
-    pub fn fail(&self, failure: Complaint) {
+    pub fn fail(&self, failure: Diagnostic) {
         self.publisher.fail(failure);
     }
 
@@ -172,7 +172,7 @@ impl Tracker {
         let now = self.began.elapsed();
         let mut set = self.listing.set(&mut self.cluster, &self.masters, &mut self.hosts, now);
         self.look_up();
-        let patient_until = self.began + PATIENCE;
+        let patient_until = self.began + TIMEOUT;
         if !self.is_published && self.hosts.is_pending() && began < patient_until {
             self.due = Some(patient_until);
             return;

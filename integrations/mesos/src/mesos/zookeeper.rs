@@ -9,7 +9,7 @@ pub mod protocol;
 use super::members::HostPort;
 use model::Text;
 use protocol::{Body, CHANGED, Operation, ProtocolError};
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
@@ -28,9 +28,9 @@ const RETRY: Duration = Duration::from_secs(1);
 /// How often a directory is looked for that does not exist yet.
 const MISSING: Duration = Duration::from_secs(5);
 /// The largest message; ZooKeeper's own limit is 1 MiB.
-const LARGEST_MESSAGE: usize = 4 << 20;
+const MAX_MESSAGE: usize = 4 << 20;
 /// The most masters.
-const MOST_MASTERS: usize = 100;
+const MAX_MASTERS: usize = 100;
 
 /// The servers of ZooKeeper and the directory in which the masters are.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub struct Found {
     /// The host name of each master that has one.
     pub names: BTreeMap<HostPort, Text>,
     /// Why there is no newer list.
-    pub failure: Option<Complaint>,
+    pub failure: Option<Diagnostic>,
 }
 
 /// Why a session ended.
@@ -125,7 +125,7 @@ impl Directory {
             };
             let children = Body::new(&children).names()?;
             let (mut masters, mut names) = (Vec::new(), BTreeMap::new());
-            for name in contenders::contenders(children).into_iter().take(MOST_MASTERS) {
+            for name in contenders::contenders(children).into_iter().take(MAX_MASTERS) {
                 let path = format!("{}/{name}", self.path);
                 match session.read(Operation::Data, &path).await {
                     Ok(data) => {
@@ -155,7 +155,7 @@ fn fail(found: &watch::Sender<Found>, cause: &'static str, detail: String) {
     found.send_if_modified(|found| {
         let is_new = found.failure.as_ref().is_none_or(|failure| failure.cause != cause);
         if is_new {
-            found.failure = Some(Complaint { cause, detail });
+            found.failure = Some(Diagnostic { cause, detail });
         }
         is_new
     });
@@ -248,7 +248,7 @@ impl Session {
         loop {
             if let Some((length, _)) = self.received.split_first_chunk::<4>() {
                 let length = usize::try_from(i32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-                if length > LARGEST_MESSAGE {
+                if length > MAX_MESSAGE {
                     return Err(ProtocolError::Invalid.into());
                 }
                 if self.received.len() >= 4 + length {

@@ -46,7 +46,7 @@ pub(super) enum Data {
 }
 
 /// The most bytes of a label (RFC 1035 §2.3.4).
-const LONGEST_LABEL: usize = 63;
+const MAX_LABEL: usize = 63;
 
 /// The records of one instance so far.
 #[derive(Debug, Default)]
@@ -136,7 +136,7 @@ fn names(settings: &MesosDns, task: &MesosTask) -> Vec<String> {
 fn host_name(text: &str) -> Option<String> {
     let is_label = |label: &str| {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
-        (1..=LONGEST_LABEL).contains(&label.len())
+        (1..=MAX_LABEL).contains(&label.len())
             && label.bytes().all(is_allowed)
             && !label.starts_with('-')
             && !label.ends_with('-')
@@ -147,7 +147,7 @@ fn host_name(text: &str) -> Option<String> {
 /// A task's name, shortened so that its last label has room for a suffix of this length.
 fn shortened(name: &str, suffix: usize) -> &str {
     let begin = name.rfind('.').map_or(0, |dot| dot + 1);
-    let longest = begin + LONGEST_LABEL.saturating_sub(suffix);
+    let longest = begin + MAX_LABEL.saturating_sub(suffix);
     match name.get(..longest) {
         Some(short) if short.len() < name.len() => short.trim_end_matches('-'),
         _ => name,
@@ -157,7 +157,7 @@ fn shortened(name: &str, suffix: usize) -> &str {
 /// The beginning of an SRV name: `_` before the name, whose first label is shortened to have room for it.
 fn underscored(settings: &MesosDns, name: &str) -> String {
     let (label, rest) = name.split_at(name.find('.').unwrap_or(name.len()));
-    let label = match label.get(..LONGEST_LABEL - 1) {
+    let label = match label.get(..MAX_LABEL - 1) {
         Some(short) if short.len() < label.len() && !settings.keeps(Quirk::LongLabels) => {
             short.trim_end_matches('-')
         }

@@ -1,11 +1,11 @@
 //! Mesos-DNS's HTTP API over the records that Mesos-DNS itself makes for a recorded cluster.
 
 use catalog::{Acl, Command, InstanceKey, View};
-use harness::http::{Face, Reply, ask, socket, start_on};
-use httpapi::Listener;
+use harness::http::{Reply, TestServer, ask, socket, start_on};
 use mesos::dns_api::{Config, Credentials, MASKED_SECRET, MesosDns};
 use model::{Instance, InstanceDetails, Mesos, MesosFramework, MesosTask, Node, Tenant};
-use seams::{Meaning, NameAnswer, NameQuestion, Names, RecordData, ZoneRecord};
+use rutter_core::{Meaning, NameAnswer, NameQuestion, Names, RecordData, ZoneRecord};
+use rutter_http::Listener;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,8 +41,8 @@ impl Names for Zone {
         (zone == "mesos").then(|| self.records.clone())
     }
 
-    fn presence(&self, _view: &View, _instance: &InstanceKey) -> seams::Presence {
-        seams::Presence::default()
+    fn presence(&self, _view: &View, _instance: &InstanceKey) -> rutter_core::Presence {
+        rutter_core::Presence::default()
     }
 
     fn records_of(&self, name: &str) -> Vec<ZoneRecord> {
@@ -51,8 +51,8 @@ impl Names for Zone {
 
     fn resolve<'a>(
         &'a self,
-        _: seams::HostedQuestion<'a>,
-    ) -> seams::BoxFuture<'a, Option<seams::HostedAnswer>> {
+        _: rutter_core::HostedQuestion<'a>,
+    ) -> rutter_core::BoxFuture<'a, Option<rutter_core::HostedAnswer>> {
         Box::pin(std::future::ready(None))
     }
 }
@@ -84,7 +84,7 @@ fn parse(data: &str) -> RecordData {
 }
 
 struct Served {
-    face: Face,
+    face: TestServer,
     api: Arc<MesosDns>,
     zone: Arc<Zone>,
 }

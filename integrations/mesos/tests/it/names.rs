@@ -10,7 +10,7 @@ use harness::dns::mesos as cluster;
 use harness::dns::world::{World, name_question};
 use mesos::{Compat, IpSource, MesosDns};
 use model::{AddressSource, Check, Tenant};
-use seams::{Names, Presence, RecordData, ZoneRecord};
+use rutter_core::{Names, Presence, RecordData, ZoneRecord};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};

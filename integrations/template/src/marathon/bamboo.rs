@@ -5,7 +5,7 @@
 use super::{App, Task, texts};
 use crate::reading::Reading;
 use catalog::{Interest, KvRowKey};
-use lang::template::{Shape, Value};
+use gocompat::template::{Shape, Value};
 use model::{Phase, PortPlace, TaskPort, Tenant};
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ pub fn services(reading: &Reading) -> Value {
     let below = KvRowKey::new(Tenant::DEFAULT, PREFIX.as_bytes());
     let is_held = reading.holds(Interest::Kv(below.clone()));
     let all = reading.view.kv_below(&below, None).filter(|_| is_held).filter_map(|(key, row)| {
-        let name = lang::url::query_unescape(
+        let name = gocompat::url::query_unescape(
             key.to_string().strip_prefix(PREFIX).filter(|name| !name.is_empty())?,
         );
         let id = format!("/{}", name.strip_prefix('/').unwrap_or(&name));

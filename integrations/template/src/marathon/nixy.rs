@@ -4,7 +4,7 @@
 
 use super::{App, Task, texts};
 use crate::reading::Reading;
-use lang::template::{Function, Shape, Value};
+use gocompat::template::{Function, Shape, Value};
 use model::{PortScope, TaskPort};
 use sinks::mutex::lock;
 use std::collections::{BTreeMap, BTreeSet};

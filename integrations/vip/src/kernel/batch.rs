@@ -34,7 +34,7 @@ pub(super) const VALUE: u16 = 1;
 /// The name of an anonymous map. The kernel fills in a number.
 const ANONYMOUS_NAME: &str = "__map%d";
 /// The elements of one message, whose list must stay below 64 KiB. The largest element has less than 128 bytes.
-const MOST_ELEMENTS: usize = 500;
+const MAX_ELEMENTS: usize = 500;
 
 /// `enum nf_tables_msg_types`.
 #[derive(Debug, Clone, Copy)]
@@ -227,7 +227,7 @@ impl<'a> Batch<'a> {
 
     fn elements(&mut self, kind: Kind, flags: u16, set: Set, elements: &[Element]) {
         const SET_ID: u16 = 4;
-        for chunk in elements.chunks(MOST_ELEMENTS) {
+        for chunk in elements.chunks(MAX_ELEMENTS) {
             self.message(kind, flags, |out| {
                 set.encode(out, SET_NAME, SET_ID);
                 out.nested(ELEMENTS, |out| {

@@ -27,7 +27,7 @@ const TCP_STATE: u16 = 1;
 const CLOSING_STATES: std::ops::RangeInclusive<u8> = 4..=8;
 
 /// The deletions of one request. The receive buffer holds an error for each of them.
-const MOST_DELETIONS: usize = 64;
+const MAX_DELETIONS: usize = 64;
 
 /// A tracked flow.
 #[derive(Debug, Clone, Copy)]
@@ -69,7 +69,7 @@ pub(super) fn delete(socket: &mut Socket, selects: impl Fn(&Flow) -> bool) -> io
         Flow::parse(payload).filter(&selects).and_then(|_| Key::parse(payload))
     })?;
     let mut deleted = 0;
-    for chunk in keys.chunks(MOST_DELETIONS) {
+    for chunk in keys.chunks(MAX_DELETIONS) {
         let mut request = Request::default();
         chunk.iter().for_each(|key| key.encode_deletion(&mut request));
         let errors = socket.execute_all(&request)?;

@@ -5,7 +5,7 @@ mod network;
 use std::net::{TcpStream, UdpSocket};
 use std::time::Duration;
 
-use self::network::{Connection, Endpoint, PATIENCE};
+use self::network::{Connection, Endpoint, TIMEOUT};
 use self::network::{add_bridge, eventually, in_container, isolated, shell, udp};
 use super::*;
 use crate::routes::Routes;
@@ -54,7 +54,7 @@ fn reached(front: Front, endpoints: &[Endpoint], count: usize) -> Vec<usize> {
 
 #[track_caller]
 fn expect_refusal(address: SocketAddr) {
-    let error = TcpStream::connect_timeout(&address, PATIENCE).unwrap_err();
+    let error = TcpStream::connect_timeout(&address, TIMEOUT).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
 }
 
@@ -217,7 +217,7 @@ fn containers_reach_themselves_and_each_other_from_the_address_of_the_node() {
         });
         shell("ip route add 10.8.0.4 via 10.9.0.4");
         let node = SocketAddr::from(([10, 9, 0, 1], 80));
-        published.connect_timeout(&node.into(), PATIENCE).unwrap();
+        published.connect_timeout(&node.into(), TIMEOUT).unwrap();
         let server = eventually(|| endpoints[0].accept());
         assert_eq!(server.peer_addr().unwrap().ip().to_string(), "10.8.0.4");
     });
@@ -240,7 +240,7 @@ fn only_a_foreign_change_of_the_table_is_reported_and_then_repaired() {
         assert!(!is_changed_within(Duration::from_millis(20)));
 
         shell("nft flush ruleset");
-        assert!(is_changed_within(PATIENCE));
+        assert!(is_changed_within(TIMEOUT));
         // An unchanged plan sends nothing, so the loss causes no error yet.
         apply(&mut kernel, front, weighted(&endpoints, &[1]));
         let plan = Plan::from([(front, weighted(&endpoints, &[0, 1]))]);
@@ -249,7 +249,7 @@ fn only_a_foreign_change_of_the_table_is_reported_and_then_repaired() {
         assert_eq!(reached(front, &endpoints, 1), [1]);
 
         shell("nft flush chain inet vips tcp-11.0.0.1-80");
-        assert!(is_changed_within(PATIENCE));
+        assert!(is_changed_within(TIMEOUT));
         kernel.forget();
         kernel.apply(&plan, &addresses()).unwrap();
         assert_eq!(reached(front, &endpoints, 1), [1]);

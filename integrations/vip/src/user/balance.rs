@@ -30,7 +30,7 @@ const AHEAD_ROUND: u32 = 4;
 /// The virtual time that a connection takes at weight 1.
 const STRIDE: u64 = 1 << 20;
 /// How many connections a target may catch up on.
-const MOST_LAG: u64 = 300;
+const MAX_LAG: u64 = 300;
 
 /// The targets of one front, and what is known of them.
 pub(super) struct Balancer {
@@ -107,7 +107,7 @@ impl Balancer {
         };
         let winner = &mut self.members[winner];
         let stride = STRIDE / u64::from(winner.target.weight);
-        let earliest = self.virtual_now.saturating_sub(MOST_LAG * stride);
+        let earliest = self.virtual_now.saturating_sub(MAX_LAG * stride);
         self.virtual_now = self.virtual_now.max(winner.virtual_time);
         winner.virtual_time = winner.virtual_time.max(earliest) + stride;
         Some(winner.count_connection())

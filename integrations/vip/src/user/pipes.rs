@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 
 /// Together a quarter of what Linux grants a user by default (`fs.pipe-user-pages-soft`).
-const MOST_PIPES: usize = 64;
+const MAX_PIPES: usize = 64;
 /// The capacity of a pipe.
 pub(super) const PIPE_BYTES: usize = 256 << 10;
 
@@ -38,7 +38,7 @@ impl Pipes {
     /// An empty pipe, unless all are in use or the system has no more.
     pub(super) fn take(&self) -> Option<Pipe<'_>> {
         let mut stock = lock(&self.0);
-        if stock.lent == MOST_PIPES {
+        if stock.lent == MAX_PIPES {
             return None;
         }
         let ends = stock.empty.pop().or_else(Ends::open)?;

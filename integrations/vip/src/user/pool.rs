@@ -14,7 +14,7 @@ use super::{Options, Usage, socket_for};
 use crate::plan::Target;
 
 /// How many targets are tried for one connection.
-pub(super) const MOST_ATTEMPTS: usize = 3;
+pub(super) const MAX_ATTEMPTS: usize = 3;
 
 /// The targets of one front.
 pub(super) struct Pool {

@@ -16,7 +16,7 @@ use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use super::pool::{Lease, MOST_ATTEMPTS, Pool};
+use super::pool::{Lease, MAX_ATTEMPTS, Pool};
 use super::pump::Pump;
 use super::{Listener, Permit, Shared, front_socket, socket_for};
 
@@ -113,7 +113,7 @@ async fn forward(mut client: TcpStream, pool: Arc<Pool>, permit: Permit) {
 /// Tries one target after another.
 async fn connect(pool: &Arc<Pool>, limit: Duration) -> Option<Upstream> {
     let mut tried = Vec::new();
-    while tried.len() < MOST_ATTEMPTS {
+    while tried.len() < MAX_ATTEMPTS {
         let started = Instant::now();
         let lease = pool.lease(&tried, started)?;
         let attempt = lease.removed.run_until_cancelled(timeout(limit, dial(lease.address))).await;

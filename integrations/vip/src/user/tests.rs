@@ -8,7 +8,7 @@ use socket2::SockRef;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn options() -> Options {
     Options {
@@ -16,7 +16,7 @@ pub(super) fn options() -> Options {
         spill_over: 100,
         failures: 5,
         failure_pause: Duration::from_secs(600),
-        connect_timeout: PATIENCE,
+        connect_timeout: TIMEOUT,
         tcp_idle: Duration::from_secs(600),
         udp_idle: Duration::from_secs(600),
         most_connections: 100,
@@ -63,7 +63,7 @@ impl Rig {
 
     fn connect(&self) -> io::Result<TcpStream> {
         let stream = TcpStream::connect(self.front.address)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(stream)
     }
 
@@ -94,14 +94,14 @@ fn plan(front: Front, targets: &[SocketAddr], weight: u16) -> Plan {
 fn tcp_endpoint() -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     // It limits `accept`, and accepted sockets inherit it.
-    SockRef::from(&listener).set_read_timeout(Some(PATIENCE)).unwrap();
+    SockRef::from(&listener).set_read_timeout(Some(TIMEOUT)).unwrap();
     let address = listener.local_addr().unwrap();
     (listener, address)
 }
 
 fn udp_socket() -> (UdpSocket, SocketAddr) {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let address = socket.local_addr().unwrap();
     (socket, address)
 }
@@ -137,7 +137,7 @@ fn assert_reset(mut stream: TcpStream) {
 fn wait_until(mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
     while !condition() {
-        assert!(began.elapsed() < PATIENCE, "the condition never held");
+        assert!(began.elapsed() < TIMEOUT, "the condition never held");
         std::thread::park_timeout(Duration::from_millis(2));
     }
 }

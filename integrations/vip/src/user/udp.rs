@@ -26,7 +26,7 @@ use tokio::task::coop::consume_budget;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::pool::{Lease, MOST_ATTEMPTS, Pool};
+use super::pool::{Lease, MAX_ATTEMPTS, Pool};
 use super::{Listener, Permit, Shared, front_socket, socket_for};
 
 thread_local! {
@@ -116,7 +116,7 @@ impl Flows {
     fn open(&self) -> Option<Arc<Flow>> {
         let permit = self.shared.admit()?;
         let (now, mut tried) = (Instant::now(), Vec::new());
-        while tried.len() < MOST_ATTEMPTS {
+        while tried.len() < MAX_ATTEMPTS {
             let lease = self.pool.lease(&tried, now)?;
             let socket = socket_for(lease.address, Type::DGRAM).ok()?;
             if let Err(error) = socket.connect(&lease.address.into()) {

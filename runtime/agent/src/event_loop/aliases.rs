@@ -7,7 +7,7 @@ use crate::local::LocalCheck;
 use crate::probe::Observation;
 use catalog::{NodeKey, Watch};
 use model::{Folded, NodeName, Tenant};
-use seams::{CatalogAccess, ReadError, Subscription};
+use rutter_core::{CatalogAccess, ReadError, Subscription};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -146,7 +146,7 @@ async fn evaluate_round(
     for (id, target) in aliases {
         let alias = id.as_str().into();
         let evaluated =
-            seams::evaluate(&*access.reader, access.reader.view(), HOLD_LIMIT, |view| {
+            rutter_core::evaluate(&*access.reader, access.reader.view(), HOLD_LIMIT, |view| {
                 alias::evaluate_in_catalog(view, &here, &alias, &target)
             });
         match evaluated.await {

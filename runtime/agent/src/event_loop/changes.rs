@@ -9,7 +9,7 @@ use crate::local::{Operation, Touched};
 use crate::probe;
 use crate::store::{self, Done, Loss};
 use model::{Author, Folded};
-use seams::RegisterError;
+use rutter_core::RegisterError;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -116,7 +116,7 @@ impl EventLoop {
             Done::Appended { up_to, result } => self.appended(up_to, &result),
             Done::Broken(why) => self.store_broke(why),
         }
-        self.meters.store_syncs.store(self.store.syncs(), Ordering::Relaxed);
+        self.metrics.store_syncs.store(self.store.syncs(), Ordering::Relaxed);
     }
 
     /// Called when the store's thread has ended. Its pending operations may or may not be on disk.
@@ -161,7 +161,7 @@ impl EventLoop {
             Ok(touched) => touched,
             Err(refusal) => return answer(reply, Err(refusal)),
         };
-        count(&self.meters.changes);
+        count(&self.metrics.changes);
         self.publish.send_replace(self.local.clone());
         for id in &touched.checks {
             self.watch(id);

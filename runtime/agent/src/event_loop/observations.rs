@@ -25,7 +25,7 @@ impl EventLoop {
             let state = TtlState { id, status, output: output.into(), expires };
             return answer(Some(reply), self.local.admits(&Operation::TtlState(state)).map(drop));
         };
-        count(&self.meters.reports);
+        count(&self.metrics.reports);
         let output = cut_output(output, self.output_limit(&folded));
         let expires = WallTime::now() + ttl;
         let now = self.now();
@@ -132,7 +132,7 @@ impl EventLoop {
             Ok(prepared) => prepared,
             Err(failure) => return self.probe_ended(id, run, failure),
         };
-        count(&self.meters.check_runs);
+        count(&self.metrics.check_runs);
         debug!(check = %id, kind = prepared.kind, "check run");
         let task = self.tasks.spawn(async move { Task::Probed(prepared.result.await) });
         self.probes.insert(task.id(), (id, run));
@@ -147,7 +147,7 @@ impl EventLoop {
             return;
         }
         info!(instance = %id, %check, "instance critical for too long, deregistered");
-        count(&self.meters.reaped);
+        count(&self.metrics.reaped);
         self.change(Operation::Deregister(id), None, None);
     }
 

@@ -5,7 +5,7 @@ use crate::store::Disk;
 use catalog::{Acl, Interest, View, Watch};
 use doubles::FakeCatalog;
 use model::{CheckDefinition, Nanos};
-use seams::{Consistency, Leadership, ReadError, Reader, Subscription};
+use rutter_core::{Consistency, Leadership, ReadError, Reader, Subscription};
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -137,7 +137,7 @@ impl Reader for Panics {
         self.0.subscribe(watches)
     }
 
-    fn consumers(&self) -> &seams::Consumers {
+    fn consumers(&self) -> &rutter_core::Consumers {
         self.0.consumers()
     }
 
@@ -153,7 +153,7 @@ impl Reader for Panics {
         panic!("nobody knows who leads")
     }
 
-    fn log_position(&self) -> seams::LogPosition {
+    fn log_position(&self) -> rutter_core::LogPosition {
         self.0.log_position()
     }
 }

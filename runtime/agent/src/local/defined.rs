@@ -101,7 +101,7 @@ impl Local {
 mod tests {
     use super::*;
     use model::{CheckDefinition, CheckDetails, Nanos, Status};
-    use seams::ExistingChecks;
+    use rutter_core::ExistingChecks;
 
     fn service(id: &str, port: i64, checks: &[&str]) -> Registration {
         let instance = Instance { id: id.into(), service: id.into(), port, ..Instance::default() };

@@ -8,7 +8,7 @@ use super::{Limits, Observation, Probe};
 use model::{CheckDefinition, Status};
 use net::client::{self, Response};
 use net::docker::{Daemon, DockerError};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;

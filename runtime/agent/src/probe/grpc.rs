@@ -9,7 +9,7 @@ use h2::RecvStream;
 use http::{HeaderMap, Method, Request};
 use model::{CheckDefinition, Status};
 use prost::Message;
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, timeout_at};
@@ -61,7 +61,7 @@ async fn check(definition: &CheckDefinition, deadline: Instant) -> Result<&'stat
     let target = definition.grpc.as_str();
     let (server, service) = target.split_once('/').unwrap_or((target, ""));
     let unavailable = |what: &str, why: String| {
-        let why = lang::quote(&format!("transport: {what}: {why}"));
+        let why = gocompat::quote(&format!("transport: {what}: {why}"));
         rpc_error("Unavailable", &format!("connection error: desc = {why}"))
     };
     let stream =

@@ -4,7 +4,7 @@ use super::tls::{self, Alpn};
 use super::{Limits, Observation, Probe, dial};
 use h2::Ping;
 use model::{CheckDefinition, Status};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, timeout_at};

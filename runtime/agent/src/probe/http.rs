@@ -18,7 +18,7 @@ use http::StatusCode;
 use http_body_util::BodyExt;
 use model::{CheckDefinition, Status};
 use request::{MAX_REDIRECTS, Request, operation, redacted};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 
@@ -37,7 +37,7 @@ fn run(definition: Arc<CheckDefinition>, limits: Limits) -> BoxFuture<'static, O
             Err(_) => Observation::critical(format!(
                 "{} {}: context deadline exceeded (Client.Timeout exceeded while awaiting headers)",
                 operation(method(&definition)),
-                lang::quote(&definition.http)
+                gocompat::quote(&definition.http)
             )),
         }
     })
@@ -54,19 +54,19 @@ async fn follow(definition: &CheckDefinition, deadline: Instant) -> Result<Respo
     let mut requests = 0;
     loop {
         let response = exchange::send(definition, &request, deadline).await.map_err(|why| {
-            format!("{operation} {}: {why}", lang::quote(&redacted(&request.url)))
+            format!("{operation} {}: {why}", gocompat::quote(&redacted(&request.url)))
         })?;
         requests += 1;
         let Some(location) = request.redirect_location(&response.head, definition) else {
             return Ok(response);
         };
         if requests >= MAX_REDIRECTS {
-            let to = lang::quote(&location);
+            let to = gocompat::quote(&location);
             return Err(format!("{operation} {to}: stopped after {MAX_REDIRECTS} redirects"));
         }
         request = request
             .next(response.head.status, &location)
-            .map_err(|why| format!("{operation} {}: {why}", lang::quote(&location)))?;
+            .map_err(|why| format!("{operation} {}: {why}", gocompat::quote(&location)))?;
     }
 }
 

@@ -8,7 +8,7 @@ use super::tail::Tail;
 use super::{Limits, Observation, Probe};
 use model::{CheckDefinition, Status};
 use os::child::{Guarded, Message, OURSELVES};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,7 +57,7 @@ async fn observe(mut script: Guarded, definition: &CheckDefinition, limits: Limi
 /// The output of a run that took too long.
 pub fn timed_out(limit: Duration, output: &str) -> String {
     let nanos = i64::try_from(limit.as_nanos()).unwrap_or(i64::MAX);
-    let text = format!("Timed out ({}) running check", lang::duration::format(nanos));
+    let text = format!("Timed out ({}) running check", gocompat::duration::format(nanos));
     if output.is_empty() { text } else { format!("{text}\n\n{output}") }
 }
 
@@ -66,7 +66,7 @@ fn not_started(definition: &CheckDefinition, error: &io::Error) -> String {
     let program = definition.script_args.first().map_or("", |word| word.as_str());
     let why = match error.kind() {
         io::ErrorKind::NotFound if !program.contains('/') => {
-            let program = lang::quote(program);
+            let program = gocompat::quote(program);
             return format!("exec: {program}: executable file not found in $PATH");
         }
         io::ErrorKind::NotFound => "no such file or directory".to_owned(),

@@ -5,7 +5,7 @@
 
 use super::{Limits, Observation, Probe, dial};
 use model::{CheckDefinition, Status};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::net::UdpSocket;

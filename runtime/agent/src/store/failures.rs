@@ -4,7 +4,7 @@ use super::*;
 use crate::local::TtlState;
 use crate::time::WallTime;
 use model::{Instance, Registration, Status};
-use seams::ExistingChecks;
+use rutter_core::ExistingChecks;
 use std::cell::RefCell;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

@@ -12,7 +12,7 @@ use catalog::format::{decode_check, decode_instance, encode_check, encode_instan
 use model::acl::Secret;
 use model::{CheckId, InstanceId, Registration, Status};
 use prost::Message;
-use seams::ExistingChecks;
+use rutter_core::ExistingChecks;
 
 /// A batch of operations.
 #[derive(Clone, PartialEq, Message)]

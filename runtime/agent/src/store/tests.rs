@@ -9,7 +9,7 @@ use model::{
     Opaque, Phase, Registration, ServiceAddress, Status, Text, Weights,
 };
 use proptest::prelude::*;
-use seams::ExistingChecks;
+use rutter_core::ExistingChecks;
 use std::fs;
 
 fn register(id: &str) -> Operation {

@@ -43,13 +43,13 @@ pub enum Job {
 
 /// Values that other threads can read.
 #[derive(Debug, Default)]
-pub struct Meters {
+pub struct Metrics {
     length: AtomicU64,
     limit: AtomicU64,
     syncs: AtomicU64,
 }
 
-impl Meters {
+impl Metrics {
     /// Whether the file should be compacted.
     pub fn needs_compaction(&self) -> bool {
         self.length.load(Ordering::Relaxed) > self.limit.load(Ordering::Relaxed)
@@ -146,7 +146,7 @@ pub struct Writer {
     previous_waiting: usize,
     /// Why nothing more can be written.
     broken: Option<String>,
-    meters: Arc<Meters>,
+    metrics: Arc<Metrics>,
 }
 
 impl Writer {
@@ -155,7 +155,7 @@ impl Writer {
         location: StoreFile,
         handle: File,
         whole: u64,
-        meters: Arc<Meters>,
+        metrics: Arc<Metrics>,
     ) -> io::Result<Writer> {
         let found = handle.metadata()?.len();
         if found > whole {
@@ -172,7 +172,7 @@ impl Writer {
             lazy_until: None,
             previous_waiting: 0,
             broken: None,
-            meters,
+            metrics,
         };
         writer.limit(whole);
         writer.mark();
@@ -302,7 +302,7 @@ impl Writer {
             return Err(Loss::NotWritten(broken.clone()));
         }
         self.lazy_until = None;
-        self.meters.syncs.fetch_add(1, Ordering::Relaxed);
+        self.metrics.syncs.fetch_add(1, Ordering::Relaxed);
         if let Err(failure) = (self.location.disk.sync_data)(&self.handle) {
             // The kernel may have dropped the pages, so another sync could succeed without having
             // written them. What may not be on disk is truncated, if the disk still allows that.
@@ -332,7 +332,7 @@ impl Writer {
         error!(error = %why, "agent's store failed, no further registrations are accepted");
         self.lazy_until = None;
         // Prevents requests to compact the file.
-        self.meters.limit.store(u64::MAX, Ordering::Relaxed);
+        self.metrics.limit.store(u64::MAX, Ordering::Relaxed);
         self.broken = Some(why);
     }
 
@@ -368,12 +368,12 @@ impl Writer {
     }
 
     fn measure_length(&self) {
-        self.meters.length.store(self.length, Ordering::Relaxed);
+        self.metrics.length.store(self.length, Ordering::Relaxed);
     }
 
     /// Sets the length at which the file is compacted, given its compacted length.
     fn limit(&self, shortest: u64) {
         self.measure_length();
-        self.meters.limit.store(SMALL.max(shortest * GROWTH), Ordering::Relaxed);
+        self.metrics.limit.store(SMALL.max(shortest * GROWTH), Ordering::Relaxed);
     }
 }

@@ -2,12 +2,14 @@
 
 use super::plan::{CatalogTags, plan};
 use super::tokens::{LeftOut, Tokens};
-use super::{FRESH_RETRY, LONGEST_RETRY, Pass, Scope};
+use super::{FRESH_RETRY, MAX_RETRY, Pass, Scope};
 use crate::local::Local;
 use catalog::{Command, Token, View};
 use model::{Author, Folded, Origin, Owner};
 use reconcile::Conflict;
-use seams::{CatalogAccess, Consistency, ReadError, Reader, Reconciler, WriteError, evaluate};
+use rutter_core::{
+    CatalogAccess, Consistency, ReadError, Reader, Reconciler, WriteError, evaluate,
+};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{debug, error, info, warn};
@@ -54,7 +56,7 @@ impl Failure {
         match self {
             Failure::Read(ReadError::NoLeader | ReadError::NotHeld(_))
             | Failure::Write(WriteError::NoLeader) => FRESH_RETRY,
-            _ => LONGEST_RETRY,
+            _ => MAX_RETRY,
         }
     }
 }
@@ -133,7 +135,7 @@ async fn with_tokens(
     if scope.everything {
         reader.configure_tokens("registrations", tokens.of_scope(scope, false));
     }
-    seams::with_tokens(reader, view, &tokens.of_scope(scope, true)).await
+    rutter_core::with_tokens(reader, view, &tokens.of_scope(scope, true)).await
 }
 
 /// Makes this pass treat a registration as removed.

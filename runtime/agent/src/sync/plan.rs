@@ -3,7 +3,7 @@
 use crate::local::{Local, LocalCheck};
 use catalog::{CheckKey, Command, Held, InstanceKey, NodeKey, View};
 use model::{Check, CheckDefinition, Folded, Instance, Owner, Tenant, Text};
-use reconcile::{Conflict, Contested, Wanted, WantedNode, additions, reconcile};
+use reconcile::{Conflict, Contested, Desired, DesiredNode, additions, reconcile};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -60,8 +60,8 @@ pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> Held<Pl
     let node = NodeKey::new(Tenant::DEFAULT, local.node());
     let mut planner = Planner { view, local, owner, scope, node, tags: Vec::new() };
     let (instances, checks) = (planner.instances()?, planner.checks()?);
-    let here = WantedNode { name: local.node().clone(), address: Text::EMPTY, instances, checks };
-    let wanted = Wanted { nodes: vec![here] };
+    let here = DesiredNode { name: local.node().clone(), address: Text::EMPTY, instances, checks };
+    let wanted = Desired { nodes: vec![here] };
     let found = if scope.everything {
         reconcile(view, Tenant::DEFAULT, owner, &wanted)?
     } else {

@@ -10,7 +10,7 @@ use model::{
 };
 use proptest::prelude::*;
 use reconcile::{Conflict, Contested};
-use seams::ExistingChecks;
+use rutter_core::ExistingChecks;
 
 fn mine() -> Owner {
     Owner::agent(&Folded::new("n1"))
@@ -37,7 +37,7 @@ impl World {
         owner: Owner,
         claim: Claim,
         commands: Vec<Command>,
-    ) -> Result<(), Box<catalog::Refusal>> {
+    ) -> Result<(), Box<catalog::Rejection>> {
         let index = Index(self.view.index().0 + 1);
         let entry = Entry {
             time: Timestamp(index.0),
@@ -498,19 +498,19 @@ fn a_failed_pass_is_retried_with_growing_delays_and_keeps_its_changes() {
     for _ in 0..20 {
         let pass = syncer.begin(now).unwrap();
         assert_eq!(pass.scope.checks, [Folded::new("a")].into());
-        syncer.failed(now, &mut jitter, LONGEST_RETRY);
+        syncer.failed(now, &mut jitter, MAX_RETRY);
         assert_eq!(syncer.begin(now), None);
         let due = syncer.next_due().unwrap();
         longest = due.since(now);
         now = due;
     }
     syncer.begin(now).unwrap();
-    syncer.failed(now, &mut jitter, LONGEST_RETRY);
+    syncer.failed(now, &mut jitter, MAX_RETRY);
     assert!(syncer.next_due().unwrap().since(now) > FRESH_RETRY);
     syncer.changed(&touched("a"), None, now);
     assert_eq!(syncer.next_due(), Some(now + FRESH_RETRY), "a new change waits less");
     now = now + FRESH_RETRY;
-    assert!(longest > LONGEST_RETRY / 3 && longest <= LONGEST_RETRY, "{longest:?}");
+    assert!(longest > MAX_RETRY / 3 && longest <= MAX_RETRY, "{longest:?}");
     syncer.begin(now).unwrap();
     assert_eq!(syncer.succeeded(now, &mut jitter), 2);
 }

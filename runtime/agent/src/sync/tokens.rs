@@ -13,7 +13,7 @@ use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Command, Held, NodeKey, Token, View};
 use model::acl::Secret;
 use model::{Folded, Owner, Tenant};
-use seams::Denied;
+use rutter_core::Denied;
 use std::collections::BTreeSet;
 
 /// The registrations of this node with their tokens.

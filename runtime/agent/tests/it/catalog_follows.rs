@@ -4,7 +4,9 @@ use crate::world::{Narrow, World, catalog, elsewhere, marathon, put_instance, tt
 use agent::Config;
 use catalog::Command;
 use model::{Author, Check, Instance, InstanceDetails, Registration, Status, Tenant};
-use seams::{ExistingChecks, Leadership, Proposal, Reader, RegisterError, WriteError, Writer};
+use rutter_core::{
+    ExistingChecks, Leadership, Proposal, Reader, RegisterError, WriteError, Writer,
+};
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -1,14 +1,14 @@
 //! An agent with an in-memory catalog, and helpers to compare their contents.
 
 use agent::{Agent, Config};
-use catalog::{Acl, Command, NodeKey, Outcome, Refusal};
+use catalog::{Acl, Command, NodeKey, Outcome, Rejection};
 use doubles::FakeCatalog;
 use model::{
     Author, Check, CheckDefinition, CheckDetails, Index, Instance, InstanceId, Nanos, Node, Owner,
     Registration, Status, Tenant,
 };
 use prometheus_client::registry::Registry;
-use seams::{
+use rutter_core::{
     BoxFuture, CatalogAccess, Committed, ExistingChecks, Leadership, Proposal, Reader,
     RegisterError, Registrar, WriteError, Writer,
 };
@@ -137,7 +137,7 @@ impl Writer for Narrow {
             return Box::pin(async { Err(too_large) });
         }
         if !self.refused.is_empty() && text.contains(self.refused) {
-            let refusal = Refusal::MissingNode("n1".into());
+            let refusal = Rejection::MissingNode("n1".into());
             let outcome = Outcome::Refused(refusal);
             return Box::pin(async { Ok(Committed { index: Index(1), outcome }) });
         }

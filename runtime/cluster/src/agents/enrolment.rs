@@ -7,21 +7,21 @@
 //! | is in use without that, as with a certificate in a file | such a certificate or token |
 //! | is new | the gossip key, unless the cluster requires tokens or a node with another ID has the name |
 //!
-//! The first certificate enrols the name. Leaving, `force-leave` and `duties/enrolments` free it.
+//! The first certificate enrols the name. Leaving, `force-leave` and `leader/enrolments` free it.
 
 use super::sender::Sender;
-use crate::duties::members::{is_member, is_server};
+use crate::leader::members::{is_member, is_server};
 use crate::protocol::authority::Signing;
 use catalog::acl::{Change, digest};
 use catalog::{NodeKey, View};
 use model::acl::{Enrolment, Kind, Object, SecretDigest};
 use model::{Folded, Node, Tenant};
 use net::tls::Role;
-use seams::Denied;
+use rutter_core::Denied;
 use std::net::IpAddr;
 
 /// The most enrolled names.
-const MOST_ENROLMENTS: usize = 200_000;
+const MAX_ENROLMENTS: usize = 200_000;
 
 /// Checks the request for a node's certificate. Returns the change that must be written before it is signed.
 pub(super) fn admit(
@@ -70,10 +70,10 @@ pub(super) fn admit(
         {
             return refused("a node with another ID has this name");
         }
-        None if objects.count() >= MOST_ENROLMENTS
-            && objects.all(Kind::Enrolment).count() >= MOST_ENROLMENTS =>
+        None if objects.count() >= MAX_ENROLMENTS
+            && objects.all(Kind::Enrolment).count() >= MAX_ENROLMENTS =>
         {
-            return refused(&format!("{MOST_ENROLMENTS} nodes have one, which is the limit"));
+            return refused(&format!("{MAX_ENROLMENTS} nodes have one, which is the limit"));
         }
         _ => {}
     }

@@ -8,13 +8,13 @@ use crate::protocol::agents::{
     Cause, Failure, Follow, Forwarded, Header, Operation, Relayed, Response, Write,
 };
 use crate::protocol::authority::{Operation as OfAuthority, Signing};
-use crate::protocol::sites::Operation as OfSites;
+use crate::protocol::federation::Operation as OfSites;
 use catalog::acl::{Access, Change, Resource};
 use catalog::{Command, Outcome, Reply, View, format};
 use model::acl::Kind;
 use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
-use seams::{
+use rutter_core::{
     Backup, Backups, Committed, Consistency, Credential, Membership, Proposal, ServerRef,
     WriteError,
 };

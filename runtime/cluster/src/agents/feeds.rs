@@ -15,7 +15,7 @@ use catalog::Token;
 use catalog::{Changes, Interest, Interests, Position, Visibility, format};
 use consensus::Consensus;
 use model::{Index, Tenant};
-use seams::{Consistency, Reader, Subscription};
+use rutter_core::{Consistency, Reader, Subscription};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -30,10 +30,10 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The most agents of one server. Further ones are sent to the other servers.
-const MOST_AGENTS: usize = 8192;
+const MAX_AGENTS: usize = 8192;
 
 /// The most interests of one agent: twice as many as it keeps.
-const MOST_INTERESTS: usize = 4 * crate::protocol::agents::MOST_SHOWN;
+const MAX_INTERESTS: usize = 4 * crate::protocol::agents::MAX_SHOWN;
 
 /// The most bytes of changes in one response.
 pub(super) const PAGE_BYTES: usize = 4 << 20;
@@ -49,7 +49,7 @@ pub(crate) struct Feeds {
     consensus: Consensus,
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
     /// The same agents for operators, because a feed is locked while it waits.
-    followers: Mutex<HashMap<u64, Follower>>,
+    subscribers: Mutex<HashMap<u64, Subscriber>>,
     fetches: Arc<Semaphore>,
     table_fetches: Arc<Semaphore>,
 }
@@ -103,7 +103,7 @@ impl Feeds {
             reader,
             consensus,
             feeds: Mutex::default(),
-            followers: Mutex::default(),
+            subscribers: Mutex::default(),
             fetches,
             table_fetches,
         }
@@ -115,8 +115,8 @@ impl Feeds {
     }
 
     /// The agents that follow this server, or did so until some seconds ago.
-    pub(super) fn followers(&self) -> MutexGuard<'_, HashMap<u64, Follower>> {
-        self.followers.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn subscribers(&self) -> MutexGuard<'_, HashMap<u64, Subscriber>> {
+        self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Forgets the feeds of agents that have gone, for ever.
@@ -128,7 +128,7 @@ impl Feeds {
                 Err(_in_use) => true,
             });
             let feeds = self.lock();
-            self.followers().retain(|agent, _| feeds.contains_key(agent));
+            self.subscribers().retain(|agent, _| feeds.contains_key(agent));
         }
     }
 
@@ -167,9 +167,9 @@ impl Feeds {
         {
             let (interests, tokens) =
                 (feed.interests.clone(), Arc::clone(&feed.presented.configured));
-            self.followers().insert(
+            self.subscribers().insert(
                 request.agent,
-                Follower { sender: sender.clone(), interests, tokens, noted: Instant::now() },
+                Subscriber { sender: sender.clone(), interests, tokens, noted: Instant::now() },
             );
         }
         Ok(Response { is_confirmed, cluster, ..self.with_state(feed.page()) })
@@ -190,8 +190,8 @@ impl Feeds {
         if !may_add {
             return Err(no_feed());
         }
-        if feeds.len() >= MOST_AGENTS {
-            return Err(unavailable(format!("the server has {MOST_AGENTS} agents; add a server")));
+        if feeds.len() >= MAX_AGENTS {
+            return Err(unavailable(format!("the server has {MAX_AGENTS} agents; add a server")));
         }
         let feed = Feed::new(&*self.reader);
         Ok(Arc::clone(feeds.entry(agent).or_insert(Arc::new(feed.into()))))
@@ -326,8 +326,8 @@ impl Feed {
         let (added, released) =
             (decode_interests(&request.added)?, decode_interests(&request.released)?);
         let mut kept = if request.is_first { Interests::default() } else { self.interests.clone() };
-        if kept.len() + added.len() + request.wanted.len() > MOST_INTERESTS + released.len() {
-            return Err(unavailable(format!("the agent has more than {MOST_INTERESTS} interests")));
+        if kept.len() + added.len() + request.wanted.len() > MAX_INTERESTS + released.len() {
+            return Err(unavailable(format!("the agent has more than {MAX_INTERESTS} interests")));
         }
         if request.is_first || !released.is_empty() {
             released.iter().for_each(|interest| kept.remove(interest));
@@ -384,7 +384,7 @@ fn no_feed() -> Failure {
 
 /// An agent that follows this server.
 #[derive(Clone)]
-pub(super) struct Follower {
+pub(super) struct Subscriber {
     pub sender: Sender,
     pub interests: Interests,
     /// Those of its configuration and its registrations.

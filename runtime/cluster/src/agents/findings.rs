@@ -2,12 +2,12 @@
 //!
 //! The latter follow from the rows that an agent maintains, so they are also found while it writes nothing.
 
-use super::feeds::{Feeds, Follower};
+use super::feeds::{Feeds, Subscriber};
 use super::sender::{Sender, rules};
 use super::writes::node_of;
 use catalog::{Exposure, Interest, View, Visibility};
 use model::{Folded, Owner, Tenant};
-use seams::{Condition, ConditionKind, Reader};
+use rutter_core::{Condition, ConditionKind, Reader};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use tracing::warn;
 
 /// The most refusals that are remembered, and the most characters of a name or a cause in one.
-const MOST_REFUSALS: usize = 4096;
-const LONGEST_TEXT: usize = 512;
+const MAX_REFUSALS: usize = 4096;
+const MAX_TEXT: usize = 512;
 
 /// What was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,10 +56,10 @@ impl Findings {
 
     /// Notes that a request was refused for this cause.
     pub(super) fn refused(&self, sender: &Sender, topic: Topic, cause: &str) {
-        let [node, cause] = [sender.name.as_str(), cause]
-            .map(|it| it.chars().take(LONGEST_TEXT).collect::<String>());
+        let [node, cause] =
+            [sender.name.as_str(), cause].map(|it| it.chars().take(MAX_TEXT).collect::<String>());
         let (mut refusals, peer) = (self.refusals(), sender.peer.address);
-        if refusals.len() < MOST_REFUSALS
+        if refusals.len() < MAX_REFUSALS
             && refusals
                 .insert((peer, topic, node.clone()), (cause.clone(), Instant::now()))
                 .is_none()
@@ -110,14 +110,14 @@ impl Findings {
                 "the servers trust client agents, so an intruder on one can change everything";
             conditions.push(ConditionKind::AgentTrusted.about("", text.to_owned()));
         }
-        let mut followers: Vec<_> = self.feeds.followers().values().cloned().collect();
-        followers.sort_by_key(|it| it.noted);
+        let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
+        subscribers.sort_by_key(|it| it.noted);
         // Of an agent that has just restarted, the later process counts.
-        let followers: BTreeMap<_, _> = followers
+        let subscribers: BTreeMap<_, _> = subscribers
             .iter()
             .map(|it| ((name(&it.sender.name, it.sender.peer.address), it.sender.is_relayed), it))
             .collect();
-        for ((node, _), follower) in followers {
+        for ((node, _), follower) in subscribers {
             conditions.extend(
                 follower
                     .needs(&view)
@@ -135,7 +135,7 @@ impl Findings {
     }
 }
 
-impl Follower {
+impl Subscriber {
     /// What it does beyond the rights of its tokens.
     fn needs(&self, view: &View) -> Vec<(ConditionKind, String)> {
         let (sender, rules) = (&self.sender, self.sender.rules(view));

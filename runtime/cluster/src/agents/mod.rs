@@ -33,7 +33,7 @@ use findings::Topic;
 use model::Tenant;
 use net::peers::Peer;
 use prost::Message;
-use seams::{BoxFuture, CatalogAccess, Consistency, Denied};
+use rutter_core::{BoxFuture, CatalogAccess, Consistency, Denied};
 use sender::Sender;
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ pub(crate) struct Agents {
     pub feeds: Arc<Feeds>,
     pub signer: Arc<crate::authority::Signer>,
     pub backups: Arc<ServerBackups>,
-    pub wan: Arc<crate::sites::pool::ServerWan>,
+    pub wan: Arc<crate::federation::pool::ServerWan>,
 }
 
 impl AgentHandler for Agents {

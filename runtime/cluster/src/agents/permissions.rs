@@ -5,12 +5,12 @@
 use super::sender::Sender;
 use crate::protocol::agents::Operation;
 use crate::protocol::authority::Operation as OfAuthority;
-use crate::protocol::sites::Operation as OfSites;
+use crate::protocol::federation::Operation as OfSites;
 use catalog::acl::Access::{Read, Write};
 use catalog::acl::Resource;
 use catalog::{Exposure, View};
 
-use seams::Denied;
+use rutter_core::Denied;
 
 /// Checks a request.
 pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Result<(), Denied> {

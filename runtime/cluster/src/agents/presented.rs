@@ -7,8 +7,8 @@ use model::Folded;
 use std::sync::Arc;
 
 /// The most tokens of each kind, and the most bytes of their secrets together.
-const MOST_TOKENS: usize = 2 * crate::protocol::agents::MOST_TOKENS;
-const MOST_BYTES: usize = 16 << 20;
+const MAX_TOKENS: usize = 2 * crate::protocol::agents::MAX_TOKENS;
+const MAX_BYTES: usize = 16 << 20;
 
 /// What a feed knows about the rights of its agent.
 #[derive(Default)]
@@ -49,11 +49,11 @@ impl Presented {
             request.configured.as_ref().map_or(0, |it| it.secrets.len()),
             failovers.services.len(),
         ];
-        if self.bytes > MOST_BYTES || counts.iter().any(|count| *count > MOST_TOKENS) {
+        if self.bytes > MAX_BYTES || counts.iter().any(|count| *count > MAX_TOKENS) {
             return Err(Failure::new(
                 Cause::Unavailable,
                 format!(
-                    "the agent has more than {MOST_TOKENS} tokens, or {MOST_BYTES} bytes of them"
+                    "the agent has more than {MAX_TOKENS} tokens, or {MAX_BYTES} bytes of them"
                 ),
             ));
         }

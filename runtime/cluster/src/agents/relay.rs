@@ -2,7 +2,7 @@
 
 use super::sender::Sender;
 use crate::protocol::agents::{Cause, Failure, Operation, Relayed, Request};
-use crate::protocol::sites::Relay;
+use crate::protocol::federation::Relay;
 use catalog::{View, query};
 use model::Tenant;
 use prost::Message;

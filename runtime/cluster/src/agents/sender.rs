@@ -7,7 +7,7 @@
 //! | a server, also of another datacenter | its certificate, or else its statement | everything |
 
 use crate::authority::BACKDATED_SECONDS;
-use crate::duties::members::is_server;
+use crate::leader::members::is_server;
 use crate::protocol::agents::{Request, Statement, Tokens};
 use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Exposure, NodeKey, Token, View};
@@ -15,11 +15,11 @@ use model::acl::AgentRules;
 use model::{Folded, Tenant, Timestamp};
 use net::peers::Peer;
 use net::tls::Role;
-use seams::Denied;
+use rutter_core::Denied;
 use std::sync::Arc;
 
 /// The most tokens of one request; an agent's registrations may each have another.
-const MOST_TOKENS: usize = 16_384;
+const MAX_TOKENS: usize = 16_384;
 
 /// The sender of a request.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ impl Sender {
             token
         };
         let mut tokens: Vec<_> =
-            tokens.iter().flat_map(Tokens::read).take(MOST_TOKENS).map(present).collect();
+            tokens.iter().flat_map(Tokens::read).take(MAX_TOKENS).map(present).collect();
         let own = own.map(|own| {
             let mut both = own.read().map(present);
             let [agent, default] = [both.next(), both.next()].map(Option::unwrap_or_default);

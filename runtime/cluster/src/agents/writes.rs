@@ -12,12 +12,12 @@ use super::sender::Sender;
 use catalog::acl::{Forbidden, quotas};
 use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, Token, View};
 use model::{Folded, NodeName, Origin, Owner, Status, Tenant, Text};
-use seams::Denied;
+use rutter_core::Denied;
 use std::cell::LazyCell;
 use std::net::SocketAddr;
 
 /// The longest request id of an author, as at the HTTP API.
-const LONGEST_REQUEST_ID: usize = 128;
+const MAX_REQUEST_ID: usize = 128;
 
 /// Checks an entry, and replaces what the agent cannot be believed.
 pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Result<(), Denied> {
@@ -199,7 +199,7 @@ fn set_author(
     if author.remote.parse::<SocketAddr>().is_err() {
         author.remote = Text::EMPTY;
     }
-    if author.request.len() > LONGEST_REQUEST_ID
+    if author.request.len() > MAX_REQUEST_ID
         || !author.request.bytes().all(|it| it.is_ascii_graphic())
     {
         author.request = Text::EMPTY;

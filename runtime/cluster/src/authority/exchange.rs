@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use pki::Key;
 use prost::Message;
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::warn;

@@ -16,10 +16,10 @@ use tracing::warn;
 const KEPT_UNUSED: Duration = Duration::from_secs(24 * 3600);
 
 /// The most keys that no root needs. Beyond it, the oldest are removed.
-const MOST_UNUSED: usize = 32;
+const MAX_UNUSED: usize = 32;
 
 /// The most keys at any time, also between two removals. Further ones are refused.
-const MOST_KEYS: usize = 128;
+const MAX_KEYS: usize = 128;
 
 /// The name of a key.
 pub(super) fn name_of(key: &Key) -> String {
@@ -63,8 +63,8 @@ impl Keys {
     /// Adds a key; it is synced when this returns.
     pub fn add(&self, key: &Key) -> io::Result<()> {
         let (name, pem) = (name_of(key), key.pem());
-        if self.known().len() >= MOST_KEYS {
-            return Err(io::Error::other(format!("this server has {MOST_KEYS} keys already")));
+        if self.known().len() >= MAX_KEYS {
+            return Err(io::Error::other(format!("this server has {MAX_KEYS} keys already")));
         }
         if let Some(directory) = &self.directory {
             os::files::create_directory(directory)?;
@@ -85,7 +85,7 @@ impl Keys {
         }
         unused.sort();
         for (nth, (age, name)) in unused.into_iter().enumerate() {
-            if nth < MOST_UNUSED && age < KEPT_UNUSED {
+            if nth < MAX_UNUSED && age < KEPT_UNUSED {
                 continue;
             }
             self.known().remove(&name);

@@ -13,7 +13,7 @@
 
 mod exchange;
 mod keys;
-mod meters;
+mod metrics;
 mod rotation;
 mod signer;
 mod terms;
@@ -25,7 +25,7 @@ use model::authority::Authority;
 use model::{Index, Row};
 use pki::{Algorithm, Certificate, Key};
 use prometheus_client::metrics::counter::Counter;
-use seams::{
+use rutter_core::{
     AuthorityChange, BoxFuture, CertificateError, Certificates, Credential, Issued,
     NodeCertificate, Reader,
 };
@@ -39,7 +39,7 @@ pub(crate) use rotation::BACKDATED_SECONDS;
 pub(crate) use signer::Signer;
 
 /// The most services whose certificates a node caches. The one that was not requested for longest is dropped.
-const MOST_LEAVES: usize = 4096;
+const MAX_LEAVES: usize = 4096;
 
 /// The longest wait before the wall clock is read again; it may have jumped.
 const CLOCK_PERIOD: Duration = Duration::from_secs(60);
@@ -175,7 +175,7 @@ impl Local {
     /// The lock of a service's entry, which is added if necessary.
     fn entry(&self, service: &str) -> Arc<tokio::sync::Mutex<Option<Instant>>> {
         let mut leaves = self.leaves();
-        if leaves.len() >= MOST_LEAVES && !leaves.contains_key(service) {
+        if leaves.len() >= MAX_LEAVES && !leaves.contains_key(service) {
             let oldest = leaves.iter().min_by_key(|(_, it)| it.used).map(|(name, _)| name.clone());
             leaves.remove(&oldest.unwrap_or_default());
         }

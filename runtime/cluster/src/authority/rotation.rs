@@ -7,10 +7,10 @@ use super::keys::name_of;
 use super::{refused, unavailable};
 use model::authority::{Authority, KeyKind, Root};
 use pki::{Algorithm, Certificate, Issuer, Key, Purpose, Terms};
-use seams::{AuthorityChange, CertificateError};
+use rutter_core::{AuthorityChange, CertificateError};
 
 /// The most roots in the list. A rotation beyond it is refused, or removes the oldest if it is forced.
-const MOST_ROOTS: usize = 16;
+const MAX_ROOTS: usize = 16;
 
 /// A certificate is valid this long before it was made, for machines whose clocks are behind.
 pub(crate) const BACKDATED_SECONDS: i64 = 60;
@@ -72,10 +72,10 @@ pub(super) fn next(
         }
     }
     authority.roots.retain(|old| old.id != root.id);
-    if authority.roots.len() >= MOST_ROOTS {
+    if authority.roots.len() >= MAX_ROOTS {
         if !settings.is_forced {
             return Err(refused(format!(
-                "the authority has {MOST_ROOTS} roots; wait until the oldest is removed, or set ForceWithoutCrossSigning to remove it now"
+                "the authority has {MAX_ROOTS} roots; wait until the oldest is removed, or set ForceWithoutCrossSigning to remove it now"
             )));
         }
         authority.roots.remove(0);
@@ -185,9 +185,9 @@ mod tests {
             next(Authority::default(), &change(9, false, false), lost(), NOW).unwrap();
         let error = next(authority.clone(), &change(9, true, false), lost(), NOW).unwrap_err();
         assert_eq!(error, unavailable("lost"));
-        for count in 2..MOST_ROOTS + 3 {
+        for count in 2..MAX_ROOTS + 3 {
             authority = next(authority, &change(9, false, true), lost(), NOW).unwrap().0;
-            assert_eq!(authority.roots.len(), count.min(MOST_ROOTS));
+            assert_eq!(authority.roots.len(), count.min(MAX_ROOTS));
         }
     }
 }

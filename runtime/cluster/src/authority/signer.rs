@@ -13,7 +13,7 @@ use consensus::Consensus;
 use model::authority::{Authority, Root, Settings};
 use model::{Author, Index, Origin, Owner, Row};
 use pki::{Certificate, Issuer, Key, PublicKey, Terms};
-use seams::{
+use rutter_core::{
     AuthorityChange, BoxFuture, CatalogAccess, CertificateError, Consistency, Credential, Proposal,
 };
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ const WARNING_SECONDS: i64 = 30 * 24 * 3600;
 const REPORT_PERIOD: Duration = Duration::from_secs(3600);
 
 /// How often a change is computed again because another was committed first.
-const MOST_ATTEMPTS: usize = 4;
+const MAX_ATTEMPTS: usize = 4;
 
 const ROTATE: &str = "run `rutter connect ca rotate`";
 const FORCE: &str = "run `rutter connect ca rotate -force-without-cross-signing`";
@@ -86,10 +86,10 @@ impl Signer {
 
     /// Executes the request of a client agent.
     pub async fn for_agent(&self, operation: Operation) -> Result<Signed, CertificateError> {
-        self.carry_out(operation, Requester::Agent).await
+        self.execute(operation, Requester::Agent).await
     }
 
-    async fn carry_out(
+    async fn execute(
         &self,
         operation: Operation,
         requester: Requester,
@@ -124,7 +124,7 @@ impl Signer {
         // Outside of the lock, so that requests without a leader fail together.
         self.access.reader.current(Consistency::Default).await.map_err(unavailable)?;
         let _changing = self.changing.lock().await;
-        for _ in 0..MOST_ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             let old = self.stored();
             let wanted = match (&old, &change) {
                 (Some(row), None) => return Ok(Arc::clone(row)),
@@ -328,6 +328,6 @@ impl Server for Signer {
         _: Credential,
         operation: Operation,
     ) -> BoxFuture<'_, Result<Signed, CertificateError>> {
-        Box::pin(self.carry_out(operation, Requester::Server))
+        Box::pin(self.execute(operation, Requester::Server))
     }
 }

@@ -11,17 +11,17 @@
 use super::{AuthoritySetup, refused};
 use crate::protocol::authority::Signing;
 use pki::Terms;
-use seams::CertificateError;
+use rutter_core::CertificateError;
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The longest name of a service or a node, and the longest DNS name, in bytes.
-const LONGEST_NAME: usize = 256;
+const MAX_NAME: usize = 256;
 
 /// The most DNS names and addresses that a node can request, together.
-const MOST_NAMES: usize = 128;
+const MAX_NAMES: usize = 128;
 
 /// The most characters of a common name (RFC 5280, appendix A.1).
-const LONGEST_COMMON_NAME: usize = 64;
+const MAX_COMMON_NAME: usize = 64;
 
 /// Who requests a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,8 +35,8 @@ pub(crate) enum Requester {
 /// Rejects a name that cannot be part of a SPIFFE id.
 pub(super) fn check_name(what: &str, name: &str) -> Result<(), CertificateError> {
     match name {
-        _ if name.is_empty() || name.len() > LONGEST_NAME => {
-            Err(refused(format!("the name of a {what} has 1 to {LONGEST_NAME} bytes")))
+        _ if name.is_empty() || name.len() > MAX_NAME => {
+            Err(refused(format!("the name of a {what} has 1 to {MAX_NAME} bytes")))
         }
         "*" | "." | ".." => Err(refused(format!("{name:?} is not the name of a {what}"))),
         _ => Ok(()),
@@ -56,14 +56,14 @@ pub(super) fn names(
         check_name("service", &signing.service)?;
         let service = segment(&signing.service);
         // OpenSSL takes the common name for a host's if there is no DNS name. With a space it matches none.
-        let common_name = format!("Service {service}").chars().take(LONGEST_COMMON_NAME).collect();
+        let common_name = format!("Service {service}").chars().take(MAX_COMMON_NAME).collect();
         let uri = uri(format!("ns/default/dc/{datacenter}/svc/{service}"));
         return Ok(Terms { common_name, uri, ..Terms::default() });
     }
     check_name("node", &signing.node)?;
-    if signing.dns_names.len() + signing.addresses.len() > MOST_NAMES {
+    if signing.dns_names.len() + signing.addresses.len() > MAX_NAMES {
         return Err(refused(format!(
-            "a certificate has at most {MOST_NAMES} additional names and addresses"
+            "a certificate has at most {MAX_NAMES} additional names and addresses"
         )));
     }
     let (role, path) = match requester {

@@ -24,10 +24,10 @@ const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
 
 /// The most bytes of any file but the state, and of what follows the last file.
-const LARGEST_SMALL_FILE: u64 = 1 << 20;
+const MAX_SMALL_FILE: u64 = 1 << 20;
 
 /// The most files and directories in an archive, which may have been packed again by hand.
-const MOST_ENTRIES: usize = 16;
+const MAX_ENTRIES: usize = 16;
 
 /// Where and when an archive was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +93,7 @@ pub(super) fn write(view: &View, provenance: Provenance, out: &mut dyn Write) ->
     let mut counted = Counted(0);
     format::write_snapshot(view, &mut counted)?;
     let (Counted(size), index, seconds) = (counted, view.index().0, time_ms / 1000);
-    if size > tar::LARGEST_FILE_BYTES {
+    if size > tar::MAX_FILE_BYTES {
         return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
     }
     let meta = json!({
@@ -132,7 +132,7 @@ pub fn inspect_archive(source: &mut dyn Read) -> Result<Archive, ArchiveError> {
 pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archive, ArchiveError> {
     let mut source = decompress(source)?;
     let (mut meta, mut sums, mut state) = (None, None, None);
-    for _ in 0..MOST_ENTRIES {
+    for _ in 0..MAX_ENTRIES {
         let Some(header) = tar::read_header(&mut source)? else { break };
         match (header.is_file, header.name.as_str()) {
             (true, STATE) if state.is_none() => {
@@ -149,7 +149,7 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
         read_small(&mut source, tar::padding(header.size))?;
     }
     // The checksum of gzip is at the very end.
-    io::copy(&mut source.take(LARGEST_SMALL_FILE), &mut io::sink())?;
+    io::copy(&mut source.take(MAX_SMALL_FILE), &mut io::sink())?;
     let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
     let ((provenance, id), meta) = meta.ok_or_else(|| missing(META))?;
     let ((contents, sum), size) = state.ok_or_else(|| missing(STATE))?;
@@ -179,7 +179,7 @@ fn decompress(source: &mut dyn Read) -> Result<impl Read, ArchiveError> {
 }
 
 fn read_small(source: &mut dyn Read, size: u64) -> Result<Vec<u8>, ArchiveError> {
-    if size > LARGEST_SMALL_FILE {
+    if size > MAX_SMALL_FILE {
         return Err(ArchiveError::Damaged(format!("it has an unexpected file of {size} bytes")));
     }
     let mut bytes = vec![0; size as usize];

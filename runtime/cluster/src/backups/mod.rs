@@ -20,7 +20,7 @@ use consensus::Consensus;
 use model::Index;
 use pages::Pages;
 use restoring::Restorer;
-use seams::{
+use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, CatalogAccess, Consistency, Credential, ReadError,
     Reader, RestoreRequest,
 };
@@ -33,7 +33,7 @@ use uuid::Uuid;
 pub use archive::{Archive, ArchiveError, Provenance, inspect_archive};
 
 /// The most archives that a server writes at a time. Each has a thread, and keeps its view in memory.
-const MOST_SAVES: usize = 4;
+const MAX_SAVES: usize = 4;
 
 /// The size of the pieces in which an archive is sent.
 const PIECE_BYTES: usize = 256 << 10;
@@ -53,7 +53,7 @@ impl ServerBackups {
         ServerBackups {
             reader: Arc::clone(&access.reader),
             consensus,
-            saves: Arc::new(Semaphore::new(MOST_SAVES)),
+            saves: Arc::new(Semaphore::new(MAX_SAVES)),
             restorer: Restorer::new(Arc::clone(&access.writer)),
             pages: Pages::default(),
         }

@@ -2,7 +2,7 @@
 
 use super::refused;
 use bytes::Bytes;
-use seams::{Backup, BackupError};
+use rutter_core::{Backup, BackupError};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -6,11 +6,11 @@
 use super::archive::{self, Archive, ArchiveError};
 use super::refused;
 use bytes::{Buf, Bytes};
-use catalog::{Claim, Command, LARGEST_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep};
+use catalog::{Claim, Command, MAX_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep};
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use model::{Author, Index, Owner, RequestKey, Tenant};
-use seams::{BackupError, Credential, Proposal, RestoreRequest, WriteError, Writer};
+use rutter_core::{BackupError, Credential, Proposal, RestoreRequest, WriteError, Writer};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const PIECE_BYTES: usize = 512 << 10;
 
 /// How long a step is repeated while there is no leader or its outcome is unknown. The catalog remembers outcomes for
 /// longer.
-const PATIENCE: Duration = Duration::from_millis(catalog::REQUEST_WINDOW * 3 / 4);
+const TIMEOUT: Duration = Duration::from_millis(catalog::REQUEST_WINDOW * 3 / 4);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Restores one archive at a time.
@@ -91,7 +91,7 @@ impl Restorer {
             fence: None,
             commands: vec![Command::Restore(Box::new(restore))],
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut unknown = None;
         loop {
             let error = match self.writer.propose(proposal.clone()).await {
@@ -164,8 +164,8 @@ impl Write for Cutting {
             self.pieces
                 .push(std::mem::replace(&mut self.last, Vec::with_capacity(PIECE_BYTES)).into());
         }
-        if self.pieces.len() * PIECE_BYTES >= LARGEST_RESTORE_BYTES {
-            let limit = LARGEST_RESTORE_BYTES >> 20;
+        if self.pieces.len() * PIECE_BYTES >= MAX_RESTORE_BYTES {
+            let limit = MAX_RESTORE_BYTES >> 20;
             return Err(io::Error::other(format!("it is larger than the limit of {limit} MiB")));
         }
         let taken = bytes.len().min(PIECE_BYTES - self.last.len());

@@ -12,7 +12,7 @@ const CHECKSUM: std::ops::Range<usize> = 148..156;
 const KIND: usize = 156;
 
 /// The largest size that a header can have, in its eleven octal digits.
-pub(super) const LARGEST_FILE_BYTES: u64 = (1 << 33) - 1;
+pub(super) const MAX_FILE_BYTES: u64 = (1 << 33) - 1;
 
 /// A header that was read.
 pub(super) struct Header {
@@ -33,7 +33,7 @@ pub(super) fn write_file<W: Write>(
         |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
     put(0, name);
     put(NAME_END, concat!("0000600\0", "0000000\0", "0000000\0"));
-    put(SIZE.start, &format!("{size:011o}\0{:011o}\0", seconds.min(LARGEST_FILE_BYTES)));
+    put(SIZE.start, &format!("{size:011o}\0{:011o}\0", seconds.min(MAX_FILE_BYTES)));
     put(KIND, "0");
     put(257, concat!("ustar\0", "00"));
     let sum = format!("{:06o}\0 ", checksum(&header));

@@ -2,11 +2,11 @@
 
 use super::Shared;
 use super::link::PAUSE;
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Cause, Failure, Forwarded, Header, Operation, Response};
 use catalog::Token;
 use model::Index;
-use seams::{ApiRequest, ApiResponse, BoxFuture, Credential, ServerApi, WriteError};
+use rutter_core::{ApiRequest, ApiResponse, BoxFuture, Credential, ServerApi, WriteError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -17,13 +17,13 @@ const WRITE_LIMIT: Duration = Duration::from_secs(60);
 impl ServerApi for Shared {
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
         Box::pin(async move {
-            let (id, is_read) = (super::follower::random(), request.method == "GET");
+            let (id, is_read) = (super::replicator::random(), request.method == "GET");
             let response = self.pass_on(Forwarded::new(id, request), is_read).await?;
             let (mut body, mut has_more) = (Vec::from(response.bytes), response.has_more);
             while has_more {
                 let page = self
                     .link
-                    .call(Operation::NextSaved(id).own(), Instant::now() + PATIENCE)
+                    .call(Operation::NextSaved(id).own(), Instant::now() + TIMEOUT)
                     .await?;
                 body.extend_from_slice(&page.bytes);
                 has_more = page.has_more;
@@ -42,7 +42,7 @@ impl Shared {
         let (limit, mut deadline) = (if is_read { READ_LIMIT } else { WRITE_LIMIT }, None);
         loop {
             let sent = Instant::now();
-            let failure = match self.link.call_within(request.clone(), sent + PATIENCE, limit).await
+            let failure = match self.link.call_within(request.clone(), sent + TIMEOUT, limit).await
             {
                 Err(failure)
                     if failure.cause() == Cause::Unavailable
@@ -53,8 +53,8 @@ impl Shared {
                 result => return result,
             };
             // A blocking query may outlive several servers.
-            deadline.take_if(|_| sent.elapsed() > PATIENCE);
-            if Instant::now() >= *deadline.get_or_insert(Instant::now() + PATIENCE) {
+            deadline.take_if(|_| sent.elapsed() > TIMEOUT);
+            if Instant::now() >= *deadline.get_or_insert(Instant::now() + TIMEOUT) {
                 return Err(failure);
             }
             self.link.wake();

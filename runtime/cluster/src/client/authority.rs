@@ -1,9 +1,9 @@
 //! The certificate authority as a client agent reaches it: the roots are among its rows, and a server signs.
 
-use super::{Shared, follower, servers};
+use super::{Shared, replicator, servers};
 use crate::authority::Server;
-use crate::forward::route::PATIENCE;
-use crate::kept::Kept;
+use crate::forward::route::TIMEOUT;
+use crate::local_state::LocalState;
 use crate::protocol::agents::Operation as AgentOperation;
 use crate::protocol::agents::Tokens;
 use crate::protocol::authority::{Operation, Request, Signed, Signing};
@@ -11,7 +11,7 @@ use catalog::{Interest, Interests};
 use model::authority::Authority;
 use model::{Index, Row};
 use prost::Message;
-use seams::{BoxFuture, CertificateError, Credential};
+use rutter_core::{BoxFuture, CertificateError, Credential};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use tokio::time::Instant;
@@ -24,7 +24,7 @@ pub(super) struct Remote {
     /// do not know it.
     pub is_pinned: AtomicBool,
     /// The files with this node's secret, and its TLS; `None` for another datacenter.
-    pub own: Option<(Arc<Kept>, net::tls::Tls)>,
+    pub own: Option<(Arc<LocalState>, net::tls::Tls)>,
 }
 
 impl Remote {
@@ -40,13 +40,13 @@ impl Remote {
         if !self.is_pinned.load(Relaxed) {
             let mut interests = Interests::default();
             interests.insert(Interest::Authority);
-            self.shared.holding.lock().await.pin(&interests);
+            self.shared.cache.lock().await.pin(&interests);
             self.is_pinned.store(true, Relaxed);
         }
         if let Some(stored) = stored {
             return Ok(stored);
         }
-        let held = self.shared.hold(Interest::Authority, PATIENCE).await;
+        let held = self.shared.hold(Interest::Authority, TIMEOUT).await;
         held.map_err(|error| CertificateError::Unavailable(error.to_string()))?;
         let late = || {
             CertificateError::Unavailable("the roots have not arrived yet; try again".to_owned())
@@ -85,15 +85,15 @@ impl Remote {
                     &self.members.borrow(),
                     self.shared.cluster(),
                     &[],
-                    follower::random(),
+                    replicator::random(),
                 );
                 let server = server.ok_or_else(|| {
                     CertificateError::Unavailable("no server is known yet".to_owned())
                 })?;
-                self.shared.link.send(&server, request, PATIENCE).await?
+                self.shared.link.send(&server, request, TIMEOUT).await?
             }
             true => self.shared.link.call_repeatedly(|_| request.clone()).await?,
-            false => self.shared.link.call(request, Instant::now() + PATIENCE).await?,
+            false => self.shared.link.call(request, Instant::now() + TIMEOUT).await?,
         };
         let signed = Signed::decode(response.bytes);
         let signed = signed.map_err(|error| CertificateError::Unavailable(error.to_string()))?;

@@ -3,11 +3,11 @@
 use super::Shared;
 use super::link::Reached;
 use crate::backups::restoring::Restorer;
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Operation, Save};
 use bytes::Bytes;
 use model::Index;
-use seams::{Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest};
+use rutter_core::{Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -26,10 +26,10 @@ pub(super) struct ClientBackups {
 impl ClientBackups {
     async fn begin(&self, credential: Credential, is_stale: bool) -> Result<Backup, BackupError> {
         let shared = Arc::clone(&self.shared);
-        shared.link.rounds(Reached::Server, Instant::now() + PATIENCE, |_| {}).await;
+        shared.link.rounds(Reached::Server, Instant::now() + TIMEOUT, |_| {}).await;
         // All pieces come from this server, also if the agent follows another one meanwhile.
         let server = shared.link.contact.borrow().server.clone().ok_or(ReadError::NoLeader)?;
-        let id = super::follower::random();
+        let id = super::replicator::random();
         let save = (Operation::Save(Save { id, is_stale }), credential);
         let index = Index(shared.link.send(&server, save, PIECE_LIMIT).await?.index);
         let (sender, pieces) = mpsc::channel(1);

@@ -1,14 +1,14 @@
 //! The connection to the server that an agent follows: what is known of it, and the requests for the follower.
 
 use super::tokens::Presenter;
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
 use crate::network::Kind;
 use crate::protocol::agents::{Cause, Failure, Operation, Response, Server};
 use catalog::Interest;
 use model::Index;
 use net::peers::{Peers, Target};
 use prost::Message;
-use seams::{Consistency, Credential};
+use rutter_core::{Consistency, Credential};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::sync::{Mutex, PoisonError};
@@ -67,7 +67,7 @@ pub(super) struct Contact {
     /// By how much the server's clock differs.
     pub clocks_apart: Duration,
     /// How the last round for another datacenter ended, or that there is none.
-    pub following: seams::Following,
+    pub following: rutter_core::Following,
     /// Whether gossip has no server of that datacenter as alive.
     pub has_failed: bool,
 }
@@ -126,7 +126,7 @@ impl Link {
             heard,
             pool: 0,
             clocks_apart: Duration::ZERO,
-            following: seams::Following::Idle,
+            following: rutter_core::Following::Idle,
             has_failed: false,
         };
         let (next, wake) = Default::default();
@@ -159,7 +159,7 @@ impl Link {
             loop {
                 match self.round(&add).await {
                     reached if reached >= needed => return true,
-                    Reached::Nobody if self.contact.borrow().heard.elapsed() > PATIENCE => {
+                    Reached::Nobody if self.contact.borrow().heard.elapsed() > TIMEOUT => {
                         return false;
                     }
                     _ => sleep(PAUSE).await,
@@ -206,7 +206,7 @@ impl Link {
         let peers = match &self.route {
             Route::Direct(peers) => peers,
             Route::Through(home, datacenter) => {
-                use crate::protocol::sites::{Operation::Relay as Relayed, Relay, Request};
+                use crate::protocol::federation::{Operation::Relay as Relayed, Relay, Request};
                 let own = home.link.contact.borrow().server.clone();
                 let own = own.ok_or_else(|| {
                     Failure::new(Cause::Unavailable, "no server of this datacenter responds")
@@ -282,7 +282,7 @@ impl Link {
         &self,
         request: impl Fn(bool) -> Authorized,
     ) -> Result<Response, Failure> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut uncertain = None;
         let has_server = || self.contact.borrow().server.is_some();
         loop {

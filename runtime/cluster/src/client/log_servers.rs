@@ -1,13 +1,13 @@
 //! The servers of a log that this node follows, and an operator's requests about them.
 
 use super::Shared;
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Operation, Response};
 use crate::tags::shown;
 use crate::tags::{ServerTags, server_address};
 use catalog::format::decode_autopilot;
 use model::{Autopilot, Index};
-use seams::{
+use rutter_core::{
     BoxFuture, Condition, Credential, LogServer, Member, Membership, MembershipError, ServerHealth,
     ServerRef,
 };
@@ -32,7 +32,7 @@ impl LogServers {
         credential: Credential,
         operation: Operation,
     ) -> Result<Response, MembershipError> {
-        Ok(self.shared.link.call((operation, credential), Instant::now() + PATIENCE).await?)
+        Ok(self.shared.link.call((operation, credential), Instant::now() + TIMEOUT).await?)
     }
 }
 

@@ -3,14 +3,14 @@
 use super::Shared;
 use crate::following::to_remember;
 use crate::joining::SearchState;
-use crate::kept::Kept;
+use crate::local_state::LocalState;
 use crate::network::OwnIdentity;
 use crate::protocol::agents::Operation;
 use crate::tags::shown;
 use gossip::{Affiliation, Gossip, JoinError};
 use model::{Autopilot, Index};
 use net::peers::Identity;
-use seams::{
+use rutter_core::{
     BoxFuture, Condition, ConditionKind, Credential, LogServer, Member, Membership,
     MembershipError, ServerHealth, ServerRef, Surroundings,
 };
@@ -30,7 +30,7 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 pub(super) struct ClientMembers {
     pub gossip: Gossip,
     pub shared: Arc<Shared>,
-    pub kept: Arc<Kept>,
+    pub kept: Arc<LocalState>,
     pub identity: OwnIdentity,
     pub search: SearchState,
     pub log: super::log_servers::LogServers,
@@ -41,7 +41,7 @@ impl ClientMembers {
     pub fn open(
         gossip: Gossip,
         shared: &Arc<Shared>,
-        kept: Arc<Kept>,
+        kept: Arc<LocalState>,
         identity: OwnIdentity,
     ) -> Arc<ClientMembers> {
         let log = super::log_servers::LogServers {

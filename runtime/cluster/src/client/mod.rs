@@ -4,8 +4,8 @@
 //!
 //! | to find | look in |
 //! |---|---|
-//! | which rows are held, and for how long | `holding` |
-//! | how they stay up to date | `follower`; the server's end is `agents/` |
+//! | which rows are held, and for how long | `cache` |
+//! | how they stay up to date | `replicator`; the server's end is `agents/` |
 //! | which server is used, and what is known of it | `servers`, `link` |
 //! | reads, and writes | `reader`, `writer` |
 //! | the tokens that decide which rows it gets; requests for which it lacks them | `tokens`; `api` |
@@ -19,13 +19,13 @@
 mod api;
 mod authority;
 mod backups;
-mod follower;
-mod holding;
+mod cache;
 mod link;
 mod log_servers;
 mod members;
-mod meters;
+mod metrics;
 mod reader;
+mod replicator;
 mod saved;
 mod search;
 pub(crate) mod servers;
@@ -35,28 +35,28 @@ mod writer;
 
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
-use crate::duties::own_node::{self, OwnNode};
 use crate::error::StartError;
+use crate::federation::learning::Learning;
 use crate::joining::{Pool, failure_of, join};
-use crate::kept::Kept;
+use crate::leader::own_node::{self, OwnNode};
 use crate::leases::Leases;
+use crate::local_state::LocalState;
 use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
 use crate::options::ClientOptions;
-use crate::sites::learning::Learning;
+use cache::Cache;
 use catalog::{Interest, Interests, NodeKey};
 use consensus::DirectoryLock;
-use follower::Follower;
 use gossip::Gossip;
-use holding::Holding;
 use link::Link;
 use members::ClientMembers;
 use model::{Node, Tenant};
 use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
+use replicator::Replicator;
+use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
 use saved::Saved;
-use seams::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
 use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::{Notify, watch};
@@ -84,7 +84,7 @@ pub struct Client {
 struct Shared {
     node: Node,
     published: Arc<Published>,
-    holding: tokio::sync::Mutex<Holding>,
+    cache: tokio::sync::Mutex<Cache>,
     /// Notified when the rows of new interests have arrived.
     fetched: Notify,
     link: Link,
@@ -92,7 +92,7 @@ struct Shared {
     cluster: watch::Sender<Option<u128>>,
     /// What the catalog has of this node.
     own: watch::Sender<OwnNode>,
-    meters: meters::Meters,
+    metrics: metrics::Metrics,
     /// The name of the datacenter, if it is not this node's own.
     site: Option<String>,
 }
@@ -105,31 +105,32 @@ pub fn start_client(options: ClientOptions) -> BoxFuture<'static, Result<Client,
 fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let ClientOptions { data, node, acl, projections, gossip: network, .. } = options;
     let lock = data.as_deref().map(claim).transpose()?;
-    let kept = Arc::new(Kept::open(data.clone())?);
+    let kept = Arc::new(LocalState::open(data.clone())?);
     let remembered = kept.members_to_rejoin(options.rejoins);
     let own = Some((Arc::clone(&kept), network.tls.clone()));
     let (gossip, peers, identity) = connect(network, options.sockets)?;
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
     let mut pinned = options.pinned;
     pinned.insert(Interest::Node(NodeKey::new(Tenant::DEFAULT, &node.name)));
-    let mut holding = Holding::new(acl, Arc::clone(&published), pinned);
+    let mut cache = Cache::new(acl, Arc::clone(&published), pinned);
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
-    let age = saved.as_ref().and_then(|saved| saved.load(&mut holding));
-    let cluster = kept.cluster().or(cluster_id(&holding.cluster));
+    let age = saved.as_ref().and_then(|saved| saved.load(&mut cache));
+    let cluster = kept.cluster().or(cluster_id(&cache.cluster));
     let tokens = tokens::Presenter::new(node.name.as_str(), Some(options.tokens));
     let link = Link::new(link::Route::Direct(peers), tokens, age);
-    let shared = Shared::new(node, published, holding, link, None);
+    let shared = Shared::new(node, published, cache, link, None);
     shared.cluster.send_replace(cluster);
     let access = access(&shared);
     let members = ClientMembers::open(gossip, &shared, Arc::clone(&kept), identity);
     let wan = Learning::new(options.sites, &shared.node, site::Home(Arc::clone(&shared)), kept);
     let (failed, failure) = watch::channel(None);
     let (changed, surroundings) = watch::channel(Surroundings::default());
-    let follower = Follower::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
+    let replicator =
+        Replicator::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
     let (this, of_node, configured) = (Arc::clone(&shared), access.clone(), options.join.clone());
     let gossip = members.gossip.clone();
     let mut tasks = vec![
-        tokio::spawn(follower.run()),
+        tokio::spawn(replicator.run()),
         tokio::spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
         tokio::spawn(Arc::clone(&wan).run()),
         tokio::spawn(async move { own_node::follow(&of_node, &this.node, &this.own).await }),
@@ -195,9 +196,9 @@ fn claim(data: &Path) -> Result<DirectoryLock, StartError> {
 }
 
 fn access(shared: &Arc<Shared>) -> CatalogAccess {
-    let reader: Arc<dyn seams::Reader> = Arc::new(reader::Reader(Arc::clone(shared)));
+    let reader: Arc<dyn rutter_core::Reader> = Arc::new(reader::Reader(Arc::clone(shared)));
     let sessions = Arc::new(writer::Writer::new(Arc::clone(shared)));
-    let writer: Arc<dyn seams::Writer> = Arc::clone(&sessions) as _;
+    let writer: Arc<dyn rutter_core::Writer> = Arc::clone(&sessions) as _;
     let node = shared.node.name.clone();
     let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer), node));
     CatalogAccess { reader, writer, sessions, leases }
@@ -210,12 +211,12 @@ impl Client {
     }
 
     /// The other datacenters.
-    pub fn wan(&self) -> Arc<dyn seams::Wan> {
+    pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
         Arc::<Learning>::clone(&self.wan)
     }
 
     /// The certificate authority.
-    pub fn certificates(&self) -> Arc<dyn seams::Certificates> {
+    pub fn certificates(&self) -> Arc<dyn rutter_core::Certificates> {
         Arc::<Local>::clone(&self.certificates)
     }
 
@@ -230,7 +231,7 @@ impl Client {
     }
 
     /// The HTTP API of its server.
-    pub fn server_api(&self) -> Arc<dyn seams::ServerApi> {
+    pub fn server_api(&self) -> Arc<dyn rutter_core::ServerApi> {
         Arc::<Shared>::clone(&self.shared)
     }
 
@@ -248,14 +249,14 @@ impl Client {
     pub fn pin(&self, interests: Interests) {
         let shared = Arc::clone(&self.shared);
         tokio::spawn(async move {
-            shared.holding.lock().await.pin(&interests);
+            shared.cache.lock().await.pin(&interests);
             shared.link.wake();
         });
     }
 
     /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
     pub fn register(&self, registry: &mut Registry) {
-        meters::register(registry, &self.shared, &self.members.gossip);
+        metrics::register(registry, &self.shared, &self.members.gossip);
         self.certificates.register(registry, None);
     }
 
@@ -286,20 +287,20 @@ impl Shared {
     fn new(
         node: Node,
         published: Arc<Published>,
-        holding: Holding,
+        cache: Cache,
         link: Link,
         site: Option<String>,
     ) -> Arc<Shared> {
-        let (fetched, cluster, own, meters) = Default::default();
+        let (fetched, cluster, own, metrics) = Default::default();
         Arc::new(Shared {
             node,
             published,
-            holding: holding.into(),
+            cache: cache.into(),
             fetched,
             link,
             cluster,
             own,
-            meters,
+            metrics,
             site,
         })
     }

@@ -2,11 +2,12 @@
 
 use super::Shared;
 use super::link::{Reached, Round};
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
 use catalog::{Interest, Token, View, Watch};
 use model::Index;
-use seams::{
-    BoxFuture, Consistency, Consumers, Leadership, LogPosition, Marks, ReadError, Subscription,
+use rutter_core::{
+    BoxFuture, Consistency, Consumers, KeyVersions, Leadership, LogPosition, ReadError,
+    Subscription,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,7 @@ impl Shared {
     /// Waits until the rows have everything up to an index, for a few seconds at most.
     pub(super) async fn reach(&self, index: Index) {
         if self.published.view.load().index() < index {
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             let at_least = |round: &mut Round| round.at_least = round.at_least.max(index);
             self.link.rounds(Reached::Server, deadline, at_least).await;
         }
@@ -33,7 +34,7 @@ impl Shared {
     ) -> Result<Arc<View>, ReadError> {
         let deadline = Instant::now() + limit;
         let interest = match self.site {
-            Some(_) => self.holding.lock().await.widened(interest),
+            Some(_) => self.cache.lock().await.widened(interest),
             None => interest,
         };
         let attempts = async {
@@ -42,7 +43,7 @@ impl Shared {
                 if view.require(interest.clone()).is_ok() {
                     return Some(view);
                 }
-                let is_here = self.holding.lock().await.show(&interest);
+                let is_here = self.cache.lock().await.show(&interest);
                 let want = |round: &mut Round| _ = round.wanted.insert(interest.clone());
                 if !is_here && !self.link.rounds(Reached::Server, deadline, want).await {
                     return None;
@@ -54,12 +55,12 @@ impl Shared {
     }
 }
 
-impl seams::Reader for Reader {
+impl rutter_core::Reader for Reader {
     fn view(&self) -> Arc<View> {
         self.0.published.view.load_full()
     }
 
-    fn marks(&self) -> Option<&Marks> {
+    fn marks(&self) -> Option<&KeyVersions> {
         Some(&self.0.published.marks)
     }
 
@@ -70,7 +71,7 @@ impl seams::Reader for Reader {
                     round.confirm = Some(consistency);
                 }
             };
-            match self.0.link.rounds(Reached::Leader, Instant::now() + PATIENCE, confirm).await {
+            match self.0.link.rounds(Reached::Leader, Instant::now() + TIMEOUT, confirm).await {
                 true => Ok(self.view()),
                 false => Err(ReadError::NoLeader),
             }
@@ -123,11 +124,11 @@ impl seams::Reader for Reader {
         self.0.published.clock.time_of_day()
     }
 
-    fn following(&self) -> seams::Following {
+    fn following(&self) -> rutter_core::Following {
         let contact = self.0.link.contact.borrow();
         match contact.following {
-            _ if self.0.site.is_none() => seams::Following::Active,
-            seams::Following::Idle if contact.has_failed => seams::Following::Lost,
+            _ if self.0.site.is_none() => rutter_core::Following::Active,
+            rutter_core::Following::Idle if contact.has_failed => rutter_core::Following::Lost,
             other => other,
         }
     }

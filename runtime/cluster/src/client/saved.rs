@@ -4,7 +4,7 @@
 //! modification is when the rows were last known to be current. It is only a copy: one that cannot be read is ignored.
 
 use super::Shared;
-use super::holding::Holding;
+use super::cache::Cache;
 use crate::protocol::agents::{decode_interests, encode_interests};
 use bytes::Bytes;
 use catalog::{Replica, format};
@@ -42,7 +42,7 @@ struct Contents {
 /// The file of an agent.
 pub(super) struct Saved {
     path: PathBuf,
-    /// The [`Holding::version`] in the file, and whether the last attempt to write it failed.
+    /// The [`Cache::version`] in the file, and whether the last attempt to write it failed.
     state: Mutex<(u64, bool)>,
 }
 
@@ -52,15 +52,15 @@ impl Saved {
     }
 
     /// Loads the rows of the last run, and returns their age; `None` if there are none.
-    pub fn load(&self, holding: &mut Holding) -> Option<Duration> {
+    pub fn load(&self, cache: &mut Cache) -> Option<Duration> {
         let modified = fs::metadata(&self.path).and_then(|file| file.modified()).ok()?;
-        if let Err(error) = read(&self.path, holding) {
+        if let Err(error) = read(&self.path, cache) {
             warn!(path = %self.path.display(), error, "saved rows ignored; a server sends them again");
             return None;
         }
-        self.state.try_lock().expect("no task uses it yet").0 = holding.version;
+        self.state.try_lock().expect("no task uses it yet").0 = cache.version;
         let age = modified.elapsed().unwrap_or_default();
-        let index = holding.replica.position().index.0;
+        let index = cache.replica.position().index.0;
         info!(index, elapsed_s = age.as_secs(), "rows of the last run loaded");
         Some(age)
     }
@@ -80,10 +80,10 @@ impl Saved {
     /// Saves the rows if they have changed, and their age in any case.
     pub async fn save(&self, shared: &Shared) {
         let mut state = self.state.lock().await;
-        let holding = shared.holding.lock().await;
-        let (version, cluster) = (holding.version, holding.cluster.clone());
-        let changed = (version != state.0).then(|| holding.replica.clone());
-        drop(holding);
+        let cache = shared.cache.lock().await;
+        let (version, cluster) = (cache.version, cache.cluster.clone());
+        let changed = (version != state.0).then(|| cache.replica.clone());
+        drop(cache);
         if cluster.is_empty() {
             return;
         }
@@ -105,7 +105,7 @@ impl Saved {
     }
 }
 
-fn read(path: &Path, holding: &mut Holding) -> Result<(), String> {
+fn read(path: &Path, cache: &mut Cache) -> Result<(), String> {
     let bytes = fs::read(path).map_err(|error| error.to_string())?;
     let is_whole = |(sum, rest): &(&[u8; 4], &[u8])| **sum == crc32fast::hash(rest).to_be_bytes();
     let (_, rest) = bytes.split_first_chunk().filter(is_whole).ok_or("the file is damaged")?;
@@ -113,9 +113,9 @@ fn read(path: &Path, holding: &mut Holding) -> Result<(), String> {
     let interests =
         decode_interests(&contents.interests).map_err(|_| "a newer version wrote it")?;
     let changes = format::decode_changes(&contents.rows).map_err(|error| error.to_string())?;
-    holding.cluster =
+    cache.cluster =
         if contents.cluster.is_empty() { contents.filtered_by } else { contents.cluster };
-    holding.apply(changes, &interests);
+    cache.apply(changes, &interests);
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use crate::joining::{Attempt, FIRST_PAUSE, most_common, pauses};
 use crate::tags::servers;
 use algorithms::backoff::jittered;
 use gossip::{Expected, JoinError, Status};
-use seams::Join;
+use rutter_core::Join;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,19 +1,19 @@
 //! Another datacenter, which this node follows with the parts of a client agent.
 
 use super::backups::ClientBackups;
-use super::follower::Follower;
-use super::holding::Holding;
+use super::cache::Cache;
 use super::link::{Link, Route};
 use super::log_servers::LogServers;
+use super::replicator::Replicator;
 use super::tokens::Presenter;
 use super::{Shared, access, authority};
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
 use crate::machine::Published;
 use crate::options::SiteOptions;
 use crate::protocol::agents::{self as wire, Cause, Failure, Response};
-use crate::protocol::sites::{KeyChange, Keyrings, Operation, Request};
+use crate::protocol::federation::{KeyChange, Keyrings, Operation, Request};
 use crate::tags::{server_address, servers};
 use bytes::Bytes;
 use catalog::{Acl, Interests};
@@ -21,7 +21,7 @@ use gossip::{Member, Status};
 use model::Node;
 use net::peers::{Peers, Secrets};
 use prost::Message;
-use seams::{
+use rutter_core::{
     BoxFuture, Credential, Following, KeyAction, KeyReport, MembershipError, Site, SiteGossip,
     Waiters,
 };
@@ -58,7 +58,7 @@ impl Home {
 
     /// Sends a request about datacenters to its server.
     pub async fn request<T: Message + Default>(&self, operation: Operation) -> Result<T, Failure> {
-        decode(self.0.link.call(about_sites(operation).own(), Instant::now() + PATIENCE).await?)
+        decode(self.0.link.call(about_sites(operation).own(), Instant::now() + TIMEOUT).await?)
     }
 }
 
@@ -75,12 +75,12 @@ pub(crate) struct Followed {
     pub site: Arc<Site>,
     shared: Arc<Shared>,
     servers: watch::Sender<Arc<Vec<Member>>>,
-    follower: JoinHandle<()>,
+    replicator: JoinHandle<()>,
 }
 
 impl Drop for Followed {
     fn drop(&mut self) {
-        self.follower.abort();
+        self.replicator.abort();
     }
 }
 
@@ -99,17 +99,17 @@ impl Followed {
         // Its leader's settings of ACLs apply, which are among its rows.
         let projections = options.projection.iter().map(|make| make(name)).collect();
         let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
-        let holding = Holding::new(Acl::Off, Arc::clone(&published), Interests::default());
+        let cache = Cache::new(Acl::Off, Arc::clone(&published), Interests::default());
         let shared = Shared::new(
             node.clone(),
             published,
-            holding,
+            cache,
             Link::new(route, Presenter::new(node.name.as_str(), tokens), None),
             Some(name.to_owned()),
         );
         let (servers, members) = watch::channel(Arc::default());
-        let follower = tokio::spawn(
-            Follower::new(Arc::clone(&shared), members.clone(), options.idle_time).run(),
+        let replicator = tokio::spawn(
+            Replicator::new(Arc::clone(&shared), members.clone(), options.idle_time).run(),
         );
         let (access, of) = (access(&shared), || Arc::clone(&shared));
         let signer = authority::Remote {
@@ -133,7 +133,7 @@ impl Followed {
             gossip: Arc::new(ItsGossip(of())),
             access,
         };
-        Followed { site: Arc::new(site), shared, servers, follower }
+        Followed { site: Arc::new(site), shared, servers, replicator }
     }
 
     /// Replaces its servers.
@@ -181,9 +181,9 @@ struct ItsGossip(Arc<Shared>);
 impl SiteGossip for ItsGossip {
     fn fire(&self, content: Vec<u8>) -> BoxFuture<'_, Result<(), MembershipError>> {
         let request = about_sites(Operation::Fire(content)).own();
-        Box::pin(async move {
-            Ok(self.0.link.call(request, Instant::now() + PATIENCE).await.map(drop)?)
-        })
+        Box::pin(
+            async move { Ok(self.0.link.call(request, Instant::now() + TIMEOUT).await.map(drop)?) },
+        )
     }
 
     fn keys(
@@ -200,7 +200,7 @@ impl SiteGossip for ItsGossip {
         let request = (about_sites(Operation::Keys(KeyChange { action, key })), credential);
         Box::pin(async move {
             let response =
-                self.0.link.call_within(request, Instant::now() + PATIENCE, KEYS_LIMIT).await?;
+                self.0.link.call_within(request, Instant::now() + TIMEOUT, KEYS_LIMIT).await?;
             Ok(decode::<Keyrings>(response)?.into())
         })
     }

@@ -3,12 +3,12 @@
 //! Their secrets are only in memory. A token of a client stays until it no longer exists or room is needed, so that it
 //! works through an outage.
 
-use crate::protocol::agents::MOST_TOKENS;
+use crate::protocol::agents::MAX_TOKENS;
 use crate::protocol::agents::{Follow, Statement, Tokens};
 use catalog::{Token, View};
 use model::acl::{Kind, SecretDigest};
 use model::{Author, Tenant};
-use seams::{AgentTokens, Credential, TokenUse};
+use rutter_core::{AgentTokens, Credential, TokenUse};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const MANY_UNKNOWN: usize = 2048;
 
 /// A longer secret is not presented, and so is unknown.
-const LONGEST_SECRET: usize = 1024;
+const MAX_SECRET: usize = 1024;
 
 /// The tokens of one agent for one datacenter.
 pub(super) struct Presenter {
@@ -63,7 +63,7 @@ impl Presenter {
         if self.agent.is_none()
             || token.is_anonymous()
             || !token.is_stored()
-            || token.secret().0.len() > LONGEST_SECRET
+            || token.secret().0.len() > MAX_SECRET
         {
             return false;
         }
@@ -72,7 +72,7 @@ impl Presenter {
             *used = lists.added;
             return false;
         }
-        if lists.used.len() >= MOST_TOKENS.min(lists.kept + MANY_UNKNOWN) {
+        if lists.used.len() >= MAX_TOKENS.min(lists.kept + MANY_UNKNOWN) {
             lists.make_room(&view());
         }
         lists.added += 1;
@@ -150,11 +150,11 @@ impl Lists {
     fn make_room(&mut self, view: &View) {
         let (before, recent) = (self.used.len(), self.added.saturating_sub(MANY_UNKNOWN / 2));
         self.used.retain(|_, (token, used)| *used > recent || !view.authorizer(token).is_unknown());
-        if self.used.len() + MANY_UNKNOWN > MOST_TOKENS {
+        if self.used.len() + MANY_UNKNOWN > MAX_TOKENS {
             let mut by_use: Vec<_> =
                 self.used.iter().map(|(digest, (_, used))| (*used, *digest)).collect();
             by_use.sort_unstable();
-            by_use[..MOST_TOKENS / 2].iter().for_each(|(_, digest)| _ = self.used.remove(digest));
+            by_use[..MAX_TOKENS / 2].iter().for_each(|(_, digest)| _ = self.used.remove(digest));
         }
         self.kept = self.used.len();
         if self.kept < before {

@@ -3,24 +3,24 @@
 //! A write has a request key, so it is repeated at another server if the response is lost (invariant 6).
 
 use super::Shared;
-use crate::duties::members::is_member;
 use crate::forward::leading::priority;
-use crate::forward::route::PATIENCE;
+use crate::forward::route::TIMEOUT;
+use crate::leader::members::is_member;
 use crate::protocol::agents::{Operation, Write};
 use crate::writer::waiting::Waiting;
 use crate::writer::{committed, entry_of};
 use bytes::Bytes;
 use catalog::{Entry, Interest, format};
 use model::{Index, Owner, RequestKey, Row, Session, SessionId, Tenant, Timestamp};
-use net::peers::LARGEST_MESSAGE_BYTES;
-use seams::{BoxFuture, Committed, Credential, Proposal, Sessions, WriteError};
+use net::peers::MAX_MESSAGE_BYTES;
+use rutter_core::{BoxFuture, Committed, Credential, Proposal, Sessions, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::timeout;
 use uuid::Uuid;
 
 /// The most bytes of an entry that fit into a request with its tokens. The server's own limit is lower.
-const LARGEST_ENTRY_BYTES: usize = LARGEST_MESSAGE_BYTES - (1 << 20);
+const MAX_ENTRY_BYTES: usize = MAX_MESSAGE_BYTES - (1 << 20);
 
 /// The writer of a client agent.
 pub(super) struct Writer {
@@ -40,7 +40,7 @@ impl Writer {
         let shared = &*self.shared;
         // Otherwise the node would be created without an address, or again after it has left.
         if proposal.owner == Owner::agent(&shared.node.name.fold()) {
-            timeout(PATIENCE, shared.registered()).await.map_err(|_| WriteError::NoLeader)?;
+            timeout(TIMEOUT, shared.registered()).await.map_err(|_| WriteError::NoLeader)?;
             if !is_member(&shared.published.view.load(), &shared.node.name) {
                 return Err(WriteError::NoLeader);
             }
@@ -60,8 +60,8 @@ impl Writer {
         let entry = entry_of(proposal, time, || RequestKey { client: self.client, sequence });
         let priority = priority(&entry.commands);
         let entry = format::encode_entry(&Entry { first_tried: Some(time), ..entry });
-        if entry.len() > LARGEST_ENTRY_BYTES {
-            return Err(WriteError::TooLarge { size: entry.len(), limit: LARGEST_ENTRY_BYTES });
+        if entry.len() > MAX_ENTRY_BYTES {
+            return Err(WriteError::TooLarge { size: entry.len(), limit: MAX_ENTRY_BYTES });
         }
         let _space = self.waiting.admit(entry.len(), priority)?;
         let kind =
@@ -93,18 +93,18 @@ impl Writer {
             return Ok(None);
         }
         shared.reach(Index(response.index)).await;
-        let view = shared.hold(Interest::Session(Tenant::DEFAULT, id), PATIENCE).await;
+        let view = shared.hold(Interest::Session(Tenant::DEFAULT, id), TIMEOUT).await;
         let view = view.ok().filter(|view| view.index().0 >= response.index);
         let view = view.ok_or(WriteError::NoLeader)?;
         Ok(view.session(Tenant::DEFAULT, id).ok().and_then(|row| row.value.cloned()))
     }
 }
 
-impl seams::Writer for Writer {
+impl rutter_core::Writer for Writer {
     fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
         Box::pin(async move {
             let done = self.write(proposal).await;
-            self.shared.meters.count_write(done.is_ok());
+            self.shared.metrics.count_write(done.is_ok());
             done
         })
     }

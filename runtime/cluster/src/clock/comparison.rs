@@ -12,7 +12,7 @@ use consensus::{Consensus, Server};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::Timestamp;
-use seams::{BoxFuture, Condition, ConditionKind};
+use rutter_core::{BoxFuture, Condition, ConditionKind};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;

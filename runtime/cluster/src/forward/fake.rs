@@ -5,13 +5,13 @@ use crate::clock::{Clock, Time};
 use crate::in_flight::InFlight;
 use crate::log::Log;
 use crate::machine::{Machine, Published};
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 use crate::network::{Handler, Kind, Messenger};
 use bytes::Bytes;
 use catalog::{Acl, Command, Outcome, View};
 use consensus::{Applied, Fsm, Leadership, Priority, ProposeError, ReadError, Server};
 use model::{Author, Owner};
-use seams::{BoxFuture, LogPosition, Proposal, Waiters, WriteError};
+use rutter_core::{BoxFuture, LogPosition, Proposal, Waiters, WriteError};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -107,11 +107,11 @@ impl TestServer {
             ..Published::new(Acl::Off, Vec::new(), Waiters::default())
         });
         published.end_replay();
-        let (in_flight, meters) = (Arc::<InFlight>::default(), Meters::default());
+        let (in_flight, metrics) = (Arc::<InFlight>::default(), Metrics::default());
         let machine = Machine {
             published: Arc::clone(&published),
             in_flight: Arc::clone(&in_flight),
-            meters: meters.clone(),
+            metrics: metrics.clone(),
         };
         let server = Arc::new(TestServer {
             number,
@@ -130,7 +130,7 @@ impl TestServer {
             node: format!("n{number}").as_str().into(),
             published,
             in_flight,
-            meters,
+            metrics,
             max_entry_bytes: 1 << 20,
             client: uuid::Uuid::from_u128(number as u128 + 1),
         });

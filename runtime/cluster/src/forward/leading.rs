@@ -3,9 +3,9 @@
 
 use super::rounds::Rounds;
 use crate::clock::COMPARISON_WAIT;
-use crate::duties::sessions::SessionTimers;
 use crate::formats::ClusterFormat;
 use crate::in_flight::InFlight;
+use crate::leader::sessions::SessionTimers;
 use crate::log::Log;
 use crate::machine::Published;
 use crate::network::{Handler, Kind};
@@ -16,7 +16,7 @@ use consensus::planted::{self, Bug};
 use consensus::{Applied, Priority, ProposeError};
 use futures_util::future::select;
 use model::{SessionId, Tenant, Timestamp};
-use seams::{BoxFuture, ReadError};
+use rutter_core::{BoxFuture, ReadError};
 use std::sync::Arc;
 use tokio::sync::RwLock;
 use tokio::time::Instant;

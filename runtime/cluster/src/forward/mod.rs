@@ -17,12 +17,12 @@ mod renewals;
 pub(crate) mod rounds;
 pub(crate) mod route;
 
-use crate::duties::sessions::SessionTimers;
 use crate::in_flight::InFlight;
+use crate::leader::sessions::SessionTimers;
 use crate::leases::Leases;
 use crate::log::Log;
 use crate::machine::Published;
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 use crate::network::Messenger;
 use crate::reader::Reader;
 use crate::writer::Writer;
@@ -31,7 +31,7 @@ use model::NodeName;
 use renewals::Renewals;
 use rounds::Rounds;
 use route::Route;
-use seams::CatalogAccess;
+use rutter_core::CatalogAccess;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -50,7 +50,7 @@ pub(crate) struct Parts {
     /// The entries in flight, which the state machine shares.
     pub in_flight: Arc<InFlight>,
     /// The metrics.
-    pub meters: Meters,
+    pub metrics: Metrics,
     /// The most bytes of an entry.
     pub max_entry_bytes: usize,
     /// Identifies this process in the keys of its writes; random.
@@ -85,10 +85,10 @@ pub(crate) fn connect(parts: Parts) -> Connected {
         log,
     });
     let reader = Reader::new(&leading, Arc::clone(&route));
-    let reader: Arc<dyn seams::Reader> = Arc::new(reader);
+    let reader: Arc<dyn rutter_core::Reader> = Arc::new(reader);
     let sessions = Arc::new(Renewals { leading: Arc::clone(&leading), route: Arc::clone(&route) });
     let limit = parts.max_entry_bytes;
-    let writer = Writer::new(Arc::clone(&leading), route, parts.client, limit, parts.meters);
+    let writer = Writer::new(Arc::clone(&leading), route, parts.client, limit, parts.metrics);
     let writer = Arc::new(writer);
     let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer) as _, node));
     let access = CatalogAccess { reader, writer: Arc::clone(&writer) as _, sessions, leases };

@@ -6,7 +6,7 @@ use super::route::{Leader, Route};
 use crate::network::Kind;
 use crate::protocol::leader::Done;
 use model::{Row, Session, SessionId, Tenant};
-use seams::{BoxFuture, Credential, ReadError, Sessions, WriteError};
+use rutter_core::{BoxFuture, Credential, ReadError, Sessions, WriteError};
 use std::sync::Arc;
 
 /// Renews sessions at the leader.

@@ -3,7 +3,7 @@
 use super::route::{Leader, Route};
 use crate::log::Log;
 use crate::network::Kind;
-use seams::{BoxFuture, ReadError};
+use rutter_core::{BoxFuture, ReadError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -9,7 +9,7 @@ use crate::protocol::leader::{self as wire, Done, Failure};
 use algorithms::Backoff;
 use consensus::{Leadership, ProposeError, Server};
 use model::Timestamp;
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use tokio::sync::watch;
 /// How long a request waits for a leader and its response, after a first attempt that failed.
 ///
 /// A longer time hides longer outages from clients, whose own timeouts are often about ten seconds.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The first and the longest delay between two attempts.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(250));
@@ -112,7 +112,7 @@ impl Route {
     /// The attempts to execute one request; their time begins now.
     pub fn attempts(&self) -> Attempts<'_> {
         let (end, tried) =
-            (Some(self.log.sleep(PATIENCE)), leader_in_term(&self.leadership.borrow()));
+            (Some(self.log.sleep(TIMEOUT)), leader_in_term(&self.leadership.borrow()));
         Attempts { route: self, end, tried, pause: PAUSES }
     }
 }

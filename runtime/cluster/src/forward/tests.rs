@@ -1,11 +1,11 @@
 //! Requests at servers that do not lead, while messages are lost and leaders change.
 
 use super::fake::{Fault, Network, lock};
-use super::route::PATIENCE;
+use super::route::TIMEOUT;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply};
 use consensus::ProposeError;
 use model::{Index, KvKey, Nanos, Node, NodeName, Session, SessionId, Tenant};
-use seams::{Consistency, Credential, ReadError, Reader, WriteError};
+use rutter_core::{Consistency, Credential, ReadError, Reader, WriteError};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -99,7 +99,7 @@ async fn the_outcome_is_unknown_only_if_the_write_may_have_happened() {
     let began = Instant::now();
     let write = || network.server(1).propose(vec![create("k")]);
     assert_eq!(write().await, Err(WriteError::NoLeader));
-    assert_eq!(began.elapsed(), PATIENCE);
+    assert_eq!(began.elapsed(), TIMEOUT);
     network.elect(Some(0));
     lock(&network.faults).extend([Fault::NotSent; 1000]);
     assert_eq!(write().await, Err(WriteError::NoLeader), "the leader is not reachable");
@@ -219,7 +219,7 @@ async fn reads_wait_for_an_election_and_fail_without_a_leader() {
     network.elect(None);
     let began = Instant::now();
     assert_eq!(current(Arc::clone(&reader)).await, Err(ReadError::NoLeader));
-    assert_eq!(began.elapsed(), PATIENCE);
+    assert_eq!(began.elapsed(), TIMEOUT);
     assert_eq!(reader.contact(), (false, Duration::from_millis(7)));
 }
 
@@ -268,7 +268,7 @@ async fn the_duties_of_a_former_leader_are_not_forwarded() {
     network.elect(Some(0));
     let author = Author { origin: Origin::Leader, ..Author::default() };
     let commands = vec![Command::ExpireSession(SessionId::from_u128(7))];
-    let proposal = seams::Proposal::reconcile(author, Owner::leader(), commands);
+    let proposal = rutter_core::Proposal::reconcile(author, Owner::leader(), commands);
     let began = Instant::now();
     let refused = network.server(1).connected().access.writer.propose(proposal).await;
     assert_eq!(refused, Err(WriteError::NoLeader));

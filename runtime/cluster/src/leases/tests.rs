@@ -3,7 +3,7 @@
 use super::*;
 use doubles::FakeCatalog;
 use model::{Check, Node};
-use seams::{Leadership, Leases as _};
+use rutter_core::{Leadership, Leases as _};
 
 const LEADER: &str = "127.0.0.1:8300";
 
@@ -68,11 +68,11 @@ async fn a_single_server_runs_a_source_without_a_lease_until_there_are_others() 
     world.set_alone(true);
     let mut first = world.leases("n1").compete(&owner());
     wait(&mut first, RunsOn::ThisServer).await;
-    sleep(10 * PATIENCE).await;
+    sleep(10 * TIMEOUT).await;
     assert_eq!(world.lease(), None);
     world.set_alone(false);
     first.runs_on.mark_unchanged();
-    sleep(10 * PATIENCE).await;
+    sleep(10 * TIMEOUT).await;
     assert_eq!(world.lease().and_then(|lease| lease.holder), Some("n1".into()));
     assert!(!first.runs_on.has_changed().expect("it competes"), "it was never interrupted");
 }
@@ -90,7 +90,7 @@ async fn a_source_runs_on_one_server_until_that_fails() {
     assert!(world.term() > term);
     wait(&mut first, other("n2")).await;
     world.set_alive("n1", true);
-    sleep(10 * PATIENCE).await;
+    sleep(10 * TIMEOUT).await;
     assert_eq!(*second.runs_on.borrow(), RunsOn::ThisServer, "it does not go back");
 }
 
@@ -111,7 +111,7 @@ async fn a_server_that_the_catalog_does_not_show_as_alive_takes_no_lease() {
     let world = World::new();
     world.set_alive("n1", false);
     let first = world.leases("n1").compete(&owner());
-    sleep(10 * PATIENCE).await;
+    sleep(10 * TIMEOUT).await;
     assert_eq!((world.lease(), &*first.runs_on.borrow()), (None, &RunsOn::Undecided));
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use catalog::{Interest, Position, format};
 use model::{Index, Timestamp};
 use prost::{Message, Oneof};
-use seams::{DiskSpace, LogServer, ServerHealth, ServerRef};
+use rutter_core::{DiskSpace, LogServer, ServerHealth, ServerRef};
 use std::time::{Duration, UNIX_EPOCH};
 
 pub(crate) use super::failure::{Cause, Failure};
@@ -12,9 +12,9 @@ pub(crate) use super::forwarded::{Forwarded, Header};
 pub(crate) use super::values::{Tokens, millis};
 
 /// A sweep happens early when this many interests are shown. So an agent holds at most twice as many.
-pub(crate) const MOST_SHOWN: usize = 16_384;
+pub(crate) const MAX_SHOWN: usize = 16_384;
 /// The most tokens of clients. Beyond them, the half that was not used for longest is dropped.
-pub(crate) const MOST_TOKENS: usize = 65_536;
+pub(crate) const MAX_TOKENS: usize = 65_536;
 /// After this time without a change, an agent gets the present position.
 pub(crate) const HEARTBEAT: Duration = Duration::from_secs(2);
 
@@ -102,7 +102,7 @@ pub(crate) enum Operation {
     #[prost(message, tag = "40")]
     Authority(crate::protocol::authority::Request),
     #[prost(message, tag = "50")]
-    Sites(crate::protocol::sites::Request),
+    Sites(crate::protocol::federation::Request),
     #[prost(message, tag = "30")]
     Save(Save),
     /// The next piece of the backup or the response with this number.

@@ -5,7 +5,7 @@ use catalog::format::{decode_authority_settings, encode_authority_settings};
 use model::Index;
 use model::acl::Secret;
 use prost::{Message, Oneof};
-use seams::{AuthorityChange, CertificateError};
+use rutter_core::{AuthorityChange, CertificateError};
 
 /// A request.
 #[derive(Clone, PartialEq, Message)]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use seams::{Condition, ConditionKind};
+use rutter_core::{Condition, ConditionKind};
 
 #[derive(Message)]
 struct Report {

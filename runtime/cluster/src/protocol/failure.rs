@@ -3,7 +3,7 @@
 use catalog::acl::Lack;
 use catalog::acl::quotas::{Exceeded, LIMITS};
 use prost::{Enumeration, Message};
-use seams::{BackupError, Denied, MembershipError, ReadError, WriteError};
+use rutter_core::{BackupError, Denied, MembershipError, ReadError, WriteError};
 
 /// Why a server did not execute a request.
 #[derive(Clone, PartialEq, Message)]

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use seams::{ApiRequest, Headers};
+use rutter_core::{ApiRequest, Headers};
 use std::net::{IpAddr, SocketAddr};
 
 /// An [`ApiRequest`].

@@ -6,7 +6,7 @@
 
 use super::values::after_epoch;
 use bytes::Bytes;
-use seams::{DiskSpace, MembershipError};
+use rutter_core::{DiskSpace, MembershipError};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -15,7 +15,7 @@ use consensus::sim::{Port, SimNetwork, Simulated, address, within};
 use gossip::{Member, Status, Tags};
 use model::{RequestKey, Timestamp};
 use net::peers::{Identity, Peer, Target};
-use seams::BoxFuture;
+use rutter_core::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use super::server::Server;
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply, View};
 use consensus::sim::{Random, Running, note, sleep, spawn, within};
 use model::{Author, Index, KvKey, Owner, Tenant};
-use seams::{Committed, Consistency, Proposal, ReadError, WriteError};
+use rutter_core::{Committed, Consistency, Proposal, ReadError, WriteError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

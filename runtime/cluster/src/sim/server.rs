@@ -16,7 +16,7 @@ use consensus::sim::{self, Machine, Port, Simulated};
 use consensus::{Consensus, Limits, Options, StartError, Timing};
 use net::peers::{Answer, Peer};
 use net::tls::Role;
-use seams::{BoxFuture, CatalogAccess, Projection};
+use rutter_core::{BoxFuture, CatalogAccess, Projection};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use catalog::{Acl, Claim, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Reply, View};
 use consensus::{Applied, Fsm, Leadership, Priority, ReadError};
 use model::{Author, Instance, InstanceId, KvKey, Node, NodeName, Owner, Session, Tenant};
-use seams::{LogPosition, Waiters};
+use rutter_core::{LogPosition, Waiters};
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -38,7 +38,7 @@ impl Log for LossyLog {
         let mut formats = self.formats.lock().expect("no test panics inside");
         formats.push(format::format_of(&command));
         if self.forgets && index > 1 {
-            let response = format::encode_outcome(&Outcome::Refused(Refusal::TooLateToKnow));
+            let response = format::encode_outcome(&Outcome::Refused(Rejection::TooLateToKnow));
             return Box::pin(std::future::ready(Ok(Applied { index, response })));
         }
         let command = consensus::Command { index, bytes: command };
@@ -84,7 +84,7 @@ impl Log for LossyLog {
 }
 
 struct Bench {
-    writer: Arc<dyn seams::Writer>,
+    writer: Arc<dyn rutter_core::Writer>,
     log: Arc<LossyLog>,
     published: Arc<Published>,
 }
@@ -101,7 +101,7 @@ impl Bench {
         let machine = Mutex::new(Machine {
             published: Arc::clone(&published),
             in_flight: Arc::clone(&in_flight),
-            meters: Meters::default(),
+            metrics: Metrics::default(),
         });
         let leader = consensus::Server { id: 1, address: "10.0.0.1:8300".to_owned() };
         let log = Arc::new(LossyLog {
@@ -124,7 +124,7 @@ impl Bench {
             node: "n1".into(),
             published: Arc::clone(&published),
             in_flight,
-            meters: Meters::default(),
+            metrics: Metrics::default(),
             max_entry_bytes: 1 << 20,
             client: Uuid::new_v4(),
         });
@@ -193,7 +193,7 @@ async fn a_retried_registration_does_not_overwrite_a_later_one() {
     let request = Some(RequestKey { client: Uuid::from_u128(1), sequence: 1 });
     let propose = |request, port| {
         let proposal = Proposal {
-            credential: seams::Credential::OWN,
+            credential: rutter_core::Credential::OWN,
             author: Author::default(),
             owner: Owner::http(),
             claim: Claim::Explicit,
@@ -235,7 +235,7 @@ async fn a_rejection_after_a_lost_response_is_reported_as_unknown() {
 async fn a_retry_whose_first_outcome_was_forgotten_is_reported_as_unknown() {
     let bench = Bench::with(5, u64::MAX, true);
     let forgotten = bench.write(vec![put("a", KvCondition::Always)]).await;
-    let text = Refusal::TooLateToKnow.to_string();
+    let text = Rejection::TooLateToKnow.to_string();
     assert_eq!(forgotten, Err(WriteError::Unknown(text)));
 }
 

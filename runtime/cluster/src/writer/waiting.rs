@@ -3,12 +3,12 @@
 //! The leader limits those that have reached it.
 
 use consensus::Priority;
-use seams::WriteError;
+use rutter_core::WriteError;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// The most bytes of waiting writes. Each counts [`OVERHEAD`] more, so there are at most 8,192. Further
 /// ones are rejected.
-const MOST_BYTES: usize = 32 << 20;
+const MAX_BYTES: usize = 32 << 20;
 const OVERHEAD: usize = 4 << 10;
 
 /// One of this many parts is reserved for urgent writes.
@@ -19,7 +19,7 @@ pub(crate) struct Waiting(Semaphore);
 
 impl Default for Waiting {
     fn default() -> Waiting {
-        Waiting(Semaphore::new(MOST_BYTES))
+        Waiting(Semaphore::new(MAX_BYTES))
     }
 }
 
@@ -30,8 +30,8 @@ impl Waiting {
         bytes: usize,
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, WriteError> {
-        let weight = (bytes + OVERHEAD).min(MOST_BYTES - MOST_BYTES / RESERVE);
-        let reserved = if priority == Priority::Usual { MOST_BYTES / RESERVE } else { 0 };
+        let weight = (bytes + OVERHEAD).min(MAX_BYTES - MAX_BYTES / RESERVE);
+        let reserved = if priority == Priority::Usual { MAX_BYTES / RESERVE } else { 0 };
         if self.0.available_permits() < weight + reserved {
             return Err(WriteError::Busy);
         }

@@ -5,7 +5,7 @@ mod several;
 use catalog::{Acl, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Touched, View};
 use cluster::{Cluster, Options, ServerRow};
 use model::{Author, KvKey, Node, Owner, Session, Tenant};
-use seams::{Consistency, Credential, Projection, Proposal};
+use rutter_core::{Consistency, Credential, Projection, Proposal};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

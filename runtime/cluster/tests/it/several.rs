@@ -4,7 +4,7 @@ use super::{put, value, write};
 use catalog::{Acl, NodeKey};
 use cluster::{Cluster, Expect, Join, Network, Options, ServerRow};
 use model::{Node, NodeId, Status, Tenant};
-use seams::{Consistency, Credential, MemberStatus, MembershipError, ServerRef};
+use rutter_core::{Consistency, Credential, MemberStatus, MembershipError, ServerRef};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -18,7 +18,7 @@ use raft_log::{Callback, Config, RaftLog};
 use super::memory::weigh;
 use super::{Done, Mark, Wal, WalFigures, WalState};
 use crate::codec::{MEMBERSHIP, decode_payload, encode_payload, invalid};
-use crate::options::{LARGEST_ENTRY_BYTES, Limits};
+use crate::options::{Limits, MAX_ENTRY_BYTES};
 use crate::types::{Entry, LogId, Vote, log_id, term_of};
 
 /// The types that raft-log is used with.
@@ -123,7 +123,7 @@ impl Decode for Content {
     fn decode<R: Read>(mut input: R) -> io::Result<Self> {
         let kind = u8::decode(&mut input)?;
         let length = u32::decode(&mut input)? as usize;
-        if kind > MEMBERSHIP || length > LARGEST_ENTRY_BYTES {
+        if kind > MEMBERSHIP || length > MAX_ENTRY_BYTES {
             return Err(invalid(format!("an entry of kind {kind} and {length} bytes")));
         }
         // The length may be corrupt, so the capacity is limited.

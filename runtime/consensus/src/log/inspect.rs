@@ -28,7 +28,7 @@ use tracing::warn;
 
 use super::chunks::{LogTypes, config};
 use crate::error::StartError;
-use crate::options::{LARGEST_ENTRY_BYTES, Limits};
+use crate::options::{Limits, MAX_ENTRY_BYTES};
 
 /// The smallest unit that a disk writes atomically.
 const BLOCK: u64 = 512;
@@ -137,7 +137,7 @@ fn claimed_length(record: &[u8]) -> u64 {
         Some(u64::from(u32::from_be_bytes(bytes.try_into().ok()?)))
     };
     let length = if word(0) == Some(APPEND) { word(21).unwrap_or(0) } else { 0 };
-    if length > LARGEST_ENTRY_BYTES as u64 { 0 } else { EMPTY_ENTRY + length }
+    if length > MAX_ENTRY_BYTES as u64 { 0 } else { EMPTY_ENTRY + length }
 }
 
 fn truncate(file: &Path, length: u64) -> io::Result<()> {

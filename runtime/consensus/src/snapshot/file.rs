@@ -33,7 +33,7 @@ const LAYOUT: u32 = 1;
 const CLUSTER: Range<usize> = 8..24;
 const TRAILER: u64 = 16;
 const BUFFER: usize = 256 << 10;
-const LONGEST_HEADER: usize = 1 << 20;
+const MAX_HEADER: usize = 1 << 20;
 
 /// The header of a snapshot.
 pub(super) struct Header {
@@ -183,7 +183,7 @@ fn header_body(file: &mut dyn Read) -> io::Result<Vec<u8>> {
         return Err(invalid("it does not begin like a snapshot"));
     }
     let length = Input(&head[MAGIC.len()..]).u32()? as usize;
-    if length > LONGEST_HEADER {
+    if length > MAX_HEADER {
         return Err(invalid("its header cannot be that long"));
     }
     let mut body = vec![0; length];

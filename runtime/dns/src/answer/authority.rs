@@ -4,9 +4,9 @@ use super::reason::Cut;
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, NodeFacts, ServiceRow};
 use crate::pick::Want;
-use crate::zone::{MOST_NAME_SERVERS, NameServer};
+use crate::zone::{MAX_NAME_SERVERS, NameServer};
 use dnswire::{Owner, Section, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::net::IpAddr;
 
 /// The service whose instances are the servers themselves.
@@ -127,7 +127,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes NS records for the name servers that the zone names itself, with the addresses of those in it.
     pub(super) fn put_own_name_server(&mut self, section: Section, server: &NameServer) {
-        let mut offsets = [0; MOST_NAME_SERVERS];
+        let mut offsets = [0; MAX_NAME_SERVERS];
         for (host, offset) in server.all.iter().zip(&mut offsets) {
             let owner = self.apex_owner();
             let written = self.writer.record(section, owner, rtype::NS, server.ttl, &[&host.name]);

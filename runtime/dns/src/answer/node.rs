@@ -4,7 +4,7 @@ use super::reason::Cut;
 use super::{Answer, Detour, Reply};
 use crate::encoded::NodeFacts;
 use dnswire::{Owner, Section, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::net::IpAddr;
 
 impl<'a> Answer<'a, '_, '_> {

@@ -3,7 +3,7 @@
 use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, QUERY_KEY};
 use dnswire::rcode;
-use seams::Absence;
+use rutter_core::Absence;
 
 impl Answer<'_, '_, '_> {
     /// Answers for the prepared query with this name or id.

@@ -16,9 +16,9 @@
 use super::Answer;
 use crate::encoded::{Chunk, ServiceRow};
 use crate::pick::Want;
-use catalog::why::LONGEST_SENTENCE;
+use catalog::why::MAX_SENTENCE;
 use dnswire::{ExtendedError, Mark, Section, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::fmt;
 
 /// Why a response is empty or incomplete.
@@ -104,7 +104,7 @@ impl fmt::Display for Why {
 const SHORT_ROOM: usize = ExtendedError::FIXED;
 
 /// The longest text: the reason for one withheld instance, and how many more there are.
-const LONGEST_TEXT: usize = LONGEST_SENTENCE + 24;
+const MAX_TEXT: usize = MAX_SENTENCE + 24;
 
 impl<'a> Answer<'a, '_, '_> {
     /// Determines why none of a service's instances, or of those with a tag, is returned. Instances that would
@@ -221,7 +221,7 @@ impl<'a> Answer<'a, '_, '_> {
             self.make_room(edns.answer_length() + SHORT_ROOM);
             self.why = self.final_why(code);
         }
-        let mut text = Text { bytes: [0; LONGEST_TEXT], length: 0 };
+        let mut text = Text { bytes: [0; MAX_TEXT], length: 0 };
         let room = self.writer.room().saturating_sub(edns.answer_length() + ExtendedError::FIXED);
         let error = match self.context.age_s {
             0 => self.extended_error(&mut text, room),
@@ -274,7 +274,7 @@ impl<'a> Answer<'a, '_, '_> {
         text.put(b"last known state, ");
         text.put_number(self.context.age_s);
         text.put(b" s old");
-        let mut other = Text { bytes: [0; LONGEST_TEXT], length: 0 };
+        let mut other = Text { bytes: [0; MAX_TEXT], length: 0 };
         if let Some(reason) = self.extended_error(&mut other, room) {
             text.put(b"; ");
             text.put(reason.text);
@@ -334,13 +334,13 @@ fn info_code(absence: Absence) -> u16 {
 
 /// A text buffer on the stack.
 struct Text {
-    bytes: [u8; LONGEST_TEXT],
+    bytes: [u8; MAX_TEXT],
     length: usize,
 }
 
 impl Text {
     fn put(&mut self, part: &[u8]) {
-        let length = part.len().min(LONGEST_TEXT - self.length);
+        let length = part.len().min(MAX_TEXT - self.length);
         self.bytes[self.length..self.length + length].copy_from_slice(&part[..length]);
         self.length += length;
     }
@@ -370,13 +370,13 @@ mod tests {
 
     #[test]
     fn a_text_is_put_together_without_allocation_and_has_a_bound() {
-        let mut text = Text { bytes: [0; LONGEST_TEXT], length: 0 };
+        let mut text = Text { bytes: [0; MAX_TEXT], length: 0 };
         for number in [0, 7, 1000, u32::MAX] {
             text.put_number(number);
             text.put(b" ");
         }
         assert_eq!(text.written(), b"0 7 1000 4294967295 ");
         text.put(&[b'x'; 1000]);
-        assert_eq!(text.written().len(), LONGEST_TEXT);
+        assert_eq!(text.written().len(), MAX_TEXT);
     }
 }

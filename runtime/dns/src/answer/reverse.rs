@@ -6,7 +6,7 @@ use crate::encoded::Pointer;
 use crate::naming::reverse;
 use crate::zone::ZoneMatch;
 use dnswire::{Owner, Section, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::net::IpAddr;
 
 impl<'a> Answer<'a, '_, '_> {

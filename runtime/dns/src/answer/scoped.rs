@@ -17,7 +17,7 @@ use crate::naming::Lookup;
 use crate::pick::Want;
 use crate::zone::Zone;
 use dnswire::{Name, Owner, Section, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::net::IpAddr;
 
 /// The most aliases and CNAMEs in a chain whose targets are looked up.

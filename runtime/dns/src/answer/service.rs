@@ -7,7 +7,7 @@ use super::{Answer, Detour, Reply};
 use crate::encoded::{CONSUL, Row, ServiceRow, Target, above, port_of};
 use crate::pick::{Accepted, Selected, Want};
 use dnswire::{Mark, Owner, Section, rcode, rtype};
-use seams::Absence;
+use rutter_core::Absence;
 use std::net::IpAddr;
 
 /// A number that identifies an address.

@@ -6,7 +6,7 @@ use catalog::why::{self, Cause};
 use catalog::{Health, View};
 use foldhash::quality::RandomState;
 use model::{Folded, Instance, NamedPort, Node, Text};
-use seams::RecordData;
+use rutter_core::RecordData;
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
 use std::net::IpAddr;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 /// The most host names that are resolved for one response. Others have no addresses in it.
-const MOST_NAMES: usize = 64;
+const MAX_NAMES: usize = 64;
 
 /// The records of host names.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ impl Hosts {
         let mut pending = JoinSet::new();
         for (nth, name) in names.into_iter().enumerate() {
             let route = Name::parse(&name).ok().and_then(|name| routes.find(&name));
-            let Some(route) = route.filter(|_| nth < MOST_NAMES) else {
+            let Some(route) = route.filter(|_| nth < MAX_NAMES) else {
                 self.resolved.insert(name.to_ascii_lowercase().into(), Vec::new());
                 continue;
             };

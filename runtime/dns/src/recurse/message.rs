@@ -30,7 +30,7 @@ const BETWEEN_NEIGHBOURS: [u16; 3] = [10, 11, 12];
 
 /// The largest response over UDP that recursors are offered, whatever the client accepts: larger ones would be
 /// received in many fragments.
-pub(super) const LARGEST_OVER_UDP: u16 = 4096;
+pub(super) const MAX_OVER_UDP: u16 = 4096;
 
 /// The largest response over UDP without EDNS.
 const SMALL: u16 = 512;
@@ -38,7 +38,7 @@ const SMALL: u16 = 512;
 /// The longest time that a response is kept, whatever its TTLs: a day, or three hours if it is negative (RFC 2308
 /// §5).
 const LONGEST: Duration = Duration::from_secs(86_400);
-const LONGEST_NEGATIVE: Duration = Duration::from_secs(3 * 3600);
+const MAX_NEGATIVE: Duration = Duration::from_secs(3 * 3600);
 
 /// The TTL of responses that are served although they expired (RFC 8767 §4).
 const STALE_TTL: u32 = 30;
@@ -97,7 +97,7 @@ impl Query {
             section: question.section.into(),
             id: question.id,
             udp_size: match channel {
-                Channel::Udp => Some(offered.clamp(SMALL, LARGEST_OVER_UDP)),
+                Channel::Udp => Some(offered.clamp(SMALL, MAX_OVER_UDP)),
                 Channel::Tcp => None,
             },
         })
@@ -110,7 +110,7 @@ impl Query {
         lower[..name.len()].make_ascii_lowercase();
         let (dnssec, options) = (Some(false), Box::default());
         let key = Key { question: lower.into(), flags: RD, dnssec, options };
-        Query { key, section: section.into(), id: 0, udp_size: Some(LARGEST_OVER_UDP) }
+        Query { key, section: section.into(), id: 0, udp_size: Some(MAX_OVER_UDP) }
     }
 
     /// Whether the cache may answer it: not if the response may depend on the client, and not if the client wants
@@ -252,7 +252,7 @@ impl Response {
             (None, shortest) => shortest.filter(|_| !is_negative),
             (Some(_), None) => None,
         };
-        let most = if is_negative { LONGEST_NEGATIVE } else { LONGEST };
+        let most = if is_negative { MAX_NEGATIVE } else { LONGEST };
         let lifetime = seconds.filter(|seconds| *seconds > 0);
         let lifetime = lifetime.map(|seconds| Duration::from_secs(seconds.into()).min(most));
         let message = message.slice(..at);

@@ -3,7 +3,7 @@
 //! Each query over UDP has a random id and a socket of its own, so also a random port. Only a response with the same id
 //! and question from the recursor's address is accepted.
 
-use super::message::{LARGEST_OVER_UDP, Query};
+use super::message::{MAX_OVER_UDP, Query};
 use super::recursor::Failure;
 use bytes::Bytes;
 use domain::base::iana::OptionCode;
@@ -44,7 +44,7 @@ async fn over_udp(recursor: SocketAddr, request: Request) -> Result<Bytes, Error
     config.set_max_retries(0);
     config.set_read_timeout(NO_TIMEOUT);
     config.set_udp_payload_size(None);
-    config.set_recv_size(LARGEST_OVER_UDP.into());
+    config.set_recv_size(MAX_OVER_UDP.into());
     let unreachable = |error: io::Error| Error::StreamReadError(error.into());
     let socket = Arc::new(UdpConnect::new(recursor).connect().await.map_err(unreachable)?);
     let connection = dgram::Connection::with_config(Connected(Arc::clone(&socket)), config);
@@ -123,7 +123,7 @@ impl Request {
         let message = Message::from_octets(query.message()).map_err(|_| Error::ShortMessage)?;
         let mut request = RequestMessage::new(message)?;
         if let Some(dnssec) = query.dnssec() {
-            request.set_udp_payload_size(query.udp_size.unwrap_or(LARGEST_OVER_UDP));
+            request.set_udp_payload_size(query.udp_size.unwrap_or(MAX_OVER_UDP));
             request.set_dnssec_ok(dnssec);
             for (code, data) in query.options() {
                 request.add_opt(&UnknownOptData::new(OptionCode::from_int(code), data)?)?;

@@ -5,7 +5,7 @@ use dns::{Channel, Config, Outcome, Responder, Table};
 use harness::dns::schemes::{Spaces, ids};
 use harness::dns::world::World;
 use proptest::prelude::*;
-use seams::{Projection, Reader};
+use rutter_core::{Projection, Reader};
 use serde_json::Value;
 use std::sync::Arc;
 use testkit::dns::{query, read};

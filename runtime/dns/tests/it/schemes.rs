@@ -6,7 +6,7 @@ use harness::dns::schemes::*;
 use harness::dns::server::{framed, own, serve, take};
 use harness::dns::world::{World, name_question};
 use model::KvKey;
-use seams::Names;
+use rutter_core::Names;
 use serde_json::json;
 use std::io::Write;
 use std::sync::Arc;

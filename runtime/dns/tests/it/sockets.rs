@@ -5,7 +5,9 @@ use dns::{Answers, Config, Count, DetourReason, Limits, Path, Transport};
 use doubles::FakeCatalog;
 use harness::dns::server::*;
 use harness::dns::world::World;
-use seams::{BoxFuture, Consistency, Leadership, Projection, ReadError, Reader, Subscription};
+use rutter_core::{
+    BoxFuture, Consistency, Leadership, Projection, ReadError, Reader, Subscription,
+};
 use serde_json::json;
 use std::io::Write;
 use std::net::UdpSocket;
@@ -312,7 +314,7 @@ impl Reader for Stuck {
         self.0.subscribe(watches)
     }
 
-    fn consumers(&self) -> &seams::Consumers {
+    fn consumers(&self) -> &rutter_core::Consumers {
         self.0.consumers()
     }
 
@@ -328,7 +330,7 @@ impl Reader for Stuck {
         self.0.leadership()
     }
 
-    fn log_position(&self) -> seams::LogPosition {
+    fn log_position(&self) -> rutter_core::LogPosition {
         self.0.log_position()
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use seams::{ApiRequest, ApiResponse, BoxFuture, Headers, ReadError, ServerApi, WriteError};
+use rutter_core::{ApiRequest, ApiResponse, BoxFuture, Headers, ReadError, ServerApi, WriteError};
 use tokio_util::sync::CancellationToken;
 
 /// When an agent passes a request on.

@@ -8,7 +8,7 @@ use crate::problem::Problem;
 use catalog::acl::quotas::{Amounts, check, exceeded, growth};
 use catalog::{Authorizer, Command, View};
 use model::Text;
-use seams::CatalogAccess;
+use rutter_core::CatalogAccess;
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,14 +68,14 @@ impl Call {
         let (tenant, mut reservation) = (rights.tenant(), Reservation(&self.quotas, Vec::new()));
         for quota in rights.quotas() {
             let added = |view: &View| growth(view, tenant, quota, commands);
-            let added = seams::evaluate(reader, reader.view(), limit, added).await?;
+            let added = rutter_core::evaluate(reader, reader.view(), limit, added).await?;
             if added == Amounts::default() {
                 continue;
             }
             // Before the view is loaded, so that a write that ends meanwhile is in at least one of both.
             let running = reservation.add(&quota.name, added);
             let check = |view: &View| check(view, tenant, quota, added, running);
-            seams::evaluate(reader, reader.view(), limit, check).await??;
+            rutter_core::evaluate(reader, reader.view(), limit, check).await??;
         }
         Ok(reservation)
     }

@@ -2,7 +2,7 @@
 
 use crate::call::Call;
 use crate::problem::Problem;
-use seams::{Consistency, Following, Site};
+use rutter_core::{Consistency, Following, Site};
 use std::sync::Arc;
 
 impl Call {

@@ -12,7 +12,7 @@ use super::Flow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The most idle shares that are remembered because they used more than others.
-const MOST_IDLE: usize = 1024;
+const MAX_IDLE: usize = 1024;
 
 /// A queued request.
 #[derive(Debug)]
@@ -182,7 +182,7 @@ impl<W> FairQueue<W> {
     /// there are too many.
     fn forget(&mut self) {
         while let Some(&(usage, key)) = self.idle.first()
-            && (usage <= self.virtual_time || self.idle.len() > MOST_IDLE)
+            && (usage <= self.virtual_time || self.idle.len() > MAX_IDLE)
         {
             self.idle.pop_first();
             self.shares.remove(&key);

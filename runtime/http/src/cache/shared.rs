@@ -5,11 +5,11 @@
 //! response in the group, which keeps it until the last one has read it.
 
 use super::{CachedRead, OwnedKey, ReadInfo, ReadKey};
-use crate::long::{Fingerprint, LongList};
 use crate::read::Body;
+use crate::streaming::{Fingerprint, LongList};
 use bytes::Bytes;
 use foldhash::quality::RandomState;
-use seams::Marks;
+use rutter_core::KeyVersions;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -82,7 +82,7 @@ impl SharedResponses {
     /// The fingerprint of a long list requires rendering all of it, and blocking queries that begin to wait
     /// need nothing else of the list. So it is taken over from the previous response if that has the same
     /// content.
-    pub fn store(&self, hash: u64, key: &ReadKey, read: CachedRead, marks: &Marks) -> Body {
+    pub fn store(&self, hash: u64, key: &ReadKey, read: CachedRead, marks: &KeyVersions) -> Body {
         let mut entries = self.lock();
         let (body, to_send) = match read.body {
             Body::Json(text) => {

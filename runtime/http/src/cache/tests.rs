@@ -18,12 +18,12 @@ fn watch(key: &str) -> Watch {
 
 struct Rig {
     cache: ResponseCache,
-    marks: Marks,
+    marks: KeyVersions,
 }
 
 impl Rig {
     fn of(budget: usize) -> Rig {
-        Rig { cache: ResponseCache::new(budget, Meters::default()), marks: Marks::default() }
+        Rig { cache: ResponseCache::new(budget, Metrics::default()), marks: KeyVersions::default() }
     }
 
     fn store(&self, path: &str, query: &str, acl: Acl, key: &str, body: &str) {
@@ -106,7 +106,7 @@ fn the_size_is_limited_and_used_entries_stay_longest() {
     assert!((10..20).contains(&held), "{held}");
     rig.store("/large", "", Acl::Off, "k", &"x".repeat(30_000));
     assert_eq!(rig.read("/large", "", Acl::Off), None, "larger than a quarter of the cache");
-    assert!(rig.cache.meters.dropped.get() > 0);
+    assert!(rig.cache.metrics.dropped.get() > 0);
 }
 
 fn row_of<T>(claim: T) -> Row<T> {
@@ -115,7 +115,7 @@ fn row_of<T>(claim: T) -> Row<T> {
 
 #[test]
 fn a_row_is_rendered_once_and_its_replacement_again() {
-    let cache = ResponseCache::new(1 << 20, Meters::default());
+    let cache = ResponseCache::new(1 << 20, Metrics::default());
     let row = || AnyRow::Node(Arc::new(row_of(Node::default())));
     let (first, second) = (row(), row());
     let mut out = Vec::new();

@@ -9,13 +9,13 @@
 use super::{Body, ReadOutput, ReadRequest, is_large};
 use crate::cache::WaiterGroup;
 use crate::imported::{FOREIGN_WAIT, catch_up, is_imported};
-use crate::long::Recipients;
-use crate::meters::Wake;
+use crate::metrics::Wake;
 use crate::problem::Problem;
 use crate::scheduler::OnOverload;
+use crate::streaming::Recipients;
 use catalog::Watch;
 use model::Index;
-use seams::{ReadError, Reader, Subscription};
+use rutter_core::{ReadError, Reader, Subscription};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -110,7 +110,7 @@ impl ReadRequest<'_> {
             let is_valid = !is_new || reader.view().index() == previous.at;
             let group = previous.is_large.then(|| self.join_group(reader));
             // The metric counts the request only from here on, because now only a change of its keys wakes it.
-            waiting.get_or_insert_with(|| shared.context.meters.track_waiting());
+            waiting.get_or_insert_with(|| shared.context.metrics.track_waiting());
             if is_valid {
                 tokio::select! {
                     biased;
@@ -150,13 +150,13 @@ impl ReadRequest<'_> {
         // If the request's index is higher than the catalog's, the client has seen another history, and the query
         // waits until the catalog has reached it.
         let has_changed = now.index.0 >= self.options.index && fingerprint != previous.fingerprint;
-        let meters = &self.call.context.meters;
+        let metrics = &self.call.context.metrics;
         if has_changed || is_touched && now.body == Body::NothingBelow {
-            meters.count_wake(Wake::Changed);
+            metrics.count_wake(Wake::Changed);
             previous.replace(&now, fingerprint, at);
             return Ok(Some(now));
         }
-        meters.count_wake(Wake::Unchanged);
+        metrics.count_wake(Wake::Unchanged);
         // Otherwise the index may be that of a whole table, which unrelated changes increase.
         if self.read.format.follows_rows() {
             previous.index = now.index;
@@ -172,7 +172,7 @@ impl ReadRequest<'_> {
         reader: &dyn Reader,
         previous: &mut PreviousResult,
     ) -> Result<ReadOutput, Problem> {
-        self.call.context.meters.count_wake(Wake::TimedOut);
+        self.call.context.metrics.count_wake(Wake::TimedOut);
         let (mut now, at) = self.evaluate_current(reader).await?;
         let fingerprint = self.fingerprint(&now.body, Recipients::One).await;
         if fingerprint == previous.fingerprint {

@@ -6,29 +6,29 @@ use super::blocking::PreviousResult;
 use super::{Read, ReadOptions, ReadOutput, ReadRequest};
 use crate::answer::Answer;
 use crate::call::Call;
-use crate::long::Recipients;
 use crate::problem::Problem;
 use crate::scheduler::OnOverload;
+use crate::streaming::Recipients;
 use model::Index;
-use seams::{Consistency, Reader};
+use rutter_core::{Consistency, Reader};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A read that is followed.
-pub struct Follower {
+pub struct Watcher {
     request: ReadRequest<'static>,
     reader: Arc<dyn Reader>,
     previous: PreviousResult,
 }
 
-impl Follower {
+impl Watcher {
     /// Evaluates the read. `seen` is an index that the client has got before, perhaps from another node. Without a
     /// leader the result is the last known one, unless the request is `consistent`.
     pub async fn start(
         call: Box<Call>,
         read: &'static Read,
         seen: Index,
-    ) -> Result<(Follower, ReadOutput), Problem> {
+    ) -> Result<(Watcher, ReadOutput), Problem> {
         let options = read.format.options(&call)?;
         let reader = Arc::clone(&read.format.access(&call)?.reader);
         let is_consistent = options.consistency == Some(Consistency::Consistent);
@@ -43,7 +43,7 @@ impl Follower {
         }
         let fingerprint = request.fingerprint(&found.body, Recipients::One).await;
         let previous = PreviousResult::of(&found, fingerprint, at);
-        Ok((Follower { request, reader, previous }, found))
+        Ok((Watcher { request, reader, previous }, found))
     }
 
     /// Waits for a different result; `None` if there is none in this time. After an error it must not be called again.

@@ -2,7 +2,7 @@
 
 use super::At;
 use catalog::View;
-use seams::{Consistency, ReadError, Reader};
+use rutter_core::{Consistency, ReadError, Reader};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Zoned};
 use model::{Index, Timestamp};
-use seams::Reader;
+use rutter_core::Reader;
 use std::fmt;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl At {
             format!(
                 "{} is neither an index such as 1234, a duration such as 10m, nor a time such as 14:05 or \
                  2026-01-31T14:05:00+01:00",
-                lang::quote(text)
+                gocompat::quote(text)
             )
         })?;
         Ok(At::Time(Timestamp(u64::try_from(time.as_millisecond()).unwrap_or(0))))
@@ -102,7 +102,7 @@ fn time_of(text: &str, now: &Zoned) -> Option<jiff::Timestamp> {
     if text.eq_ignore_ascii_case("now") {
         return Some(now.timestamp());
     }
-    if let Ok(nanos) = lang::duration::parse(text.trim_end_matches("ago").trim_end()) {
+    if let Ok(nanos) = gocompat::duration::parse(text.trim_end_matches("ago").trim_end()) {
         return now.timestamp().checked_sub(SignedDuration::from_nanos(nanos).abs()).ok();
     }
     // In a query string, the `+` of an offset has become a space.

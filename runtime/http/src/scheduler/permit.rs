@@ -15,7 +15,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
 /// The longest time that any request waits for a permit. It gets a 503 afterwards.
-pub const LONGEST_WAIT: Duration = Duration::from_secs(10);
+pub const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// The time after which a search yields its permit. Each search delays other requests by at most this long.
 const YIELD_AFTER: Duration = Duration::from_millis(5);
@@ -23,12 +23,12 @@ const YIELD_AFTER: Duration = Duration::from_millis(5);
 /// What happens to a request when there is no permit for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnOverload {
-    /// It is rejected if the queue is full, and after `LONGEST_WAIT`.
+    /// It is rejected if the queue is full, and after `MAX_WAIT`.
     Reject,
     /// It is queued even if the queue is full, because part of the work is done or it waited for a change
-    /// before. It is rejected after `LONGEST_WAIT`.
+    /// before. It is rejected after `MAX_WAIT`.
     Wait,
-    /// It is queued even if the queue is full, and proceeds without a permit after `LONGEST_WAIT`, because it
+    /// It is queued even if the queue is full, and proceeds without a permit after `MAX_WAIT`, because it
     /// has changed something and the client must get the result.
     Proceed,
 }
@@ -76,7 +76,7 @@ impl PermitQueue {
         let mut position =
             QueuePosition { queue: self, flow: request.flow, number, woken, is_woken: false };
         // The sender is not dropped before this future.
-        match tokio::time::timeout(LONGEST_WAIT, &mut position.woken).await {
+        match tokio::time::timeout(MAX_WAIT, &mut position.woken).await {
             Ok(_) => {
                 position.is_woken = true;
                 Ok(Some(self.permit(request.flow)))

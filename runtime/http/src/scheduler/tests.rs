@@ -1,6 +1,6 @@
 //! Which requests get a permit, which are rejected, and which proceed without one.
 
-use super::permit::LONGEST_WAIT;
+use super::permit::MAX_WAIT;
 use super::*;
 use crate::problem::Overload;
 use std::net::Ipv4Addr;
@@ -57,10 +57,9 @@ async fn the_wait_for_a_permit_is_limited() {
     ] {
         let began = tokio::time::Instant::now();
         let acquiring = scheduler.acquire(on_overload);
-        let acquired =
-            tokio::time::timeout(2 * LONGEST_WAIT, acquiring).await.expect("the wait ends");
+        let acquired = tokio::time::timeout(2 * MAX_WAIT, acquiring).await.expect("the wait ends");
         assert_eq!(acquired.map(|permit| permit.is_some()), expected, "{on_overload:?}");
-        assert!(began.elapsed() >= LONGEST_WAIT, "{on_overload:?}");
+        assert!(began.elapsed() >= MAX_WAIT, "{on_overload:?}");
     }
 }
 

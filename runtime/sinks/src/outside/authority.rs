@@ -2,7 +2,7 @@
 //! consul-template has.
 
 use super::{Outside, RETRY, Slot, limited};
-use seams::{Certificates, Credential};
+use rutter_core::{Certificates, Credential};
 use serde_json::json;
 use std::time::SystemTime;
 

@@ -2,14 +2,14 @@
 
 use super::{LIMIT, Outside, RETRY, Slot, limited};
 use catalog::{Interest, View};
-use seams::{Following, Reader};
+use rutter_core::{Following, Reader};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 impl Outside {
     pub(super) async fn names(&self, slot: &Slot) -> Result<(), String> {
-        let names = self.datacenters.iter().flat_map(seams::Datacenters::names);
+        let names = self.datacenters.iter().flat_map(rutter_core::Datacenters::names);
         slot.set(BTreeSet::from_iter(names).into_iter().collect());
         sleep(RETRY).await;
         Ok(())
@@ -52,7 +52,7 @@ impl Outside {
     }
 
     /// An agent that has just started knows no datacenter yet.
-    async fn site(&self, name: &str) -> Option<Arc<seams::Site>> {
+    async fn site(&self, name: &str) -> Option<Arc<rutter_core::Site>> {
         let (wan, until) = (self.datacenters.as_ref()?.wan()?, Instant::now() + LIMIT);
         loop {
             let sites = wan.sites();
@@ -69,7 +69,7 @@ impl Outside {
         reader: &Arc<dyn Reader>,
         rows: &BTreeSet<Interest>,
     ) -> Result<Arc<View>, String> {
-        seams::introduce(&**reader, &self.rights.token()).await;
+        rutter_core::introduce(&**reader, &self.rights.token()).await;
         let mut view = reader.view();
         while rows.iter().any(|it| view.require(it.clone()).is_err()) {
             view = super::hold_all(reader, rows.iter().cloned()).await?;

@@ -1,22 +1,22 @@
 //! The loop, with sinks whose applies a test ends one by one.
 
 use super::*;
-use crate::Plug;
+use crate::SinkFactory;
 use catalog::{Acl, Command, InstanceKey, KvCondition, KvRowKey, KvWrite, Watch};
 use doubles::FakeCatalog;
-use lang::settings::{Key, Settings};
+use gocompat::settings::{Key, Settings};
 use model::{KvKey, Tenant};
-use seams::{BoxFuture, Page, SourceReport};
+use rutter_core::{BoxFuture, Page, SourceReport};
 use std::collections::BTreeMap;
 use tokio::sync::{Notify, Semaphore};
 
 const SIZE: Key = Key::whole("size", "a number", 1, 0, 9);
 
-static PLUG: Plug = Plug {
+static FACTORY: SinkFactory = SinkFactory {
     kind: "fake",
     about: "a test",
     holds: &[],
-    keys: &[SIZE, crate::rights::TOKEN],
+    keys: &[SIZE, crate::permissions::TOKEN],
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,
@@ -71,11 +71,11 @@ impl Sink for Fake {
 struct NoAccess;
 
 impl SinkAccess for NoAccess {
-    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Complaint>> {
+    fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Diagnostic>> {
         Box::pin(async { Ok(None) })
     }
 
-    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Complaint>>> {
+    fn page<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Option<Result<Page, Diagnostic>>> {
         Box::pin(async { None })
     }
 }
@@ -139,9 +139,9 @@ fn control(name: &str, permits: usize) -> Arc<Control> {
 
 fn configured(name: &str, size: i64) -> Configured {
     let text = format!("size = {size}");
-    let tree = lang::hcl::parse(&text).expect("valid");
-    let settings = Settings::read("a test", tree, PLUG.keys).expect("valid");
-    Configured { plug: &PLUG, name: name.to_owned(), settings }
+    let tree = gocompat::hcl::parse(&text).expect("valid");
+    let settings = Settings::read("a test", tree, FACTORY.keys).expect("valid");
+    Configured { factory: &FACTORY, name: name.to_owned(), settings }
 }
 
 impl Control {
@@ -200,7 +200,7 @@ async fn an_idle_sink_has_acknowledged_changes_that_do_not_concern_it() {
 #[tokio::test]
 async fn a_part_that_is_not_applied_is_not_acknowledged() {
     let (rig, control) = (Rig::new(), control("partly", 1));
-    let complaint = Complaint { cause: "app is wrong", detail: "/web".to_owned() };
+    let complaint = Diagnostic { cause: "app is wrong", detail: "/web".to_owned() };
     let partly = Applied { is_complete: false, complaints: vec![complaint.clone()] };
     *control.result.lock().expect("no panic") = partly;
     let index = rig.put("mine");
@@ -225,7 +225,7 @@ async fn a_sink_that_hangs_or_panics_is_reported() {
     rig.running.follow(&[configured("stuck", 1)]);
     control.saw(&[Index(0)]).await;
     assert_eq!(rig.report().complaints, []);
-    tokio::time::sleep(LONGEST_APPLY + Duration::from_secs(1)).await;
+    tokio::time::sleep(MAX_APPLY + Duration::from_secs(1)).await;
     assert_eq!(rig.report().complaints[0].cause, "sink does not respond");
     control.permits.close();
     while rig.report().complaints[0].cause != "sink has ended" {

@@ -2,20 +2,20 @@
 
 use super::changes::Due;
 use super::list;
-use crate::plug::{Defined, Definitions};
+use crate::factory::{Defined, Definitions};
 use model::Text;
-use seams::{Complaint, Item, Listed, Part, Set, Unread};
+use rutter_core::{Diagnostic, Item, Listed, Part, Set, Unread};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// The most files in a directory; if there are more, none is read.
-const MOST_FILES: usize = 10_000;
+const MAX_FILES: usize = 10_000;
 /// The largest file, in bytes.
-const LARGEST_FILE: u64 = 64 << 20;
+const MAX_FILE: u64 = 64 << 20;
 /// The most instances in a directory; if there are more, none is published.
-const MOST_INSTANCES: usize = 200_000;
+const MAX_INSTANCES: usize = 200_000;
 
 /// The state of each file: size, inode and modification time.
 pub type Fingerprint = BTreeMap<PathBuf, Mark>;
@@ -33,7 +33,7 @@ pub struct Directory {
 #[derive(Default)]
 struct File {
     instances: Vec<Listed>,
-    complaints: Vec<Complaint>,
+    complaints: Vec<Diagnostic>,
     /// Whether it was read without errors before, so that missing instances are known to be removed.
     was_whole: bool,
 }
@@ -44,8 +44,8 @@ impl Directory {
     }
 
     /// Reads the state of the files, not their contents.
-    pub fn look(&mut self) -> Result<Fingerprint, Complaint> {
-        let unreadable = |error: io::Error| Complaint {
+    pub fn look(&mut self) -> Result<Fingerprint, Diagnostic> {
+        let unreadable = |error: io::Error| Diagnostic {
             cause: "directory cannot be read",
             detail: format!("{}: {error}", self.path.display()),
         };
@@ -65,19 +65,19 @@ impl Directory {
                 }
             }
         }
-        if seen.len() > MOST_FILES {
+        if seen.len() > MAX_FILES {
             let detail = format!(
-                "{} has {} files; at most {MOST_FILES} are read",
+                "{} has {} files; at most {MAX_FILES} are read",
                 self.path.display(),
                 seen.len()
             );
-            return Err(Complaint { cause: "too many files", detail });
+            return Err(Diagnostic { cause: "too many files", detail });
         }
         Ok(seen)
     }
 
     /// Reads all files. A file with errors keeps the instances that it listed before.
-    pub fn read(&mut self, due: &Due) -> Result<Set, Complaint> {
+    pub fn read(&mut self, due: &Due) -> Result<Set, Diagnostic> {
         let mut known = std::mem::take(&mut self.files);
         for path in due.busy.keys() {
             self.files.insert(path.clone(), known.remove(path).unwrap_or_default());
@@ -87,15 +87,15 @@ impl Directory {
             self.files.insert(path.clone(), read(path, self.parse).after(path, known));
         }
         let count = self.files.values().map(|file| file.instances.len()).sum::<usize>();
-        if count > MOST_INSTANCES {
+        if count > MAX_INSTANCES {
             let detail = format!(
-                "{} lists {count} instances; at most {MOST_INSTANCES} are taken",
+                "{} lists {count} instances; at most {MAX_INSTANCES} are taken",
                 self.path.display()
             );
-            return Err(Complaint { cause: "too many instances", detail });
+            return Err(Diagnostic { cause: "too many instances", detail });
         }
 
-        let busy = due.busy.iter().filter(|(_, is_long)| **is_long).map(|(path, _)| Complaint {
+        let busy = due.busy.iter().filter(|(_, is_long)| **is_long).map(|(path, _)| Diagnostic {
             cause: "file is being written",
             detail: format!("{}: it is read once it is complete", path.display()),
         });
@@ -131,7 +131,7 @@ impl File {
             if let Some(first) = kept.first() {
                 let (count, first) = (kept.len(), first.registration.instance.id.as_str());
                 let path = path.display();
-                self.complaints.push(Complaint {
+                self.complaints.push(Diagnostic {
                     cause: "instances are kept",
                     detail: format!(
                         "{path}: {count} that it listed before, such as {first}, until its mistakes are corrected"
@@ -182,10 +182,10 @@ fn is_ignored(path: &Path) -> bool {
 fn read(path: &Path, parse: Definitions) -> File {
     let shown = path.display();
     let complain =
-        |cause, detail| File { complaints: vec![Complaint { cause, detail }], ..File::default() };
+        |cause, detail| File { complaints: vec![Diagnostic { cause, detail }], ..File::default() };
     match std::fs::metadata(path) {
-        Ok(is) if is.len() > LARGEST_FILE => {
-            let detail = format!("{shown} has {} bytes; at most {LARGEST_FILE} are read", is.len());
+        Ok(is) if is.len() > MAX_FILE => {
+            let detail = format!("{shown} has {} bytes; at most {MAX_FILE} are read", is.len());
             return complain("file is too large", detail);
         }
         // Reading a pipe or a device may never end. A link to /dev/null is a way to disable a file.
@@ -206,14 +206,14 @@ fn read(path: &Path, parse: Definitions) -> File {
         Ok(bytes) => bytes,
         Err(error) => return complain("file cannot be read", format!("{shown}: {error}")),
     };
-    let text = match lang::text::decode(bytes) {
+    let text = match gocompat::text::decode(bytes) {
         Ok(text) => text,
         Err(error) => {
             return complain("file is no text", format!("{shown}:{}: {error}", error.line()));
         }
     };
     let (instances, refused) = list::parse(&text);
-    let complaint = |(line, why)| Complaint {
+    let complaint = |(line, why)| Diagnostic {
         cause: "line cannot be read",
         detail: format!("{shown}:{line}: {why}"),
     };
@@ -227,7 +227,7 @@ fn definitions(defined: Defined) -> File {
         host: registration.instance.address.clone(),
         registration,
     };
-    let complaint = |detail| Complaint { cause: "definition cannot be read", detail };
+    let complaint = |detail| Diagnostic { cause: "definition cannot be read", detail };
     File {
         instances: defined.services.into_iter().map(listed).collect(),
         complaints: defined.complaints.into_iter().map(complaint).collect(),

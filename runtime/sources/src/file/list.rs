@@ -10,14 +10,14 @@
 //! | `# …`, or `#` after a space | a comment |
 
 use model::{Instance, Registration, Text};
-use seams::Listed;
+use rutter_core::Listed;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// A line with an error: its number, counted from 1, and the reason.
-pub type Refusal = (usize, String);
+pub type Rejection = (usize, String);
 
 /// Parses a list. Lines with errors are returned separately.
-pub fn parse(text: &str) -> (Vec<Listed>, Vec<Refusal>) {
+pub fn parse(text: &str) -> (Vec<Listed>, Vec<Rejection>) {
     let (mut listed, mut refused) = (Vec::new(), Vec::new());
     for (number, line) in text.lines().enumerate() {
         let words = line.split_whitespace().take_while(|word| !word.starts_with('#'));

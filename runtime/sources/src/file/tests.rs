@@ -2,8 +2,8 @@
 
 use super::changes::Due;
 use super::*;
-use crate::plug::Defined;
-use seams::{Published, Set, publishing};
+use crate::factory::Defined;
+use rutter_core::{Published, Set, publishing};
 use std::path::Path;
 use tokio::sync::watch;
 
@@ -23,13 +23,14 @@ fn definitions(path: &Path) -> Defined {
 }
 
 fn shown(set: &Set) -> (Vec<String>, Vec<String>, bool) {
-    let instance = |one: &seams::Listed| format!("{}@{}", one.registration.instance.id, one.host);
-    let complaint = |one: &Complaint| one.cause.to_owned();
+    let instance =
+        |one: &rutter_core::Listed| format!("{}@{}", one.registration.instance.id, one.host);
+    let complaint = |one: &Diagnostic| one.cause.to_owned();
     let instances = set.instances().map(instance).collect();
     (instances, set.complaints().iter().map(complaint).collect(), set.is_partial())
 }
 
-fn read(directory: &mut Directory) -> Result<Set, Complaint> {
+fn read(directory: &mut Directory) -> Result<Set, Diagnostic> {
     let complete = directory.look()?.into_keys().collect();
     directory.read(&Due { complete, ..Due::default() })
 }

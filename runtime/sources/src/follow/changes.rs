@@ -9,18 +9,18 @@
 //! | a check that is run here; a token | the lists of all of them |
 //! | a node that has another address, or whose agent has left | all nodes |
 
-use super::{Failure, Follower, HOLD_LIMIT, removed_id, removed_instances};
+use super::{Failure, HOLD_LIMIT, SetWriter, removed_id, removed_instances};
 use crate::cloud_map::{self, Joined};
 use catalog::{Command, Held, NodeKey, View};
 use model::Tenant;
-use reconcile::{Wanted, additions};
-use seams::{CloudMapSet, Consistency, Item, Listed, Set, evaluate};
+use reconcile::{Desired, additions};
+use rutter_core::{CloudMapSet, Consistency, Item, Listed, Set, evaluate};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::info;
 
-impl Follower {
+impl SetWriter {
     /// Makes the catalog, which has the `earlier` set, match this one. Unless it returns true, a full pass must follow.
     pub(super) async fn pass_changes(&mut self, earlier: &Set, set: &Set) -> Result<bool, Failure> {
         let (began, mut old, mut new) = (Instant::now(), Vec::new(), Vec::new());
@@ -90,7 +90,7 @@ impl Follower {
         set: &Set,
         (old, new): (&[&Item], &[&Item]),
         services: &[Joined<'_>],
-    ) -> Held<Option<(Wanted, Vec<Command>)>> {
+    ) -> Held<Option<(Desired, Vec<Command>)>> {
         let (before, _) =
             self.rows(view, set, old.iter().copied(), &cloud_map::join(old.iter().copied()))?;
         let (wanted, complaints) = self.rows(view, set, new.iter().copied(), services)?;
@@ -110,7 +110,7 @@ impl Follower {
     }
 
     /// The commands that remove the source's rows of `before` that are not wanted, and the nodes that are empty then.
-    fn removals(&self, view: &View, before: &Wanted, wanted: &Wanted) -> Held<Vec<Command>> {
+    fn removals(&self, view: &View, before: &Desired, wanted: &Desired) -> Held<Vec<Command>> {
         let (mut nodes, mut instances, mut checks) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for node in &wanted.nodes {

@@ -1,14 +1,14 @@
 //! The checks of a source's instances: which of them are run here, and what the catalog has of their results.
 
-use super::Follower;
+use super::SetWriter;
 use crate::alias;
 use catalog::{Command, Held, InstanceKey, NodeKey, View};
 use model::{Check, Tenant};
-use reconcile::Wanted;
-use seams::Complaint;
+use reconcile::Desired;
+use rutter_core::Diagnostic;
 use std::collections::BTreeSet;
 
-impl Follower {
+impl SetWriter {
     /// The checks in the catalog of instances that stay there although the source no longer lists them.
     pub(super) fn checks_of(&self, view: &View, kept: &BTreeSet<InstanceKey>) -> Vec<Check> {
         let rows = kept.iter().flat_map(|key| view.instance_checks(key));
@@ -26,7 +26,7 @@ impl Follower {
     }
 
     /// Passes the checks of listed instances and of those that stay to the prober, if they differ from the last ones.
-    pub(super) fn probe(&mut self, wanted: &Wanted, kept: Vec<Check>) {
+    pub(super) fn probe(&mut self, wanted: &Desired, kept: Vec<Check>) {
         let mut checks = kept;
         for node in &wanted.nodes {
             let run = node.checks.iter().filter(|check| check.definition.is_some());
@@ -37,7 +37,7 @@ impl Follower {
             return;
         }
         let refused = self.prober.run(&self.owner, checks.clone()).into_iter();
-        let complaint = |(check, why): (Check, &str)| Complaint {
+        let complaint = |(check, why): (Check, &str)| Diagnostic {
             cause: "check is not run",
             detail: format!("check {} of {} on {}: {why}", check.id, check.instance, check.node),
         };
@@ -47,7 +47,7 @@ impl Follower {
 
     /// Sets the status of each check that is run here to its last result, or to the status in the catalog if it has not
     /// been run since the start. The status of a check without a definition comes from the source.
-    pub(super) fn fill_in(&self, view: &View, wanted: &mut Wanted) -> Held<()> {
+    pub(super) fn fill_in(&self, view: &View, wanted: &mut Desired) -> Held<()> {
         for node in &mut wanted.nodes {
             let key = NodeKey::new(Tenant::DEFAULT, &node.name);
             for check in node.checks.iter_mut().filter(|check| check.definition.is_some()) {

@@ -3,27 +3,27 @@
 use crate::cloud_map;
 use catalog::Command;
 use reconcile::doctor;
-use reconcile::{Conflict, Wanted};
-use seams::{Complaint, Item, Reconciled, Set};
+use reconcile::{Conflict, Desired};
+use rutter_core::{Diagnostic, Item, Reconciled, Set};
 
 /// The rows that could not be written, with the reason.
-pub fn complaints(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Complaint> {
-    let conflicts = conflicts.iter().map(|conflict| Complaint {
+pub fn complaints(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Diagnostic> {
+    let conflicts = conflicts.iter().map(|conflict| Diagnostic {
         cause: "row belongs to another owner",
         detail: format!(
             "{} belongs to {}; give one of them another id",
             conflict.row, conflict.owner
         ),
     });
-    let refused = reconciled.refused.iter().map(|(command, refusal)| Complaint {
+    let refused = reconciled.refused.iter().map(|(command, refusal)| Diagnostic {
         cause: "catalog refuses a row",
         detail: format!("{}: {refusal}", subject(command)),
     });
-    let too_large = reconciled.too_large.iter().map(|(command, error)| Complaint {
+    let too_large = reconciled.too_large.iter().map(|(command, error)| Diagnostic {
         cause: "row is too large",
         detail: format!("{}: {error}", subject(command)),
     });
-    let denied = reconciled.denied.iter().map(|(command, why)| Complaint {
+    let denied = reconciled.denied.iter().map(|(command, why)| Diagnostic {
         cause: "permission denied",
         detail: format!("{}: {why}; set the source's `token`", subject(command)),
     });
@@ -45,15 +45,15 @@ pub fn subject(command: &Command) -> String {
 }
 
 /// The names that several things have got, and the addresses at which nothing can listen.
-pub fn of_rows(wanted: &Wanted) -> Vec<Complaint> {
+pub fn of_rows(wanted: &Desired) -> Vec<Diagnostic> {
     let rows = || wanted.nodes.iter().flat_map(|node| &node.instances);
-    let merged = doctor::merges(rows()).into_iter().map(|it| Complaint {
+    let merged = doctor::merges(rows()).into_iter().map(|it| Diagnostic {
         cause: "several things have one name",
         detail: format!("service {}: {}; {}", it.service, it.text, it.advice),
     });
     let dead = rows().filter_map(|row| {
         let why = doctor::dead_address(row.address.parse().ok()?)?;
-        Some(Complaint {
+        Some(Diagnostic {
             cause: "address cannot be used",
             detail: format!("instance {} of {}: {why}", row.id, row.service),
         })
@@ -63,7 +63,7 @@ pub fn of_rows(wanted: &Wanted) -> Vec<Complaint> {
 
 /// Whether two sets may have different complaints.
 pub fn differ(earlier: &Set, set: &Set) -> bool {
-    fn of(item: Option<&Item>) -> impl Iterator<Item = &Complaint> {
+    fn of(item: Option<&Item>) -> impl Iterator<Item = &Diagnostic> {
         item.into_iter().flat_map(Item::all_complaints)
     }
     earlier.notes != set.notes || set.changes(earlier).any(|(_, old, new)| of(old).ne(of(new)))

@@ -5,7 +5,7 @@
 //! another one waits, is delayed for the time of such a poll. Other services are not.
 
 use model::{Phase, Status, Text};
-use seams::{Item, Set};
+use rutter_core::{Item, Set};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use super::*;
 use doubles::FakeCatalog;
 use model::{Instance, InstanceId, Phase, Registration, Status, Text};
 use proptest::collection::vec;
-use seams::{BoxFuture, Listed, Publisher, publishing};
+use rutter_core::{BoxFuture, Listed, Publisher, publishing};
 use std::sync::Mutex;
 
 /// Runs no check, and reports one result for all.
@@ -44,7 +44,7 @@ fn followed() -> Followed {
     let this = ThisNode { name: "n1".into(), ..ThisNode::default() };
     let (access, prober) = (catalog.access(), Arc::new(FakeProber::default()));
     let runs = Arc::<FakeProber>::clone(&prober);
-    tokio::spawn(Follower::new(access, runs, Arc::new(this), owner, published, sender).run());
+    tokio::spawn(SetWriter::new(access, runs, Arc::new(this), owner, published, sender).run());
     Followed { catalog, prober, publisher, progress }
 }
 
@@ -75,7 +75,7 @@ impl Followed {
         set.ended.extend(ended);
         set.parts.insert(
             "all".into(),
-            seams::Part { error: None, unread: is_partial.then(seams::Unread::any) },
+            rutter_core::Part { error: None, unread: is_partial.then(rutter_core::Unread::any) },
         );
         self.progress.mark_unchanged();
         self.publisher.publish(set);
@@ -170,7 +170,7 @@ async fn what_a_partial_set_lacks_stays_unless_an_earlier_one_had_it() {
     let (owner, access) = (Owner::source("file", "static"), source.catalog.access());
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
     tokio::spawn(
-        Follower::new(
+        SetWriter::new(
             access,
             Arc::<FakeProber>::clone(&source.prober),
             this,
@@ -224,7 +224,7 @@ async fn a_row_that_another_source_gives_up_is_taken_over_soon() {
     let (owner, access) = (Owner::source("file", "renamed"), source.catalog.access());
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
     let prober = Arc::<FakeProber>::clone(&source.prober);
-    tokio::spawn(Follower::new(access, prober, this, owner.clone(), published, sender).run());
+    tokio::spawn(SetWriter::new(access, prober, this, owner.clone(), published, sender).run());
     let registration =
         Registration { instance: Instance::clone(row), checks: Vec::new(), token: None };
     let listed = Listed { host: "10.0.0.1".into(), registration };
@@ -248,7 +248,7 @@ async fn instances_of_this_node_need_only_its_rows_and_those_of_their_owner() {
     let this = Arc::new(ThisNode { name: "n1".into(), ..ThisNode::default() });
     let (progress, prober) = (watch::Sender::default(), Arc::new(FakeProber::default()));
     let mut follower =
-        Follower::new(catalog.access(), prober, this, owner.clone(), publishing().1, progress);
+        SetWriter::new(catalog.access(), prober, this, owner.clone(), publishing().1, progress);
     let instance = Instance { id: "a".into(), service: "web".into(), ..Instance::default() };
     let check = Check { id: "a".into(), definition: Some(Box::default()), ..Check::default() };
     let registration = Registration { instance, checks: vec![check], token: None };
@@ -319,7 +319,7 @@ fn the_end_of_the_last_instance_waits_briefly_for_the_next() {
 async fn follow_changes(rounds: Vec<Vec<(u8, u8, u8, u8)>>) -> usize {
     let (catalog, this) = (FakeCatalog::new(catalog::Acl::Off), Arc::new(ThisNode::default()));
     let (owner, prober) = (Owner::source("mesos", "main"), Arc::new(FakeProber::default()));
-    let mut follower = Follower::new(
+    let mut follower = SetWriter::new(
         catalog.access(),
         prober,
         this,

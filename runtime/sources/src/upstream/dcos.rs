@@ -22,7 +22,7 @@ const MARGIN: Duration = Duration::from_secs(10);
 /// A token is kept at least so long, even if this machine's clock says that it has expired.
 const LEAST: Duration = Duration::from_secs(60);
 /// The most bytes of a login's response.
-const LONGEST_RESPONSE: usize = 1 << 20;
+const MAX_RESPONSE: usize = 1 << 20;
 
 /// A token and how long to use it.
 pub struct Token {
@@ -93,7 +93,7 @@ pub async fn log_in_as(client: &Client, json: &[u8], shown: &str) -> Result<Toke
     if !response.status.is_success() {
         return Err(format!("{url}: login rejected with {}", response.status));
     }
-    let body = response.body.read(LONGEST_RESPONSE).await.map_err(|error| error.to_string())?;
+    let body = response.body.read(MAX_RESPONSE).await.map_err(|error| error.to_string())?;
     let LoginResponse { token } = serde_json::from_slice(&body)
         .map_err(|_| format!("{url}: the response to the login has no token"))?;
     let valid_for = validity(&token, now);

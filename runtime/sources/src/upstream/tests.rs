@@ -12,7 +12,7 @@ use testkit::stand_in::StandIn;
 
 /// The settings of a block with these lines.
 fn settings(lines: &str) -> Settings {
-    let tree = lang::hcl::parse(lines).expect(lines);
+    let tree = gocompat::hcl::parse(lines).expect(lines);
     Settings::read("b", tree, &KEYS).expect(lines)
 }
 
@@ -99,7 +99,7 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
         error.to_string(),
         format!("{url}ping: 503 Service Unavailable: {{\"message\": \"no leader\"}}")
     );
-    assert_eq!(Complaint::from(error).cause, "server returns an error");
+    assert_eq!(Diagnostic::from(error).cause, "server returns an error");
 
     let starting = start("starting", "502 Bad Gateway").await;
     let both = [electing.url.clone(), starting.url.clone(), electing.url.clone()];
@@ -117,7 +117,7 @@ async fn servers_are_tried_in_order_and_the_one_that_answered_is_preferred() {
 async fn a_missing_file_of_authorities_is_no_failed_login() {
     let server = Url::parse("https://127.0.0.1:1").unwrap();
     let upstream = Upstream::new(&settings("ca_file = \"missing.pem\""), &[server]);
-    let complaint = Complaint::from(upstream.send("/ping", Request::get).await.err().unwrap());
+    let complaint = Diagnostic::from(upstream.send("/ping", Request::get).await.err().unwrap());
     assert_eq!(complaint.cause, "authorities cannot be read");
     assert!(complaint.detail.starts_with("ca_file: missing.pem: "), "{}", complaint.detail);
 }
@@ -183,11 +183,11 @@ async fn a_rejected_token_of_dcos_is_renewed_once() {
     assert_eq!(*logins.lock().unwrap(), 2);
     let denied = upstream.send("/v2/apps", Request::get).await.err().unwrap();
     assert_eq!(*logins.lock().unwrap(), 3);
-    assert_eq!(Complaint::from(denied).cause, "server denies access");
+    assert_eq!(Diagnostic::from(denied).cause, "server denies access");
 
     fs::write(&file, "{\"uid\": \"rutter\",\n\"private_key\": 17}").unwrap();
     let broken = Upstream::new(&block, std::slice::from_ref(&server.url));
-    let complaint = Complaint::from(broken.send("/v2/info", Request::get).await.err().unwrap());
+    let complaint = Diagnostic::from(broken.send("/v2/info", Request::get).await.err().unwrap());
     let expected = format!(
         "{}:2: this is no JSON object with uid, private_key and login_endpoint",
         file.display()

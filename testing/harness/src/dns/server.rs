@@ -1,8 +1,8 @@
 //! A DNS server on a free port.
 
 use super::world::World;
-use dns::{Config, Meters, Server, StartError};
-use seams::Reader;
+use dns::{Config, Metrics, Server, StartError};
+use rutter_core::Reader;
 use serde_json::Value;
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -45,7 +45,7 @@ pub fn start(
     let _inside = runtime.enter();
     let listen = [address.parse().expect("an address")];
     let sockets = dns::bind(&listen, &world.config)?;
-    dns::start(sockets, &world.config, &world.table, readers, &Meters::default())
+    dns::start(sockets, &world.config, &world.table, readers, &Metrics::default())
 }
 
 pub fn own(world: &World) -> Arc<dyn Reader> {

@@ -8,7 +8,7 @@ use model::{
     Check, Instance, InstanceDetails, Locality, Mesos, NamedPort, Node, NodeName, ServiceAddress,
     Status, Text, TextMap, Weights,
 };
-use seams::{NameQuestion, Projection};
+use rutter_core::{NameQuestion, Projection};
 use serde_json::Value;
 use std::sync::Arc;
 

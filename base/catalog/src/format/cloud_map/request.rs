@@ -1,7 +1,7 @@
 //! Converts Cloud Map's changes and rejections to and from their messages. The numbers of kinds never change.
 
 use super::{Numbered, optional, pair, pairs, read_health, tags, vpc, write_health};
-use crate::cloud_map::{Change, Quotas, Rejection, Request};
+use crate::cloud_map::{Change, CloudMapError, Quotas, Request};
 use crate::format::error::Fault;
 use crate::format::wire::{cloud_map as wire, strings, text_list};
 use model::Text;
@@ -122,63 +122,63 @@ fn read_change(from: wire::Request) -> Result<Change, Fault> {
     })
 }
 
-impl From<&Rejection> for wire::Rejection {
-    fn from(rejection: &Rejection) -> Self {
-        use wire::Rejection as Message;
+impl From<&CloudMapError> for wire::CloudMapError {
+    fn from(rejection: &CloudMapError) -> Self {
+        use wire::CloudMapError as Message;
         let of = |kind, id: &str| Message { kind, id: id.to_owned(), ..Message::default() };
         match rejection {
-            Rejection::NoNamespace(id) => of(1, id),
-            Rejection::NoService(id) => of(2, id),
-            Rejection::NoInstance(id) => of(3, id),
-            Rejection::NoCustomHealth(id) => of(4, id),
-            Rejection::NamespaceExists(id, request) => {
+            CloudMapError::NoNamespace(id) => of(1, id),
+            CloudMapError::NoService(id) => of(2, id),
+            CloudMapError::NoInstance(id) => of(3, id),
+            CloudMapError::NoCustomHealth(id) => of(4, id),
+            CloudMapError::NamespaceExists(id, request) => {
                 Message { request: request.to_string(), ..of(5, id) }
             }
-            Rejection::ServiceExists(id, request) => {
+            CloudMapError::ServiceExists(id, request) => {
                 Message { request: request.to_string(), ..of(6, id) }
             }
-            Rejection::InProgress(kind, id) => Message { of: kind.number(), ..of(7, id) },
-            Rejection::TokenUsed(kind, id) => Message { of: kind.number(), ..of(8, id) },
-            Rejection::TokenUsedForService(id) => of(9, id),
-            Rejection::HasServices => of(10, ""),
-            Rejection::HasInstances => of(11, ""),
-            Rejection::OverQuota(quota, limit) => {
+            CloudMapError::InProgress(kind, id) => Message { of: kind.number(), ..of(7, id) },
+            CloudMapError::TokenUsed(kind, id) => Message { of: kind.number(), ..of(8, id) },
+            CloudMapError::TokenUsedForService(id) => of(9, id),
+            CloudMapError::HasServices => of(10, ""),
+            CloudMapError::HasInstances => of(11, ""),
+            CloudMapError::OverQuota(quota, limit) => {
                 Message { of: quota.number(), limit: *limit, ..of(12, "") }
             }
-            Rejection::TooManyTags => of(13, ""),
-            Rejection::TooManyAttributes => of(14, ""),
-            Rejection::NotPrivate => of(15, ""),
-            Rejection::VpcHasZone(id) => of(16, id),
-            Rejection::NoVpc => of(17, ""),
-            Rejection::LastVpc => of(18, ""),
+            CloudMapError::TooManyTags => of(13, ""),
+            CloudMapError::TooManyAttributes => of(14, ""),
+            CloudMapError::NotPrivate => of(15, ""),
+            CloudMapError::VpcHasZone(id) => of(16, id),
+            CloudMapError::NoVpc => of(17, ""),
+            CloudMapError::LastVpc => of(18, ""),
         }
     }
 }
 
-impl TryFrom<wire::Rejection> for Rejection {
+impl TryFrom<wire::CloudMapError> for CloudMapError {
     type Error = Fault;
 
-    fn try_from(from: wire::Rejection) -> Result<Self, Fault> {
+    fn try_from(from: wire::CloudMapError) -> Result<Self, Fault> {
         let (id, request) = (Text::from(from.id), Text::from(from.request));
         Ok(match from.kind {
-            1 => Rejection::NoNamespace(id),
-            2 => Rejection::NoService(id),
-            3 => Rejection::NoInstance(id),
-            4 => Rejection::NoCustomHealth(id),
-            5 => Rejection::NamespaceExists(id, request),
-            6 => Rejection::ServiceExists(id, request),
-            7 => Rejection::InProgress(Numbered::of(from.of)?, id),
-            8 => Rejection::TokenUsed(Numbered::of(from.of)?, id),
-            9 => Rejection::TokenUsedForService(id),
-            10 => Rejection::HasServices,
-            11 => Rejection::HasInstances,
-            12 => Rejection::OverQuota(Numbered::of(from.of)?, from.limit),
-            13 => Rejection::TooManyTags,
-            14 => Rejection::TooManyAttributes,
-            15 => Rejection::NotPrivate,
-            16 => Rejection::VpcHasZone(id),
-            17 => Rejection::NoVpc,
-            18 => Rejection::LastVpc,
+            1 => CloudMapError::NoNamespace(id),
+            2 => CloudMapError::NoService(id),
+            3 => CloudMapError::NoInstance(id),
+            4 => CloudMapError::NoCustomHealth(id),
+            5 => CloudMapError::NamespaceExists(id, request),
+            6 => CloudMapError::ServiceExists(id, request),
+            7 => CloudMapError::InProgress(Numbered::of(from.of)?, id),
+            8 => CloudMapError::TokenUsed(Numbered::of(from.of)?, id),
+            9 => CloudMapError::TokenUsedForService(id),
+            10 => CloudMapError::HasServices,
+            11 => CloudMapError::HasInstances,
+            12 => CloudMapError::OverQuota(Numbered::of(from.of)?, from.limit),
+            13 => CloudMapError::TooManyTags,
+            14 => CloudMapError::TooManyAttributes,
+            15 => CloudMapError::NotPrivate,
+            16 => CloudMapError::VpcHasZone(id),
+            17 => CloudMapError::NoVpc,
+            18 => CloudMapError::LastVpc,
             _ => return Err(Fault::Unknown("rejection of Cloud Map")),
         })
     }

@@ -204,7 +204,7 @@ pub(in crate::format) struct Quotas {
 
 /// A rejection. `kind` decides which of the other fields it has.
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::format) struct Rejection {
+pub(in crate::format) struct CloudMapError {
     #[prost(uint32, tag = "1")]
     pub kind: u32,
     #[prost(string, tag = "2")]

@@ -212,7 +212,7 @@ pub(in crate::format) enum OutcomeKind {
     #[prost(message, tag = "2")]
     Done(Replies),
     #[prost(message, tag = "3")]
-    Refused(Refusal),
+    Refused(Rejection),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -228,13 +228,13 @@ pub(in crate::format) struct Replies {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::format) struct Refusal {
-    #[prost(oneof = "RefusalKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
-    pub kind: Option<RefusalKind>,
+pub(in crate::format) struct Rejection {
+    #[prost(oneof = "RejectionKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15")]
+    pub kind: Option<RejectionKind>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
-pub(in crate::format) enum RefusalKind {
+pub(in crate::format) enum RejectionKind {
     #[prost(message, tag = "1")]
     NodeNameReserved(NodeNameReserved),
     #[prost(string, tag = "2")]
@@ -258,7 +258,7 @@ pub(in crate::format) enum RefusalKind {
     #[prost(message, tag = "11")]
     LeaseLost(LeaseLost),
     #[prost(message, tag = "12")]
-    CloudMap(cloud_map::Rejection),
+    CloudMap(cloud_map::CloudMapError),
     /// Since format 8, like the next one.
     #[prost(string, tag = "13")]
     QueryNameTaken(String),

@@ -56,7 +56,7 @@ pub(in crate::format) struct Weights {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(in crate::format) struct FaceNames {
+pub(in crate::format) struct ProtocolNames {
     /// Until format 3. Since format 4, [`Instance::mesos`] has the task's names.
     #[prost(string, optional, tag = "1")]
     pub mesos_task: Option<String>,
@@ -124,7 +124,7 @@ pub(in crate::format) struct Instance {
     #[prost(uint32, tag = "16")]
     pub phase: u32,
     #[prost(message, optional, tag = "17")]
-    pub names: Option<FaceNames>,
+    pub names: Option<ProtocolNames>,
     /// Since format 2.
     #[prost(message, repeated, tag = "18")]
     pub ports: Vec<NamedPort>,

@@ -1,6 +1,6 @@
 //! The messages of transactions: operations, results and failures.
 
-use super::log::{Command, OnNode, Refusal};
+use super::log::{Command, OnNode, Rejection};
 use super::tables::{Claim, Stamp};
 use prost::{Message, Oneof};
 
@@ -132,7 +132,7 @@ pub(in crate::format) enum Cause {
     #[prost(bool, tag = "8")]
     LockDelayed(bool),
     #[prost(message, tag = "9")]
-    Refused(Box<Refusal>),
+    Refused(Box<Rejection>),
     #[prost(bool, tag = "10")]
     TooMuch(bool),
 }

@@ -1,17 +1,21 @@
 //! Registers and deregisters instances, counts them, and sets their custom health.
 
 use super::{PendingHealth, Revisions, Submission};
-use crate::cloud_map::{Quota, Quotas, Rejection, Revision, variant_id};
+use crate::cloud_map::{CloudMapError, Quota, Quotas, Revision, variant_id};
 use crate::keys::InstanceKey;
 use crate::state::Tx;
-use crate::{Refusal, Watch};
+use crate::{Rejection, Watch};
 use model::cloud_map::{HealthConfig, OperationKind, Service, attribute};
 use model::{Instance, Row, Status, Text, Timestamp};
 use std::sync::Arc;
 
 impl Tx<'_> {
     /// Registers an instance, or replaces the one with its id.
-    pub(super) fn register(&mut self, mut new: Instance, by: &Submission) -> Result<Text, Refusal> {
+    pub(super) fn register(
+        &mut self,
+        mut new: Instance,
+        by: &Submission,
+    ) -> Result<Text, Rejection> {
         let service = self.need_service(new.node.text())?;
         let namespace = self.need_namespace(&service.namespace)?;
         let id = new.id.text().clone();
@@ -48,7 +52,7 @@ impl Tx<'_> {
         service: &Text,
         id: &Text,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let service = self.need_service(service)?;
         let namespace = self.need_namespace(&service.namespace)?;
         let draft =
@@ -71,10 +75,10 @@ impl Tx<'_> {
         id: &Text,
         is_healthy: bool,
         delay_ms: u64,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let service = self.need_service(service)?;
         if service.health != HealthConfig::Custom {
-            return Err(Rejection::NoCustomHealth(service.id.clone()).into());
+            return Err(CloudMapError::NoCustomHealth(service.id.clone()).into());
         }
         let instance = self.need_instance(&service, id)?;
         if delay_ms == 0 || is_healthy == self.is_passing(&instance) {
@@ -97,7 +101,7 @@ impl Tx<'_> {
         id: &Text,
         is_healthy: bool,
         output: Text,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let all = self.directory();
         let is_probed =
             all.service(service).is_some_and(|row| matches!(row.health, HealthConfig::Probed(_)));
@@ -107,7 +111,7 @@ impl Tx<'_> {
         }
     }
 
-    pub(super) fn settle_health(&mut self) -> Result<(), Refusal> {
+    pub(super) fn settle_health(&mut self) -> Result<(), Rejection> {
         let due = self.directory().pending_health().filter(|(_, due)| *due <= self.time);
         let due: Vec<_> = due.filter_map(|(key, _)| self.state.instance(key).cloned()).collect();
         due.iter().try_for_each(|row| self.write_health(row, !self.is_passing(row)))
@@ -142,7 +146,7 @@ impl Tx<'_> {
         service: &Service,
         new: &Instance,
         is_known: bool,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let initial = new.meta.as_ref().and_then(|meta| meta.get(attribute::INITIAL_HEALTH));
         match (&service.health, initial) {
             (HealthConfig::None, _) => Ok(()),
@@ -154,7 +158,7 @@ impl Tx<'_> {
         }
     }
 
-    fn write_health(&mut self, instance: &Instance, is_healthy: bool) -> Result<(), Refusal> {
+    fn write_health(&mut self, instance: &Instance, is_healthy: bool) -> Result<(), Rejection> {
         self.mark::<PendingHealth>(&self.instance_key(instance), None);
         let output = if is_healthy { "HEALTHY" } else { "UNHEALTHY" };
         self.put_check(instance.cloud_map_check(is_healthy, output.into()))
@@ -171,23 +175,30 @@ impl Tx<'_> {
         row.is_some_and(|row| row.cloud_map.is_some() && row.id != new.id)
     }
 
-    fn check_quotas(&self, service: &Service, quotas: Quotas) -> Result<(), Rejection> {
+    fn check_quotas(&self, service: &Service, quotas: Quotas) -> Result<(), CloudMapError> {
         let count = |id: &Text| self.directory().revision(id).instances;
         if count(&service.id) >= quotas.service_instances {
-            return Err(Rejection::OverQuota(Quota::ServiceInstances, quotas.service_instances));
+            return Err(CloudMapError::OverQuota(
+                Quota::ServiceInstances,
+                quotas.service_instances,
+            ));
         }
         let limit = quotas.namespace_instances;
         if limit > 0
             && self.directory().service_ids(&service.namespace).map(count).sum::<u64>() >= limit
         {
-            return Err(Rejection::OverQuota(Quota::NamespaceInstances, limit));
+            return Err(CloudMapError::OverQuota(Quota::NamespaceInstances, limit));
         }
         Ok(())
     }
 
-    fn need_instance(&self, service: &Service, id: &Text) -> Result<Arc<Row<Instance>>, Rejection> {
+    fn need_instance(
+        &self,
+        service: &Service,
+        id: &Text,
+    ) -> Result<Arc<Row<Instance>>, CloudMapError> {
         let row = self.directory().instance(&service.id, id);
-        row.cloned().ok_or_else(|| Rejection::NoInstance(id.clone()))
+        row.cloned().ok_or_else(|| CloudMapError::NoInstance(id.clone()))
     }
 
     fn instance_key(&self, instance: &Instance) -> InstanceKey {

@@ -2,7 +2,7 @@
 
 use super::{Namespaces, Submission, tags};
 use crate::Watch;
-use crate::cloud_map::{Quota, Rejection};
+use crate::cloud_map::{CloudMapError, Quota};
 use crate::state::Tx;
 use model::cloud_map::{Conflict, Namespace, NamespaceKind, OperationKind, Vpc};
 use model::{Row, Text};
@@ -18,7 +18,7 @@ impl Tx<'_> {
         &mut self,
         mut namespace: Namespace,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let mut draft = self.draft(OperationKind::CreateNamespace, &namespace, ITSELF, by);
         if let Some(earlier) = self.admit(&draft)? {
             return Ok(earlier);
@@ -47,7 +47,7 @@ impl Tx<'_> {
         description: Option<Text>,
         soa_ttl: Option<u32>,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let old = self.need_namespace(id)?;
         let draft = self.draft(OperationKind::UpdateNamespace, &old, ITSELF, by);
         if let Some(earlier) = self.admit(&draft)? {
@@ -66,7 +66,7 @@ impl Tx<'_> {
         &mut self,
         id: &Text,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let old =
             self.need_namespace(id).map_err(|absent| self.being_deleted(id).unwrap_or(absent))?;
         let draft = self.draft(OperationKind::DeleteNamespace, &old, ITSELF, by);
@@ -74,7 +74,7 @@ impl Tx<'_> {
             return Ok(earlier);
         }
         if self.directory().service_ids(id).next().is_some() {
-            return Err(Rejection::HasServices);
+            return Err(CloudMapError::HasServices);
         }
         self.write::<Namespaces>(&self.key(id), None);
         self.touched.touch(Watch::Namespaces(self.tenant));
@@ -86,10 +86,10 @@ impl Tx<'_> {
         id: &Text,
         vpc: Vpc,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let old = self.need_private(id)?;
         if let Some(holder) = self.zone_in(&vpc, &old) {
-            return Err(Rejection::VpcHasZone(holder));
+            return Err(CloudMapError::VpcHasZone(holder));
         }
         let vpcs = old.vpcs().iter().cloned().chain([vpc]).collect();
         Ok(self.set_vpcs(&old, vpcs, by))
@@ -100,13 +100,13 @@ impl Tx<'_> {
         id: &Text,
         vpc: &Vpc,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let old = self.need_private(id)?;
         let rest: Vec<Vpc> =
             old.vpcs().iter().filter(|other| other.id != vpc.id).cloned().collect();
         match rest.len() {
-            left if left == old.vpcs().len() => Err(Rejection::NoVpc),
-            0 => Err(Rejection::LastVpc),
+            left if left == old.vpcs().len() => Err(CloudMapError::NoVpc),
+            0 => Err(CloudMapError::LastVpc),
             _ => Ok(self.set_vpcs(&old, rest, by)),
         }
     }
@@ -126,13 +126,15 @@ impl Tx<'_> {
         self.record(self.draft(OperationKind::ChangeVpcs, old, ITSELF, by), true)
     }
 
-    fn need_private(&self, id: &Text) -> Result<Arc<Row<Namespace>>, Rejection> {
+    fn need_private(&self, id: &Text) -> Result<Arc<Row<Namespace>>, CloudMapError> {
         let namespace = self.need_namespace(id)?;
-        (namespace.kind == NamespaceKind::Private).then_some(namespace).ok_or(Rejection::NotPrivate)
+        (namespace.kind == NamespaceKind::Private)
+            .then_some(namespace)
+            .ok_or(CloudMapError::NotPrivate)
     }
 
     /// Rejects a namespace whose name or id is taken, or that is over the quota.
-    fn check_new(&self, new: &Namespace, by: &Submission) -> Result<(), Rejection> {
+    fn check_new(&self, new: &Namespace, by: &Submission) -> Result<(), CloudMapError> {
         let domain = new.domain();
         let is_twin = |old: &Namespace| match (old.kind, new.kind) {
             (NamespaceKind::Http, NamespaceKind::Http) => old.name == new.name,
@@ -143,10 +145,10 @@ impl Tx<'_> {
         if let Some(old) =
             self.directory().namespace(&new.id).or(in_region().find(|old| is_twin(old)))
         {
-            return Err(Rejection::NamespaceExists(old.id.clone(), old.request.clone()));
+            return Err(CloudMapError::NamespaceExists(old.id.clone(), old.request.clone()));
         }
         match in_region().count() as u64 >= by.quotas.namespaces {
-            true => Err(Rejection::OverQuota(Quota::Namespaces, by.quotas.namespaces)),
+            true => Err(CloudMapError::OverQuota(Quota::Namespaces, by.quotas.namespaces)),
             false => Ok(()),
         }
     }
@@ -168,10 +170,10 @@ impl Tx<'_> {
     }
 
     /// The rejection for a namespace that is gone, if its deletion is still reported as running.
-    fn being_deleted(&self, id: &Text) -> Option<Rejection> {
+    fn being_deleted(&self, id: &Text) -> Option<CloudMapError> {
         let mut running = self.running_operations();
         let deletion = running
             .find(|row| row.kind == OperationKind::DeleteNamespace && row.namespace == *id)?;
-        Some(Rejection::InProgress(deletion.kind, deletion.id.clone()))
+        Some(CloudMapError::InProgress(deletion.kind, deletion.id.clone()))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Operations, Submission};
 use crate::cloud_map::{
-    OPERATION_WINDOW, OPERATIONS_KEPT, Rejection, TOKEN_WINDOW, change_id, operation_id,
+    CloudMapError, OPERATION_WINDOW, OPERATIONS_KEPT, TOKEN_WINDOW, change_id, operation_id,
     operation_prefix,
 };
 use crate::state::Tx;
@@ -56,12 +56,12 @@ impl Tx<'_> {
     }
 
     /// Decides whether an operation may begin. Returns the id of an earlier one if the request repeats that.
-    pub(super) fn admit(&self, draft: &Draft) -> Result<Option<Text>, Rejection> {
+    pub(super) fn admit(&self, draft: &Draft) -> Result<Option<Text>, CloudMapError> {
         if let Some(earlier) = self.with_same_token(&draft.operation) {
             return match earlier.digest == draft.operation.digest {
                 true => Ok(Some(earlier.id.clone())),
                 false if earlier.is_running(self.time) => Err(in_progress(earlier)),
-                false => Err(Rejection::TokenUsed(earlier.kind, earlier.id.clone())),
+                false => Err(CloudMapError::TokenUsed(earlier.kind, earlier.id.clone())),
             };
         }
         match self.last_on_target(draft).filter(|last| last.is_running(self.time)) {
@@ -126,6 +126,6 @@ impl Tx<'_> {
     }
 }
 
-fn in_progress(operation: &Operation) -> Rejection {
-    Rejection::InProgress(operation.kind, operation.id.clone())
+fn in_progress(operation: &Operation) -> CloudMapError {
+    CloudMapError::InProgress(operation.kind, operation.id.clone())
 }

@@ -2,7 +2,7 @@
 
 use super::{Revisions, Services, Submission, tags};
 use crate::Watch;
-use crate::cloud_map::{ATTRIBUTES_MAX, Quota, Rejection, Revision, TOKEN_WINDOW, service_id};
+use crate::cloud_map::{ATTRIBUTES_MAX, CloudMapError, Quota, Revision, TOKEN_WINDOW, service_id};
 use crate::state::Tx;
 use model::cloud_map::{DnsConfig, HealthConfig, OperationKind, Service};
 use model::{Row, Text, TextMap};
@@ -14,7 +14,7 @@ impl Tx<'_> {
         &mut self,
         service: Service,
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let namespace = self.need_namespace(&service.namespace)?;
         let id = service_id(&namespace, &service.name);
         if let Some(old) = self.directory().service(&id) {
@@ -22,7 +22,7 @@ impl Tx<'_> {
                 !by.token.is_empty() && (&old.request, old.digest) == (&by.token, by.digest);
             return match is_repeated {
                 true => Ok(id),
-                false => Err(Rejection::ServiceExists(id, old.request.clone())),
+                false => Err(CloudMapError::ServiceExists(id, old.request.clone())),
             };
         }
         self.check_new_service(&namespace.id, by)?;
@@ -48,7 +48,7 @@ impl Tx<'_> {
         description: Option<Text>,
         (dns, health): (Option<DnsConfig>, HealthConfig),
         by: &Submission,
-    ) -> Result<Text, Rejection> {
+    ) -> Result<Text, CloudMapError> {
         let old = self.need_service(id)?;
         let namespace = self.need_namespace(&old.namespace)?;
         let draft = self.draft(OperationKind::UpdateService, &namespace, (id, ""), by);
@@ -68,12 +68,12 @@ impl Tx<'_> {
         Ok(self.record(draft, false))
     }
 
-    pub(super) fn delete_service(&mut self, id: &Text) -> Result<(), Rejection> {
+    pub(super) fn delete_service(&mut self, id: &Text) -> Result<(), CloudMapError> {
         let old = self.need_service(id)?;
         let is_busy =
             self.running_operations().any(|row| row.service == *id && !row.instance.is_empty());
         if is_busy || self.directory().revision(id).instances > 0 {
-            return Err(Rejection::HasInstances);
+            return Err(CloudMapError::HasInstances);
         }
         self.remove_node(&old.node());
         self.write::<Revisions>(&self.key(id), None);
@@ -87,12 +87,12 @@ impl Tx<'_> {
         id: &Text,
         set: &TextMap,
         remove: &[Text],
-    ) -> Result<(), Rejection> {
+    ) -> Result<(), CloudMapError> {
         let old = self.need_service(id)?;
         let all = old.attributes.iter().chain(set).filter(|(key, _)| !remove.contains(key));
         let attributes: TextMap = all.map(|(key, value)| (key.clone(), value.clone())).collect();
         if attributes.len() > ATTRIBUTES_MAX {
-            return Err(Rejection::TooManyAttributes);
+            return Err(CloudMapError::TooManyAttributes);
         }
         self.put_service(Service { attributes, ..old.claim.clone() }, Some(&old));
         Ok(())
@@ -105,17 +105,17 @@ impl Tx<'_> {
     }
 
     /// Rejects a service whose token created another one, or that is over the quota.
-    fn check_new_service(&self, namespace: &Text, by: &Submission) -> Result<(), Rejection> {
+    fn check_new_service(&self, namespace: &Text, by: &Submission) -> Result<(), CloudMapError> {
         let has_token = |old: &Service| {
             old.request == by.token && self.time.0 < old.created.0.saturating_add(TOKEN_WINDOW)
         };
         if !by.token.is_empty()
             && let Some(old) = self.directory().services_in(namespace).find(|old| has_token(old))
         {
-            return Err(Rejection::TokenUsedForService(old.id.clone()));
+            return Err(CloudMapError::TokenUsedForService(old.id.clone()));
         }
         match self.directory().service_ids(namespace).count() as u64 >= by.quotas.services {
-            true => Err(Rejection::OverQuota(Quota::Services, by.quotas.services)),
+            true => Err(CloudMapError::OverQuota(Quota::Services, by.quotas.services)),
             false => Ok(()),
         }
     }

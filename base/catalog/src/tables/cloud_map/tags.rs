@@ -1,6 +1,6 @@
 //! Changes the tags of namespaces, zones and services.
 
-use crate::cloud_map::{Rejection, TAGS_MAX, Tagged};
+use crate::cloud_map::{CloudMapError, TAGS_MAX, Tagged};
 use crate::state::Tx;
 use model::Text;
 use model::cloud_map::{Service, Tags};
@@ -12,7 +12,7 @@ impl Tx<'_> {
         id: &Text,
         set: Tags,
         remove: &[Text],
-    ) -> Result<(), Rejection> {
+    ) -> Result<(), CloudMapError> {
         if of == Tagged::Service {
             let old = self.need_service(id)?;
             let tags = changed(old.tags.clone(), set, remove)?;
@@ -23,7 +23,7 @@ impl Tx<'_> {
         let mut namespace = old.claim.clone();
         let tags = match (of, &mut namespace.zone) {
             (Tagged::Zone, Some(zone)) => &mut zone.tags,
-            (Tagged::Zone, None) => return Err(Rejection::NoNamespace(id.clone())),
+            (Tagged::Zone, None) => return Err(CloudMapError::NoNamespace(id.clone())),
             _ => &mut namespace.tags,
         };
         *tags = changed(std::mem::take(tags), set, remove)?;
@@ -33,13 +33,13 @@ impl Tx<'_> {
 }
 
 /// The tags after some were removed and others set. A tag that is set again keeps its position.
-pub(super) fn changed(mut tags: Tags, set: Tags, remove: &[Text]) -> Result<Tags, Rejection> {
+pub(super) fn changed(mut tags: Tags, set: Tags, remove: &[Text]) -> Result<Tags, CloudMapError> {
     tags.retain(|(key, _)| !remove.contains(key));
     for (key, value) in set {
         match tags.iter().position(|(known, _)| *known == key) {
             Some(at) => tags[at].1 = value,
             None if tags.len() < TAGS_MAX => tags.push((key, value)),
-            None => return Err(Rejection::TooManyTags),
+            None => return Err(CloudMapError::TooManyTags),
         }
     }
     Ok(tags)

@@ -1,11 +1,11 @@
 //! The rules that depend on the state: names, tokens, running operations, quotas, revisions and custom health.
 
 use crate::cloud_map::{
-    Change, Directory, OPERATION_WINDOW, Quota, Quotas, Rejection, Request, Revision, TOKEN_WINDOW,
-    Tagged,
+    Change, CloudMapError, Directory, OPERATION_WINDOW, Quota, Quotas, Request, Revision,
+    TOKEN_WINDOW, Tagged,
 };
 use crate::tables::rig::{HELD, Rig};
-use crate::{Command, Outcome, Refusal, Reply};
+use crate::{Command, Outcome, Rejection, Reply};
 use model::cloud_map::HealthStatus::{Healthy, Unhealthy, Unknown};
 use model::cloud_map::NamespaceKind::{Http, Private, Public};
 use model::cloud_map::{
@@ -14,13 +14,13 @@ use model::cloud_map::{
 use model::{Index, Instance, Phase, Tenant, Text, TextMap};
 
 /// The id in the reply, or nothing; or the rejection.
-fn submit(rig: &mut Rig, request: impl Into<Request>) -> Result<Text, Rejection> {
+fn submit(rig: &mut Rig, request: impl Into<Request>) -> Result<Text, CloudMapError> {
     match rig.run([request.into().into()]) {
         Outcome::Done(replies) => match &replies[..] {
             [Reply::Id(id)] => Ok(id.clone()),
             _ => Ok(Text::EMPTY),
         },
-        Outcome::Refused(Refusal::CloudMap(rejection)) => Err(rejection),
+        Outcome::Refused(Rejection::CloudMap(rejection)) => Err(rejection),
         Outcome::Refused(other) => panic!("{other}"),
     }
 }
@@ -88,7 +88,7 @@ fn delayed(change: Change, delay_ms: u64) -> Request {
 
 #[test]
 fn a_second_namespace_of_a_name_is_rejected_fails_or_gets_another_http_name() {
-    let taken = Err(Rejection::NamespaceExists(id_of(1), Text::EMPTY));
+    let taken = Err(CloudMapError::NamespaceExists(id_of(1), Text::EMPTY));
     for (first, second, name, expected) in [
         (Http, Http, "a.com", taken.clone()),
         (Http, Http, "A.com", Ok(Some("A.com"))),
@@ -114,7 +114,7 @@ fn a_token_repeats_its_request_for_a_day_and_rejects_others() {
     let mut rig = Rig::new();
     let first = submit(&mut rig, with_token(create(Http, "a", 1), "t", 7)).expect("created");
     assert_eq!(submit(&mut rig, with_token(create(Http, "a", 2), "t", 7)), Ok(first.clone()));
-    let used = Rejection::TokenUsed(OperationKind::CreateNamespace, first);
+    let used = CloudMapError::TokenUsed(OperationKind::CreateNamespace, first);
     assert_eq!(submit(&mut rig, with_token(create(Http, "b", 2), "t", 8)), Err(used));
     assert_eq!(directory(&rig).namespaces().count(), 1);
     rig.now += TOKEN_WINDOW;
@@ -130,8 +130,8 @@ fn a_service_is_created_once_for_its_token_and_keeps_its_id() {
     };
     let id = send("web", "t", 1).expect("created");
     assert_eq!(send("web", "t", 1), Ok(id.clone()));
-    assert_eq!(send("WEB", "u", 1), Err(Rejection::ServiceExists(id.clone(), "t".into())));
-    assert_eq!(send("db", "t", 2), Err(Rejection::TokenUsedForService(id.clone())));
+    assert_eq!(send("WEB", "u", 1), Err(CloudMapError::ServiceExists(id.clone(), "t".into())));
+    assert_eq!(send("db", "t", 2), Err(CloudMapError::TokenUsedForService(id.clone())));
     submit(&mut rig, Change::DeleteService(id.clone())).expect("deleted");
     assert_eq!(submit(&mut rig, new_service("web", HealthConfig::None)), Ok(id));
 }
@@ -144,11 +144,14 @@ fn a_target_has_one_running_operation_and_each_has_its_own_id() {
     rig.now += 10;
     let deregister = Change::Deregister(web.clone(), "a".into());
     let running = submit(&mut rig, delayed(deregister.clone(), 500)).expect("begun");
-    let busy = Rejection::InProgress(OperationKind::DeregisterInstance, running);
+    let busy = CloudMapError::InProgress(OperationKind::DeregisterInstance, running);
     assert_eq!(submit(&mut rig, deregister.clone()), Err(busy));
-    assert_eq!(submit(&mut rig, Change::DeleteService(web.clone())), Err(Rejection::HasInstances));
+    assert_eq!(
+        submit(&mut rig, Change::DeleteService(web.clone())),
+        Err(CloudMapError::HasInstances)
+    );
     rig.now += 500;
-    assert_eq!(submit(&mut rig, deregister), Err(Rejection::NoInstance("a".into())));
+    assert_eq!(submit(&mut rig, deregister), Err(CloudMapError::NoInstance("a".into())));
 }
 
 #[test]
@@ -157,8 +160,8 @@ fn resources_are_deleted_from_the_bottom_and_leave_no_node() {
     register(&mut rig, &web, "a", &[]);
     let (service, namespace) =
         (Change::DeleteService(web.clone()), Change::DeleteNamespace(id_of(1)));
-    assert_eq!(submit(&mut rig, namespace.clone()), Err(Rejection::HasServices));
-    assert_eq!(submit(&mut rig, service.clone()), Err(Rejection::HasInstances));
+    assert_eq!(submit(&mut rig, namespace.clone()), Err(CloudMapError::HasServices));
+    assert_eq!(submit(&mut rig, service.clone()), Err(CloudMapError::HasInstances));
     submit(&mut rig, Change::Deregister(web.clone(), "a".into())).expect("deregistered");
     submit(&mut rig, service).expect("deleted");
     assert!(rig.node(&web).is_none());
@@ -166,11 +169,11 @@ fn resources_are_deleted_from_the_bottom_and_leave_no_node() {
     let change = directory(&rig).operation(&operation).and_then(|row| row.change.clone());
     let found = directory(&rig).change(&change.expect("a zone changed"));
     assert_eq!(found.map(|row| &row.id), Some(&operation));
-    let busy = Err(Rejection::InProgress(OperationKind::DeleteNamespace, operation));
+    let busy = Err(CloudMapError::InProgress(OperationKind::DeleteNamespace, operation));
     assert_eq!(submit(&mut rig, namespace.clone()), busy);
     assert_eq!(submit(&mut rig, create(Http, "example.com", 2)), busy);
     rig.now += 200;
-    assert_eq!(submit(&mut rig, namespace), Err(Rejection::NoNamespace(id_of(1))));
+    assert_eq!(submit(&mut rig, namespace), Err(CloudMapError::NoNamespace(id_of(1))));
 }
 
 #[test]
@@ -231,7 +234,7 @@ fn quotas_reject_only_new_resources() {
         (known, one, None),
     ] {
         let found = submit(&mut rig, Request { quotas, ..change.into() }).err();
-        assert_eq!(found, quota.map(|quota| Rejection::OverQuota(quota, 1)));
+        assert_eq!(found, quota.map(|quota| CloudMapError::OverQuota(quota, 1)));
     }
 }
 
@@ -282,13 +285,13 @@ fn a_private_zone_keeps_one_vpc_and_a_vpc_one_zone_of_a_name() {
     let add = |seed, id| Change::AssociateVpc(id_of(seed), vpc(id));
     let remove = |seed, id| Change::DisassociateVpc(id_of(seed), vpc(id));
     for (change, expected) in [
-        (remove(1, "vpc-1"), Some(Rejection::LastVpc)),
-        (remove(1, "vpc-2"), Some(Rejection::NoVpc)),
-        (add(3, "vpc-2"), Some(Rejection::NotPrivate)),
+        (remove(1, "vpc-1"), Some(CloudMapError::LastVpc)),
+        (remove(1, "vpc-2"), Some(CloudMapError::NoVpc)),
+        (add(3, "vpc-2"), Some(CloudMapError::NotPrivate)),
         (add(1, "vpc-2"), None),
         (remove(1, "vpc-1"), None),
         (create(Private, "local", 2), None),
-        (add(2, "vpc-2"), Some(Rejection::VpcHasZone(id_of(1)))),
+        (add(2, "vpc-2"), Some(CloudMapError::VpcHasZone(id_of(1)))),
     ] {
         assert_eq!(submit(&mut rig, change.clone()).err(), expected, "{change:?}");
     }
@@ -304,7 +307,7 @@ fn tags_keep_their_order_and_too_many_change_nothing() {
         .expect("set");
     submit(&mut rig, change(vec![tag("z", "2")], vec!["m".into(), "x".into()])).expect("set");
     let many = (0..49).map(|number| tag(&number.to_string(), "")).collect();
-    assert_eq!(submit(&mut rig, change(many, vec![])), Err(Rejection::TooManyTags));
+    assert_eq!(submit(&mut rig, change(many, vec![])), Err(CloudMapError::TooManyTags));
     assert_eq!(
         directory(&rig).service(&web).expect("it exists").tags,
         [tag("z", "2"), tag("a", "1")]

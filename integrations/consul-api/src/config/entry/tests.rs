@@ -4,7 +4,7 @@ use super::*;
 use crate::error;
 
 fn stored(body: &str) -> Result<String, String> {
-    let entry = Entry::read(&lang::json::parse(body.as_bytes()).expect("JSON"));
+    let entry = Entry::read(&gocompat::json::parse(body.as_bytes()).expect("JSON"));
     let stored = entry.and_then(|entry| entry.finish(false));
     stored.map(|entry| entry.body.to_string()).map_err(|problem| error::text(&problem))
 }

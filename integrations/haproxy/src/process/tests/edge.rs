@@ -7,7 +7,7 @@ use crate::configuration::{Backend, Bind, Configuration, Map, Section};
 use model::Text;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -157,11 +157,11 @@ impl Edge {
         names
     }
 
-    pub async fn deploy(&self) -> Result<Deployed, Complaint> {
+    pub async fn deploy(&self) -> Result<Deployed, Diagnostic> {
         self.deploy_with(&self.process).await
     }
 
-    pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Complaint> {
+    pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Diagnostic> {
         let (state, socket) = (Arc::clone(&self.state), process.socket());
         let (deployed, apps) =
             process.deploy(Apps { state, socket, refused: BTreeMap::new() }, "test".into()).await?;
@@ -199,7 +199,7 @@ pub fn end(config: &Path) {
     });
 }
 
-pub fn open(place: &Path, start: bool) -> Result<Process, Complaint> {
+pub fn open(place: &Path, start: bool) -> Result<Process, Diagnostic> {
     Process::open(setup(place, start))
 }
 

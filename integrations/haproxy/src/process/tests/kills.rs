@@ -16,7 +16,7 @@ const VICTIM: &str = "RUTTER_TEST_VICTIM";
 const KILLS: usize = 25;
 
 /// How long a victim lives at most. A deploy takes less than half of it.
-const LONGEST_MS: u64 = 400;
+const MAX_MS: u64 = 400;
 
 #[test]
 #[ignore = "full tier: other programs"]
@@ -47,7 +47,7 @@ fn a_valid_file_and_a_running_haproxy_remain_when_we_are_killed() {
             .unwrap();
         // It has written its first line: it begins.
         victim.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-        let life = Duration::from_micros(random.u64(0..LONGEST_MS * 1000));
+        let life = Duration::from_micros(random.u64(0..MAX_MS * 1000));
         std::thread::sleep(life);
         victim.kill().unwrap();
         assert!(!victim.wait().unwrap().success(), "it has not run this test");

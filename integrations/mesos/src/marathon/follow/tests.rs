@@ -1,8 +1,8 @@
 //! The loop against a small Marathon on loopback.
 
 use super::*;
-use lang::settings::Settings;
-use seams::{Published, publishing};
+use gocompat::settings::Settings;
+use rutter_core::{Published, publishing};
 use serde_json::{Value, json};
 use sources::upstream::KEYS;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};

@@ -5,12 +5,12 @@
 
 use super::Known;
 use model::Text;
-use seams::Complaint;
+use rutter_core::Diagnostic;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Known {
     /// A complaint for each app with a service port that an older definition has too.
-    pub(super) fn shared_service_ports(&self) -> Vec<Complaint> {
+    pub(super) fn shared_service_ports(&self) -> Vec<Diagnostic> {
         let mut claims: BTreeMap<u16, BTreeSet<(&Text, &Text)>> = BTreeMap::new();
         for (id, app) in &self.apps {
             for port in app.definition.ports.iter().filter(|port| port.service_port > 0) {
@@ -21,7 +21,7 @@ impl Known {
         for (port, claims) in claims {
             let mut apps = claims.into_iter().map(|(_, id)| id.escape_debug());
             let oldest = apps.next().expect("a port has a claim");
-            complaints.extend(apps.map(|app| Complaint {
+            complaints.extend(apps.map(|app| Diagnostic {
                 cause: "several apps have one service port",
                 detail: format!(
                     "app {app}: service port {port} is also that of {oldest}; give one of them another port"

@@ -4,7 +4,7 @@ use super::*;
 use crate::marathon::{app, events, pods, sse};
 use model::{Mesos, MesosTask, Phase, Status as CheckStatus};
 use proptest::prelude::*;
-use seams::Set;
+use rutter_core::Set;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 

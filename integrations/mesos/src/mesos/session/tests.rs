@@ -1,12 +1,12 @@
 //! The source beside masters on loopback.
 
 use super::*;
-use crate::mesos::PLUG;
+use crate::mesos::FACTORY;
 use crate::mesos::masters::Masters;
 use crate::mesos::zookeeper::Directory;
-use lang::settings::Settings;
+use gocompat::settings::Settings;
 use model::Mesos;
-use seams::{Published, Set, publishing};
+use rutter_core::{Published, Set, publishing};
 use sources::upstream::Upstream;
 use std::sync::{Arc, Mutex};
 use testkit::stand_in::{Exchange, StandIn};
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 use url::Url;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const NEVER: Duration = Duration::from_secs(3600);
 const STREAM: &str = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n\r\n";
 
@@ -38,8 +38,8 @@ fn start_with(
     let masters: Vec<Url> = masters.iter().copied().cloned().collect();
     let urls: Vec<&str> = masters.iter().map(Url::as_str).collect();
     let block = format!("masters = {urls:?} {more}");
-    let block = lang::hcl::parse(&block).expect(&block);
-    let settings = Settings::read("b", block, PLUG.keys).expect("a valid block");
+    let block = gocompat::hcl::parse(&block).expect(&block);
+    let settings = Settings::read("b", block, FACTORY.keys).expect("a valid block");
     let (publisher, published) = publishing();
     let upstream = Upstream::new(&settings, &masters);
     let leaders = Leaders::new(upstream, masters, "http".to_owned(), zookeeper, resync);
@@ -58,7 +58,7 @@ impl Running {
     ) -> impl Future<Output = ()> {
         let caller = std::panic::Location::caller();
         async move {
-            if timeout(PATIENCE, self.published.wait_for(|published| holds(published)))
+            if timeout(TIMEOUT, self.published.wait_for(|published| holds(published)))
                 .await
                 .is_err()
             {

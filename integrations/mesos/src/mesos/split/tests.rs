@@ -92,7 +92,7 @@ fn a_value_that_is_too_large_is_not_kept() {
     };
     push(br#"{"a":[""#);
     let part = vec![b'x'; 1 << 20];
-    for _ in 0..=LARGEST_PIECE >> 20 {
+    for _ in 0..=MAX_PIECE >> 20 {
         push(&part);
     }
     push(br#"",1]}"#);
@@ -105,7 +105,7 @@ fn what_is_left_over_has_a_limit() {
     let mut splitter = Splitter::new(&PLAN);
     splitter.push(br#"{"x":""#, &mut |_| {}).expect("valid");
     let part = vec![b'x'; 1 << 20];
-    let pushed = (0..=LARGEST_REST >> 20).try_for_each(|_| splitter.push(&part, &mut |_| {}));
+    let pushed = (0..=MAX_REST >> 20).try_for_each(|_| splitter.push(&part, &mut |_| {}));
     assert_eq!(pushed, Err(SplitError::TooLarge));
 }
 

@@ -8,7 +8,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Notify, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The nodes below `/mesos`; `None` if that does not exist.
 type Nodes = Option<BTreeMap<&'static str, &'static str>>;
@@ -127,7 +127,7 @@ async fn masters_are_followed_through_every_change() {
             hosts.eq(masters.iter().copied())
                 && found.failure.as_ref().map(|failure| failure.cause) == cause
         };
-        let waited = timeout(PATIENCE, found.wait_for(holds)).await.map(drop);
+        let waited = timeout(TIMEOUT, found.wait_for(holds)).await.map(drop);
         assert!(waited.is_ok(), "not {masters:?}, {cause:?}: {:?}", found.borrow());
     };
     until(&[], Some("no master in ZooKeeper")).await;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nix::sched::{CloneFlags, unshare};
 
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs a test on a thread in a new namespace, or skips it if that is impossible.
 pub(super) fn isolated(test: impl FnOnce() + Send) {
@@ -101,11 +101,11 @@ impl Endpoint {
 
 impl Connection {
     pub(super) fn open(address: SocketAddr, endpoints: &[Endpoint]) -> Self {
-        let client = TcpStream::connect_timeout(&address, PATIENCE).unwrap();
+        let client = TcpStream::connect_timeout(&address, TIMEOUT).unwrap();
         let accept = |(at, one): (usize, &Endpoint)| Some((at, one.accept()?));
         let (endpoint, server) = eventually(|| endpoints.iter().enumerate().find_map(accept));
-        client.set_read_timeout(Some(PATIENCE)).unwrap();
-        server.set_read_timeout(Some(PATIENCE)).unwrap();
+        client.set_read_timeout(Some(TIMEOUT)).unwrap();
+        server.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self { client, server, endpoint }
     }
 
@@ -127,7 +127,7 @@ impl Connection {
 
 pub(super) fn udp(address: &str) -> UdpSocket {
     let socket = UdpSocket::bind((address, 0)).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     socket
 }
 
@@ -138,7 +138,7 @@ pub(super) fn eventually<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
         if let Some(value) = attempt() {
             return value;
         }
-        assert!(start.elapsed() < PATIENCE, "the condition was not met in time");
+        assert!(start.elapsed() < TIMEOUT, "the condition was not met in time");
         std::thread::yield_now();
     }
 }

@@ -279,7 +279,7 @@ fn all_shown(values: &[Vec<u8>]) -> String {
 }
 
 fn shown(bytes: &[u8]) -> String {
-    lang::quote(&String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN)]))
+    gocompat::quote(&String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN)]))
 }
 
 #[cfg(test)]

@@ -41,10 +41,11 @@ impl Request {
     /// The request for a definition. The error is the complete output of the check.
     pub fn first(definition: &CheckDefinition, method: &str) -> Result<Request, String> {
         let verb = Method::from_bytes(method.as_bytes())
-            .map_err(|_| format!("net/http: invalid method {}", lang::quote(method)))?;
+            .map_err(|_| format!("net/http: invalid method {}", gocompat::quote(method)))?;
         let url = parse(&definition.http, operation(method))?;
-        let failed =
-            |why: String| format!("{} {}: {why}", operation(method), lang::quote(&definition.http));
+        let failed = |why: String| {
+            format!("{} {}: {why}", operation(method), gocompat::quote(&definition.http))
+        };
         let mut request = Request {
             method: verb,
             url,
@@ -54,13 +55,13 @@ impl Request {
         };
         for (name, values) in &definition.header {
             let key = HeaderName::from_bytes(name.as_bytes()).map_err(|_| {
-                failed(format!("net/http: invalid header field name {}", lang::quote(name)))
+                failed(format!("net/http: invalid header field name {}", gocompat::quote(name)))
             })?;
             for value in values {
                 let value = HeaderValue::from_str(value).map_err(|_| {
                     failed(format!(
                         "net/http: invalid header field value for {}",
-                        lang::quote(name)
+                        gocompat::quote(name)
                     ))
                 })?;
                 request.header(&key, value);
@@ -92,7 +93,7 @@ impl Request {
         let (user, password) = (self.url.username(), self.url.password());
         if (!user.is_empty() || password.is_some()) && lacks(&self.headers, AUTHORIZATION) {
             // The URL's parser escapes characters such as `=` itself.
-            let pair = lang::url::unescape(&format!("{user}:{}", password.unwrap_or_default()));
+            let pair = gocompat::url::unescape(&format!("{user}:{}", password.unwrap_or_default()));
             let basic = format!("Basic {}", STANDARD.encode(pair));
             self.headers.extend(HeaderValue::from_str(&basic).map(|it| (AUTHORIZATION, it)));
         }
@@ -115,7 +116,7 @@ impl Request {
     /// The next request after a redirect to `location`.
     pub fn next(mut self, status: StatusCode, location: &str) -> Result<Request, String> {
         let to = self.url.join(location).map_err(|error| {
-            format!("failed to parse Location header {}: {error}", lang::quote(location))
+            format!("failed to parse Location header {}: {error}", gocompat::quote(location))
         })?;
         require_http(&to)?;
         if matches!(status.as_u16(), 301..=303) && self.method != Method::HEAD {
@@ -151,14 +152,14 @@ pub fn redacted(url: &Url) -> String {
 }
 
 fn parse(text: &str, operation: String) -> Result<Url, String> {
-    let failed = |why: &str| format!("{operation} {}: {why}", lang::quote(text));
+    let failed = |why: &str| format!("{operation} {}: {why}", gocompat::quote(text));
     let url = Url::parse(text).map_err(|error| match error {
         url::ParseError::RelativeUrlWithoutBase if text.starts_with(':') => {
-            format!("parse {}: missing protocol scheme", lang::quote(text))
+            format!("parse {}: missing protocol scheme", gocompat::quote(text))
         }
         url::ParseError::RelativeUrlWithoutBase => failed("unsupported protocol scheme \"\""),
         url::ParseError::EmptyHost => failed("http: no Host in request URL"),
-        error => format!("parse {}: {error}", lang::quote(text)),
+        error => format!("parse {}: {error}", gocompat::quote(text)),
     })?;
     require_http(&url).map_err(|why| failed(&why))?;
     Ok(url)
@@ -167,7 +168,7 @@ fn parse(text: &str, operation: String) -> Result<Url, String> {
 fn require_http(url: &Url) -> Result<(), String> {
     match url.scheme() {
         "http" | "https" => Ok(()),
-        other => Err(format!("unsupported protocol scheme {}", lang::quote(other))),
+        other => Err(format!("unsupported protocol scheme {}", gocompat::quote(other))),
     }
 }
 

@@ -134,7 +134,8 @@ fn of_operator(dice: &mut Rng) -> Operation {
     use crate::protocol::authority::{Operation as OfAuthority, Signing};
     let of_authority =
         |it| Operation::Authority(crate::protocol::authority::Request { operation: Some(it) });
-    let of_sites = |it| Operation::Sites(crate::protocol::sites::Request { operation: Some(it) });
+    let of_sites =
+        |it| Operation::Sites(crate::protocol::federation::Request { operation: Some(it) });
     let all = [
         Operation::Save(Default::default()),
         Operation::AdmitBackup(Default::default()),
@@ -150,8 +151,8 @@ fn of_operator(dice: &mut Rng) -> Operation {
             digest: vec![0; 32],
             ..Signing::default()
         })),
-        of_sites(crate::protocol::sites::Operation::Keys(Default::default())),
-        of_sites(crate::protocol::sites::Operation::Fire(Vec::new())),
+        of_sites(crate::protocol::federation::Operation::Keys(Default::default())),
+        of_sites(crate::protocol::federation::Operation::Fire(Vec::new())),
     ];
     dice.choice(all).unwrap()
 }

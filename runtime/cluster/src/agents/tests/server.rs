@@ -11,7 +11,7 @@ use model::{
 };
 use net::peers::{Identity, Peers, Secrets, Target};
 use prost::Message;
-use seams::{Credential, Proposal};
+use rutter_core::{Credential, Proposal};
 use std::sync::Arc;
 use uuid::Uuid;
 

@@ -2,7 +2,7 @@
 //!
 //! What to remove is chosen from a view, so a write that fails leaves no row behind.
 
-use crate::duties::{holds, tombstones};
+use crate::leader::{holds, tombstones};
 use crate::sim::server::Server;
 use catalog::damping::{Action, Damper, Settings};
 use catalog::{Claim, Command, KvCondition, KvRowKey, KvWrite, Outcome, ServiceKey, View, Watch};
@@ -11,7 +11,7 @@ use model::{
     Author, Check, Instance, KvKey, Nanos, Node, NodeName, Owner, Session, SessionId, Status,
     Tenant,
 };
-use seams::{Consistency, Proposal, Subscription};
+use rutter_core::{Consistency, Proposal, Subscription};
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -108,7 +108,7 @@ impl Load {
     ) {
         let (author, request, fence) = (Author::default(), None, None);
         let proposal = Proposal {
-            credential: seams::Credential::OWN,
+            credential: rutter_core::Credential::OWN,
             author,
             owner,
             claim,

@@ -5,7 +5,7 @@
 
 use catalog::{Outcome, Reply};
 use consensus::sim::Violations;
-use seams::Committed;
+use rutter_core::Committed;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

@@ -2,7 +2,7 @@
 
 use catalog::{Touched, View};
 use consensus::sim::Violations;
-use seams::Projection;
+use rutter_core::Projection;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

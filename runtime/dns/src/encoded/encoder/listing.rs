@@ -4,7 +4,7 @@ use super::{Encoder, ReadableView, TENANT, all_entities};
 use crate::naming::Served;
 use catalog::{InstanceKey, View};
 use model::Folded;
-use seams::ZoneRecord;
+use rutter_core::ZoneRecord;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -14,7 +14,7 @@ use catalog::why::Cause;
 use catalog::{Health, Held, Offer, View};
 use dnswire::Edns;
 use model::Folded;
-use seams::Absence;
+use rutter_core::Absence;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -1,0 +1,90 @@
+//! The rights that the endpoints of this agent's own registrations need.
+
+use super::local_rows;
+use catalog::{Authorizer, NodeKey, View};
+use model::{Check, Instance, Registration};
+use rutter_core::RegisterError;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use std::sync::Arc;
+
+/// Rejects the request unless the token may change this agent.
+pub fn must_write_agent(call: &Call) -> Result<(), Problem> {
+    let node = call.context.identity.node_name.as_str();
+    Problem::unless(call.authorizer().agent_write(node), "agent:write", node)
+}
+
+/// An instance of this agent, if the token may read it. For an unknown id, the right for a service of that name counts.
+pub fn instance_to_read(call: &Call, id: &str) -> Result<Option<Instance>, Problem> {
+    let instance = local_rows::instance(call, &id.into());
+    let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
+    Problem::unless(call.authorizer().service_read(name), "service:read", name)?;
+    Ok(instance)
+}
+
+/// An instance of this agent that must exist, if the token may write it.
+pub fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Problem> {
+    let instance = local_rows::instance(call, &id.into());
+    let name = instance.as_ref().map_or(id, |instance| instance.service.as_str());
+    must_write_service(&call.authorizer(), name)?;
+    instance.ok_or_else(|| RegisterError::UnknownInstance(id.to_owned()).into())
+}
+
+fn must_write_service(rights: &Authorizer, name: &str) -> Result<(), Problem> {
+    Problem::unless(rights.service_write(name), "service:write", name)
+}
+
+/// Rejects a registration with this agent that the token may not make.
+pub fn allow_with_agent(
+    call: &Call,
+    rights: &Authorizer,
+    given: &Registration,
+) -> Result<(), Problem> {
+    if !rights.is_enforced() {
+        return Ok(());
+    }
+    rights.require_for_instance(&given.instance)?;
+    if let Some(old) = call.context.registrar.instance(&given.instance.id) {
+        must_write_service(rights, old.service.as_str())?;
+    }
+    let (view, node) = own_rows(call, rights);
+    if let Ok(Some(old)) = view.instance(&node.instance(&given.instance.id)) {
+        must_write_service(rights, old.service.as_str())?;
+    }
+    given.checks.iter().try_for_each(|check| allow_replacing(call, rights, check))
+}
+
+/// Where the rows are that a registration would replace. An agent that lacks them decides when it writes its own.
+fn own_rows(call: &Call, rights: &Authorizer) -> (Arc<View>, NodeKey) {
+    (call.here().reader.view(), NodeKey::new(rights.tenant(), &call.context.identity.node_name))
+}
+
+/// Rejects a check for this agent that replaces one that the token may not write, or that copies the output of checks
+/// that it may not read.
+pub fn allow_replacing(call: &Call, rights: &Authorizer, check: &Check) -> Result<(), Problem> {
+    let (own, registrar) = (&call.context.identity.node_name, &call.context.registrar);
+    if let Some(old) = registrar.check(&check.id) {
+        rights.require_for_check(own.as_str(), old.service.as_str())?;
+    }
+    let (view, key) = own_rows(call, rights);
+    if let Ok(Some(old)) = view.check(&key.check(&check.id)) {
+        rights.require_for_check(own.as_str(), old.service.as_str())?;
+    }
+    let Some(run) = check.definition.as_deref() else { return Ok(()) };
+    let (node, id) = (run.alias_node.as_str(), run.alias_service.as_str());
+    Problem::unless(node.is_empty() || rights.node_read(node), "node:read", node)?;
+    if id.is_empty() {
+        return Ok(());
+    }
+
+    let key = NodeKey::new(rights.tenant(), &node.into()).instance(&id.into());
+    let service = match node {
+        "" => registrar.instance(&id.into()).map(|instance| instance.service),
+        _ => view.instance(&key).ok().flatten().map(|row| row.service.clone()),
+    };
+    Problem::unless(
+        rights.service_read(service.as_ref().map_or(id, |it| it.as_str())),
+        "service:read",
+        id,
+    )
+}

@@ -1,0 +1,229 @@
+//! The rows that a client agent holds, and for how long.
+//!
+//! Readers do not record what they use, so that a DNS answer costs the same as on a server. Instead, a sweep hides
+//! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and requests
+//! them, which shows them again without a server. What is still hidden at the next sweep is released.
+
+use crate::machine::Published;
+use crate::protocol::agents::MAX_SHOWN;
+use bytes::Bytes;
+use catalog::{Acl, Changes, Interest, Interests, Replica, Touched};
+use std::sync::Arc;
+
+/// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
+const MANY: usize = 1024;
+
+/// The rows and the interests of an agent.
+pub(super) struct Cache {
+    pub replica: Replica,
+    /// The cluster that the rows are from.
+    pub cluster: Bytes,
+    /// Grows with each change of the rows or of the interests that needed them.
+    pub version: u64,
+    /// The interests that were added without a server, which it has yet to learn.
+    pub added: Vec<Interest>,
+    acl: Acl,
+    published: Arc<Published>,
+    shown: Interests,
+    pinned: Interests,
+}
+
+impl Cache {
+    /// Publishes a view without rows.
+    pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests) -> Cache {
+        let (replica, cluster, version, added, shown) = Default::default();
+        let cache = Cache { replica, cluster, version, added, acl, published, shown, pinned };
+        cache.publish(&Touched::everything());
+        cache
+    }
+
+    /// Adds interests that no sweep hides.
+    pub fn pin(&mut self, interests: &Interests) {
+        interests.iter().for_each(|interest| _ = self.pinned.insert(interest.clone()));
+    }
+
+    /// The pinned interests that are not shown yet.
+    pub fn missing(&self) -> impl Iterator<Item = &Interest> {
+        self.pinned.iter().filter(|interest| !self.shown.contains(interest))
+    }
+
+    /// Whether a sweep is needed to make room.
+    pub fn is_full(&self) -> bool {
+        self.shown.len() >= MAX_SHOWN
+    }
+
+    /// What to hold of another datacenter for an interest.
+    pub fn widened(&self, interest: Interest) -> Interest {
+        let registry = match &interest {
+            Interest::Service(key) => Interest::Registry(key.tenant),
+            Interest::Node(key) => Interest::Registry(key.tenant),
+            _ => return interest,
+        };
+        let held = self.replica.interests();
+        let is_wide = held.contains(&registry) || held.len() >= MANY && !held.cover(&interest);
+        if is_wide { registry } else { interest }
+    }
+
+    /// Shows an interest if its rows are here; returns whether they are.
+    pub fn show(&mut self, interest: &Interest) -> bool {
+        if self.shown.contains(interest) {
+            return true;
+        }
+        let is_new = !self.replica.interests().contains(interest);
+        if is_new && self.is_full() {
+            // Without a server there is no sweep. The interests that cover this one need no room.
+            let all = self.replica.interests().clone();
+            let covers = self.replica.clone().add_covered(interest);
+            if covers {
+                self.shown = all;
+                self.publish(&Touched::everything());
+            }
+            return covers;
+        }
+        if !self.replica.add_covered(interest) {
+            return false;
+        }
+        self.added.extend(is_new.then(|| interest.clone()));
+        self.publish_with(Touched::default(), std::slice::from_ref(interest));
+        true
+    }
+
+    /// Applies the changes of a server, which have the rows of `wanted`, and shows these.
+    pub fn apply(&mut self, changes: Changes, wanted: &[Interest]) {
+        let touched = self.replica.apply(changes, wanted);
+        self.version += u64::from(!wanted.is_empty() || !touched.is_empty());
+        self.publish_with(touched, wanted);
+    }
+
+    /// Prepares for a server that filters nothing: it must send all rows, and takes one query for all.
+    pub fn start_again(&mut self) {
+        let queries =
+            self.replica.interests().iter().filter(|it| matches!(it, Interest::Query(..)));
+        let queries: Vec<_> = queries.cloned().collect();
+        queries.iter().for_each(|interest| self.shown.remove(interest));
+        self.replica.release(&queries);
+        self.replica.forget_position();
+    }
+
+    /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.
+    pub fn sweep(&mut self) -> Vec<Interest> {
+        let held = self.replica.interests();
+        let is_used = |one: &&Interest| self.shown.contains(one) || self.pinned.contains(one);
+        let released: Vec<Interest> = held.iter().filter(|one| !is_used(one)).cloned().collect();
+        let kept: Interests =
+            self.pinned.iter().filter(|one| held.contains(one)).cloned().collect();
+        if released.is_empty() && kept == self.shown {
+            return released;
+        }
+        self.added.retain(|interest| self.shown.contains(interest));
+        self.replica.release(&released);
+        self.shown = kept;
+        self.version += 1;
+        // Requests that wait are woken, and so request their rows again.
+        self.publish(&Touched::everything());
+        released
+    }
+
+    /// Shows interests, and publishes them together with changed rows.
+    fn publish_with(&mut self, mut touched: Touched, interests: &[Interest]) {
+        for interest in interests.iter().filter(|one| self.shown.insert((*one).clone())) {
+            match interest {
+                // No reader has derived anything from rows that it could not read.
+                Interest::Key(_) | Interest::Kv(_) | Interest::Session(..) => {}
+                // The records of instances depend on its tables.
+                Interest::CloudMap(_) | Interest::Everything => touched = Touched::everything(),
+                _ => touched.extend(interest.watches()),
+            }
+        }
+        self.publish(&touched);
+    }
+
+    fn publish(&self, touched: &Touched) {
+        self.published.publish(self.replica.view(self.acl, self.shown.clone()), touched);
+        self.published.waiters.wake(touched);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::{KvRowKey, NodeKey, ServiceKey, View};
+    use doubles::FakeCatalog;
+    use model::Tenant;
+    use rutter_core::{Reader, Waiters};
+
+    const TENANT: Tenant = Tenant::DEFAULT;
+
+    fn service(name: &str) -> Interest {
+        Interest::Service(ServiceKey::new(TENANT, &name.into()))
+    }
+
+    fn own() -> Interest {
+        Interest::Node(NodeKey::new(TENANT, &"n1".into()))
+    }
+
+    fn server() -> Arc<View> {
+        let catalog = FakeCatalog::new(Acl::Off);
+        let node = model::Node { name: "n2".into(), ..model::Node::default() };
+        let instance = |name: &str| {
+            let (node, id, service) = ("n2".into(), name.into(), name.into());
+            Box::new(model::Instance { node, id, service, ..model::Instance::default() })
+        };
+        let instances = ["web", "db"].map(instance).map(catalog::Command::PutInstance);
+        let commands = [catalog::Command::PutNode(node)].into_iter().chain(instances);
+        catalog.write_as(model::Owner::http(), commands.collect());
+        catalog.view()
+    }
+
+    fn cache(wanted: &[Interest]) -> Cache {
+        let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
+        let mut cache = Cache::new(Acl::Off, published, Interests::from_iter([own()]));
+        let wanted: Vec<Interest> = cache.missing().chain(wanted).cloned().collect();
+        let changes = server().changes(Default::default(), None, &Interests::default(), &wanted);
+        cache.apply(changes, &wanted);
+        cache
+    }
+
+    fn is_shown(cache: &Cache, interest: &Interest) -> bool {
+        cache.published.view.load().require(interest.clone()).is_ok()
+    }
+
+    fn instances(cache: &Cache) -> usize {
+        cache.published.view.load().counts().find(|(name, _)| *name == "instances").unwrap().1
+    }
+
+    #[test]
+    fn what_nobody_asks_for_between_two_sweeps_is_released() {
+        let (web, db) = (service("web"), service("db"));
+        let mut cache = cache(&[web.clone(), db.clone()]);
+        assert_eq!(cache.sweep(), []);
+        assert!(!is_shown(&cache, &web) && is_shown(&cache, &own()));
+        assert!(cache.show(&web) && is_shown(&cache, &web));
+        assert_eq!((cache.sweep(), instances(&cache)), (vec![db.clone()], 1));
+        assert!(!cache.show(&db), "it needs a server");
+        assert_eq!((cache.sweep(), instances(&cache)), (vec![web], 0));
+        assert!(is_shown(&cache, &own()));
+    }
+
+    #[test]
+    fn a_part_of_a_list_outlives_the_list() {
+        let mut cache = cache(&[Interest::Registry(TENANT)]);
+        cache.sweep();
+        assert!(cache.show(&service("web")));
+        assert_eq!(cache.added, [service("web")]);
+        assert_eq!((cache.sweep(), instances(&cache)), (vec![Interest::Registry(TENANT)], 1));
+    }
+
+    #[test]
+    fn without_a_sweep_the_interests_stay_bounded_and_everything_held_is_served() {
+        let mut cache = cache(&[Interest::Kv(KvRowKey::new(TENANT, b"a/"))]);
+        let key = |name: String| Interest::Key(KvRowKey::new(TENANT, name.as_bytes()));
+        cache.sweep();
+        for number in 0..MAX_SHOWN + 10 {
+            let asked = key(format!("a/{number}"));
+            assert!(cache.show(&asked) && is_shown(&cache, &asked));
+        }
+        assert!(cache.replica.interests().len() <= MAX_SHOWN + 1);
+        assert!(!cache.show(&key("b".into())));
+    }
+}

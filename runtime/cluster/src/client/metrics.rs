@@ -1,0 +1,81 @@
+//! The metrics of a client agent.
+
+use super::Shared;
+use crate::member_counts::{encode_gossip, encode_last_contact, encode_members};
+use crate::metrics::{encode_gauges, encode_rows};
+use catalog::Holdings;
+use gossip::Gossip;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
+use std::fmt;
+use std::sync::Arc;
+
+/// The counters of a client agent.
+#[derive(Debug, Default)]
+pub(super) struct Metrics {
+    /// Rows that servers have sent.
+    pub rows: Counter,
+    /// How often it began to follow a server.
+    pub servers: Counter,
+    forwarded: Counter,
+    failed: Counter,
+}
+
+impl Metrics {
+    pub fn count_write(&self, has_succeeded: bool) {
+        self.forwarded.inc();
+        self.failed.inc_by(u64::from(!has_succeeded));
+    }
+}
+
+pub(super) fn register(registry: &mut Registry, shared: &Arc<Shared>, gossip: &Gossip) {
+    let Metrics { rows, servers, forwarded, failed } = &shared.metrics;
+    for (name, help, counter) in [
+        ("replica_rows_received", "Rows that servers have sent to this agent", rows),
+        ("replica_server_changes", "How often this agent began to follow a server", servers),
+        ("proposals_forwarded", "Proposals that this agent sent to a server", forwarded),
+        (
+            "proposals_failed",
+            "Proposals that were not written, or whose outcome is unknown",
+            failed,
+        ),
+    ] {
+        registry.register(name, help, counter.clone());
+    }
+    registry.register_collector(Box::new(Sizes(Arc::clone(shared), gossip.clone())));
+}
+
+/// The metrics that are read when they are scraped.
+struct Sizes(Arc<Shared>, Gossip);
+
+impl fmt::Debug for Sizes {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Sizes")
+    }
+}
+
+impl Collector for Sizes {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
+        let (view, contact) = (self.0.published.view.load(), self.0.link.contact.borrow().clone());
+        let interests = match view.holdings() {
+            Holdings::Only(interests) => interests.len(),
+            Holdings::Everything => 0,
+        };
+        encode_rows(&mut encoder, &view)?;
+        let gauges = [
+            ("log_index", "The index of the newest entry that the rows show", view.index().0),
+            (
+                "replica_interests",
+                "Services, keys and lists in use on this agent",
+                interests as u64,
+            ),
+            ("replica_connected", "1 while a server responds", contact.server.is_some().into()),
+        ];
+        encode_gauges(&mut encoder, &gauges)?;
+        encode_members(&mut encoder, &self.1.members().borrow())?;
+        encode_last_contact(&mut encoder, contact.age())?;
+        encode_gossip(&mut encoder, self.1.counts())
+    }
+}

@@ -1,0 +1,138 @@
+//! The other datacenters. Each node follows each of them as a client agent follows its own, from the first request until
+//! nobody has needed it for a while. Servers connect directly; client agents go through their server.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | which datacenters there are, and how near | `order` |
+//! | a server's gossip with the servers of all datacenters, and what it does for agents | `pool` |
+//! | how a server finds lost ones again | `search` |
+//! | how a client agent learns of them | `learning` |
+//! | how one of them is followed | `client/site` |
+//! | the copy of the primary's ACLs | `replication` |
+//!
+//! Decision 0031.
+
+pub(crate) mod learning;
+pub mod order;
+pub(crate) mod pool;
+mod replication;
+pub(crate) mod search;
+
+use crate::client::site::{Followed, Way};
+use crate::options::SiteOptions;
+use gossip::Member;
+use model::Node;
+use rutter_core::Site;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tracing::info;
+
+/// From this difference between the clocks of two datacenters on, it is reported.
+const CLOCKS_APART: Duration = Duration::from_secs(60);
+
+/// A datacenter, and the cluster that is taken for it.
+type Known = (Arc<Followed>, Option<u128>);
+
+/// The other datacenters of one node.
+pub(crate) struct Sites {
+    options: SiteOptions,
+    node: Node,
+    way: Way,
+    followed: Mutex<BTreeMap<String, Known>>,
+    list: watch::Sender<Arc<Vec<Arc<Site>>>>,
+    twins: Mutex<Vec<String>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Sites {
+    pub fn new(options: SiteOptions, node: Node, way: Way) -> Sites {
+        let (followed, list, twins) = Default::default();
+        Sites { options, node, way, followed, list, twins }
+    }
+
+    /// Applies the members of the pool, and the other datacenters in their order.
+    fn update(&self, members: &[Member], order: &[String]) {
+        let mut followed = lock(&self.followed);
+        followed.retain(|name, _| {
+            order.contains(name) || {
+                info!(datacenter = name, "datacenter left");
+                false
+            }
+        });
+        let mut list = Vec::new();
+        for name in order {
+            let (site, chosen) = followed.entry(name.clone()).or_insert_with(|| {
+                info!(datacenter = name, "datacenter joined");
+                (Arc::new(Followed::start(name, &self.node, &self.way, &self.options)), None)
+            });
+            let former = *chosen;
+            site.set_servers(order::servers_of(members, name, chosen));
+            if former.is_some() && former != *chosen {
+                tracing::warn!(
+                    datacenter = name,
+                    "the datacenter is another cluster now, which has joined in place of the former one"
+                );
+            }
+            list.push(Arc::clone(&site.site));
+        }
+        self.list.send_if_modified(|old| {
+            let is_new = !old.iter().map(Arc::as_ptr).eq(list.iter().map(Arc::as_ptr));
+            if is_new {
+                *old = Arc::new(list);
+            }
+            is_new
+        });
+        let (mut known, twins) = (lock(&self.twins), order::twins(members));
+        for problem in twins.iter().filter(|it| !known.contains(it)) {
+            tracing::error!(problem, "datacenters of one name");
+        }
+        *known = twins;
+    }
+
+    fn get(&self, name: &str) -> Option<Arc<Followed>> {
+        lock(&self.followed).get(name).map(|(site, _)| Arc::clone(site))
+    }
+
+    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
+        Arc::clone(&self.list.borrow())
+    }
+
+    async fn changed(&self, since: &Arc<Vec<Arc<Site>>>) {
+        // The sender is part of `self`.
+        let _ = self.list.subscribe().wait_for(|now| !Arc::ptr_eq(now, since)).await;
+    }
+
+    fn problems(&self) -> Vec<String> {
+        let mut problems = lock(&self.twins).clone();
+        for (name, (site, _)) in lock(&self.followed).iter() {
+            if site.site.access.reader.following() == rutter_core::Following::Lost {
+                let cause = Some(site.failure())
+                    .filter(|it| !it.is_empty())
+                    .map(|it| format!(" ({it})"))
+                    .unwrap_or_default();
+                problems.push(format!("no server of the datacenter {name} responds{cause}; check the link to its ports 8300 and 8302"));
+            }
+            if let Some(apart) = site.clocks_apart().filter(|apart| *apart >= CLOCKS_APART) {
+                let seconds = apart.as_secs();
+                problems.push(format!("the clock of the datacenter {name} differs by {seconds} s, so tokens expire at different times; set the clocks"));
+            }
+        }
+        let primary = self.options.primary.as_ref().filter(|name| self.get(name).is_none());
+        problems.extend(primary.map(|name| {
+            format!(
+                "the primary datacenter {name} is not joined; run `rutter join -wan` on a server"
+            )
+        }));
+        problems
+    }
+
+    /// Ends the following.
+    pub fn stop(&self) {
+        lock(&self.followed).clear();
+    }
+}

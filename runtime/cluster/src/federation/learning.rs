@@ -1,0 +1,104 @@
+//! The other datacenters on a client agent, which is not in their pool. Each response of its server says which version of
+//! the pool that has, and the agent requests the members when it changes.
+
+use super::{Sites, order};
+use crate::client::site::{Home, Way};
+use crate::coordinates::convert;
+use crate::local_state::LocalState;
+use crate::protocol::federation::{Operation, Pool, Replicated};
+use crate::tags::shown;
+use gossip::Status;
+use rutter_core::{BoxFuture, MembershipError, Replication, Site, Wan, WanMember};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The pause after a failed request.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The other datacenters of a client agent.
+pub(crate) struct Learning {
+    pub sites: Sites,
+    pub home: Home,
+    kept: Arc<LocalState>,
+}
+
+impl Learning {
+    /// Begins with the datacenters of the last run.
+    pub fn new(
+        options: crate::options::SiteOptions,
+        node: &model::Node,
+        home: Home,
+        kept: Arc<LocalState>,
+    ) -> Arc<Learning> {
+        let sites = Sites::new(options, node.clone(), Way::Through(home.clone()));
+        let members = kept.wan_members();
+        sites.update(&members, &order::by_distance(&members, "", (None, &Default::default())));
+        Arc::new(Learning { sites, home, kept })
+    }
+
+    /// Follows the pool for ever.
+    pub async fn run(self: Arc<Self>) {
+        // A pool without other datacenters has the version 0, and any other an odd one.
+        let mut known = if self.sites.sites().is_empty() { 0 } else { 2 };
+        loop {
+            let version = self.home.other_version(known).await;
+            match self.home.request::<Pool>(Operation::Members(())).await {
+                Ok(pool) => {
+                    let mut members: Vec<_> =
+                        pool.members.iter().filter_map(|it| it.member()).collect();
+                    self.sites.update(&members, &pool.order);
+                    known = version;
+                    let is_other = |name: &str| pool.order.iter().any(|other| *other == name);
+                    members
+                        .retain(|it| it.status != Status::Left && is_other(order::datacenter(it)));
+                    let kept = Arc::clone(&self.kept);
+                    let _ending =
+                        tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;
+                }
+                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+}
+
+/// The members of a pool, as clients see them.
+pub(super) fn listed(pool: &Pool) -> Vec<WanMember> {
+    pool.members
+        .iter()
+        .filter_map(|it| Some((shown(&it.member()?), it.coordinate().map(convert))))
+        .collect()
+}
+
+impl Wan for Learning {
+    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
+        self.sites.sites()
+    }
+
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()> {
+        Box::pin(self.sites.changed(since))
+    }
+
+    fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>> {
+        Box::pin(async move { Ok(listed(&self.home.request(Operation::Members(())).await?)) })
+    }
+
+    fn join(&self, _: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let refused = MembershipError::Refused("Must be a server to join WAN cluster".to_owned());
+        Box::pin(std::future::ready(Err(refused)))
+    }
+
+    fn force_leave(&self, _: &str, _: bool) -> bool {
+        false
+    }
+
+    fn problems(&self) -> Vec<String> {
+        self.sites.problems()
+    }
+
+    fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {
+        Box::pin(async move {
+            Ok(self.home.request::<Replicated>(Operation::Replication(false)).await?.into())
+        })
+    }
+}

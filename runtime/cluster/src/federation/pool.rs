@@ -1,0 +1,351 @@
+//! A server's part in the pool of the servers of all datacenters, and what it does for agents and other datacenters.
+//!
+//! It joins the other servers of its own datacenter there by itself, so one `join -wan` connects two datacenters.
+
+use super::{Sites, learning, lock, order, replication, search};
+use crate::joining::{self, SearchState, join};
+use crate::log::all;
+use crate::members::Members;
+use crate::network::Kind;
+use crate::protocol::agents::{self, Cause, Failure, Response};
+use crate::protocol::federation::{
+    KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
+};
+use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
+use net::peers::Peer;
+use net::tls::Role;
+use prost::Message;
+use rutter_core::Join;
+use rutter_core::{BoxFuture, CatalogAccess, MembershipError, Replication, Site, Wan, WanMember};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tracing::debug;
+
+/// The name of the pool in place of a datacenter's, which cannot have these characters.
+pub(crate) const NAME: &str = "<wan>";
+
+/// How often the distances are compared, while there are several other datacenters.
+const ORDER_PERIOD: Duration = Duration::from_secs(5);
+
+/// The first and the longest pause before servers that are not in the pool are tried again.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
+/// The time for the leader's response.
+const LEADER_LIMIT: Duration = Duration::from_secs(5);
+
+/// The other datacenters of a server.
+pub(crate) struct ServerWan {
+    pub sites: Sites,
+    pub members: Arc<Members>,
+    pub access: CatalogAccess,
+    /// Changes with what agents must know of the pool; 0 while there is no other datacenter.
+    pub version: AtomicU64,
+    pub replication: Mutex<Replication>,
+    search: SearchState,
+}
+
+impl ServerWan {
+    pub fn new(sites: Sites, members: Arc<Members>, access: &CatalogAccess) -> Arc<ServerWan> {
+        let (version, replication, search) = Default::default();
+        Arc::new(ServerWan { sites, members, access: access.clone(), version, replication, search })
+    }
+
+    /// Starts the tasks. `failed` gets the reason if the configured servers cannot be joined.
+    pub fn start(
+        self: &Arc<Self>,
+        configured: Join,
+        failed: watch::Sender<Option<String>>,
+    ) -> Vec<JoinHandle<()>> {
+        let (Some(wan), Some(lan)) = (self.members.wan.clone(), self.members.gossip.clone()) else {
+            return Vec::new();
+        };
+        wan.enable_coordinates();
+        let (kept, this) = (&self.members.kept, Arc::clone(self));
+        let known = kept.wan_members();
+        let addresses =
+            (configured.clone(), if known.is_empty() { kept.wan_addresses() } else { Vec::new() });
+        wan.recall(known);
+        // Before any client is served: the names of a known datacenter do not cease to exist.
+        self.look(&wan);
+        let of_search = wan.clone();
+        let mut tasks = vec![
+            tokio::spawn(Arc::clone(self).follow(wan.clone())),
+            tokio::spawn(join_own_servers(lan, wan.clone(), self.members.own.id)),
+            tokio::spawn(async move {
+                search::run(&of_search, this.own_name(), addresses, &this.search).await
+            }),
+            tokio::spawn(async move {
+                if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
+                    failed.send_replace(Some(reason));
+                }
+            }),
+        ];
+        let primary = self.sites.options.primary.clone();
+        let wan = Arc::clone(self);
+        let run = |primary| async move {
+            replication::run(&wan.access, &wan.sites, &wan.replication, primary).await
+        };
+        tasks.extend(primary.map(run).map(tokio::spawn));
+        tasks
+    }
+
+    fn own_name(&self) -> &str {
+        order::datacenter(&self.members.own)
+    }
+
+    /// Brings the list of datacenters up to date, and returns the members of the others.
+    fn look(&self, wan: &Gossip) -> Vec<Member> {
+        let members = Arc::clone(&wan.members().borrow());
+        // Not borrowed any longer than this: gossip replaces it under the lock that `coordinates` takes.
+        let here = *wan.coordinate().borrow();
+        let order = order::by_distance(&members, self.own_name(), (here, &wan.coordinates()));
+        self.sites.update(&members, &order);
+        let mut hasher = DefaultHasher::new();
+        members.iter().for_each(|it| (it.address, &it.tags, it.status as u8).hash(&mut hasher));
+        order.hash(&mut hasher);
+        self.version.store(if order.is_empty() { 0 } else { hasher.finish() | 1 }, Relaxed);
+        let is_other =
+            |it: &&Member| it.status != Status::Left && order::datacenter(it) != self.own_name();
+        members.iter().filter(is_other).cloned().collect()
+    }
+
+    async fn follow(self: Arc<Self>, wan: Gossip) {
+        let (mut changes, mut has_joined) = (wan.members(), false);
+        loop {
+            changes.mark_unchanged();
+            let others = self.look(&wan);
+            // Until then the file has those of the last run.
+            has_joined |= !others.is_empty();
+            if has_joined {
+                let members = Arc::clone(&self.members);
+                let _ending =
+                    tokio::task::spawn_blocking(move || members.kept.set_wan_members(&others))
+                        .await;
+            }
+            tokio::select! {
+                changed = changes.changed() => if changed.is_err() { return },
+                () = sleep(ORDER_PERIOD), if self.sites.sites().len() > 1 => {}
+            }
+        }
+    }
+
+    fn pool(&self) -> Pool {
+        let Some(wan) = &self.members.wan else { return Pool::default() };
+        let mut coordinates = wan.coordinates();
+        coordinates.insert(self.members.own.id, wan.coordinate().borrow().unwrap_or_default());
+        let members = wan
+            .members()
+            .borrow()
+            .iter()
+            .map(|it| Listed::new(it, coordinates.get(&it.id)))
+            .collect();
+        Pool { members, order: self.sites.sites().iter().map(|site| site.name.clone()).collect() }
+    }
+
+    /// Whether a node is a server, of this datacenter or another. Older versions do not state it.
+    pub fn is_server(&self, peer: &Peer, stated: Option<bool>) -> bool {
+        if stated == Some(false) {
+            return false;
+        }
+        let pool = self
+            .members
+            .wan
+            .as_ref()
+            .map(|wan| Arc::clone(&wan.members().borrow()))
+            .unwrap_or_default();
+        let mut distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
+        match (peer.role, &peer.certificate) {
+            (Role::Server, _) => {
+                stated.unwrap_or_else(|| distant.any(|it| it.address.ip() == peer.address))
+            }
+            (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
+                let own = peer.identity.iter().map(|it| it.datacenter.as_str());
+                let domain = self.sites.options.domain.trim_matches('.');
+                own.chain(distant.map(order::datacenter))
+                    .any(|name| certificate.has_name(&format!("server.{name}.{domain}")))
+            }
+            _ => false,
+        }
+    }
+
+    /// Executes the request of an agent or of another datacenter.
+    pub async fn execute(&self, operation: Operation) -> Result<Response, Failure> {
+        let lan = || {
+            self.members
+                .gossip
+                .as_ref()
+                .ok_or_else(|| Failure::new(Cause::Refused, "the server has no gossip"))
+        };
+        let bytes = match operation {
+            Operation::Members(()) => self.pool().encode_to_vec(),
+            Operation::Relay(relay) => {
+                let unknown = || Failure::new(Cause::Unavailable, "No path to datacenter");
+                return self
+                    .sites
+                    .get(&relay.datacenter)
+                    .ok_or_else(unknown)?
+                    .relay(&relay.server, relay.request)
+                    .await;
+            }
+            Operation::Fire(content) => {
+                lan()?
+                    .fire_for_another(content)
+                    .map_err(|error| Failure::new(Cause::Refused, error.to_string()))?;
+                Vec::new()
+            }
+            Operation::Keys(KeyChange { action, key }) => {
+                let key = || Key::new(&key).ok_or_else(Failure::too_new);
+                let change = match action {
+                    0 => None,
+                    1 => Some(gossip::KeyChange::Install(key()?)),
+                    2 => Some(gossip::KeyChange::Use(key()?)),
+                    3 => Some(gossip::KeyChange::Remove(key()?)),
+                    _ => return Err(Failure::too_new()),
+                };
+                Keyrings::from(lan()?.manage_keys(change).await).encode_to_vec()
+            }
+            Operation::Replication(false) if !self.access.reader.leadership().is_leader => {
+                return self.replication_at_leader().await;
+            }
+            Operation::Replication(_) => {
+                Replicated::from(lock(&self.replication).clone()).encode_to_vec()
+            }
+        };
+        Ok(Response { bytes: bytes.into(), ..Response::default() })
+    }
+
+    async fn replication_at_leader(&self) -> Result<Response, Failure> {
+        let address = self.access.reader.leadership().leader;
+        let leader = all(&self.members.consensus.status())
+            .find(|it| Some(&it.address) == address.as_ref())
+            .cloned();
+        let operation =
+            agents::Operation::Sites(Request { operation: Some(Operation::Replication(true)) });
+        let call = async {
+            let call = self.members.messenger.as_ref()?.call(
+                leader?,
+                Kind::Agent,
+                agents::encode(
+                    operation,
+                    agents::Statement { is_server: true, ..Default::default() },
+                ),
+            );
+            Response::decode(timeout(LEADER_LIMIT, call).await.ok()?.ok()?).ok()
+        };
+        let mut response = call.await.ok_or_else(|| Failure::new(Cause::NoLeader, ""))?;
+        response.failure.take().map_or(Ok(response), Err)
+    }
+}
+
+/// For ever: gives this server the same tags in the pool as in its datacenter, and joins that datacenter's other servers.
+async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
+    let (mut changes, mut pause) = (lan.members(), PAUSES.0);
+    loop {
+        let (local, pool) =
+            (Arc::clone(&changes.borrow_and_update()), Arc::clone(&wan.members().borrow()));
+        let in_pool = |member: &Member| {
+            pool.iter().find(|it| it.id == member.id && it.status == Status::Alive)
+        };
+        let mut is_missing = false;
+        for member in local.iter().filter(|it| it.status == Status::Alive) {
+            let Some(port) = member
+                .tags
+                .get("wan_join_port")
+                .and_then(|it| it.parse().ok())
+                .filter(|port| *port != 0)
+            else {
+                continue;
+            };
+            let joined = match in_pool(member) {
+                Some(there) if member.id == own && there.tags != in_wan(&member.tags) => {
+                    wan.set_tags(in_wan(&member.tags)).map_err(|it| it.to_string())
+                }
+                None if member.id != own => {
+                    let address = (member.address.ip(), port).into();
+                    wan.join_expecting(address, &Expected::Exactly(member.id))
+                        .await
+                        .map_err(|it| it.to_string())
+                }
+                _ => Ok(()),
+            };
+            is_missing |= joined
+                .inspect_err(|error| {
+                    debug!(node = member.name, error, "server not joined in the WAN pool")
+                })
+                .is_err();
+        }
+        pause = if is_missing { PAUSES.1.min(pause * 2) } else { PAUSES.0 };
+        tokio::select! {
+            // With thousands of agents the members change all the time.
+            changed = async { sleep(PAUSES.0 / 4).await; changes.changed().await } => if changed.is_err() { return },
+            () = sleep(pause), if is_missing => {}
+        }
+    }
+}
+
+/// The tags of a server in the pool.
+pub(crate) fn in_wan(tags: &gossip::Tags) -> gossip::Tags {
+    tags.iter()
+        .filter(|(name, _)| *name != "wan_join_port")
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
+}
+
+impl Wan for ServerWan {
+    fn sites(&self) -> Arc<Vec<Arc<Site>>> {
+        self.sites.sites()
+    }
+
+    fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<Site>>>) -> BoxFuture<'w, ()> {
+        Box::pin(self.sites.changed(since))
+    }
+
+    fn members(&self) -> BoxFuture<'_, Result<Vec<WanMember>, MembershipError>> {
+        Box::pin(std::future::ready(Ok(learning::listed(&self.pool()))))
+    }
+
+    fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move {
+            let closed = || {
+                MembershipError::Refused(
+                    "this server has no port for other datacenters; set ports.serf_wan".to_owned(),
+                )
+            };
+            let wan = self.members.wan.as_ref().ok_or_else(closed)?;
+            match wan.join(address).await {
+                Ok(()) | Err(JoinError::Itself) => drop(self.look(wan)),
+                Err(error) => return Err(MembershipError::Refused(error.to_string())),
+            }
+            Ok(())
+        })
+    }
+
+    fn force_leave(&self, name: &str, prune: bool) -> bool {
+        self.members.wan.as_ref().is_some_and(|wan| wan.force_leave(name, prune))
+    }
+
+    fn problems(&self) -> Vec<String> {
+        let unjoined = self.search.causes().map(|causes| {
+            format!("another datacenter cannot be joined ({causes}); check its servers, and -retry-join-wan")
+        });
+        // An outdated address matters only while a datacenter is missing.
+        let sites = self.sites.sites();
+        let is_lost =
+            |site: &Arc<Site>| site.access.reader.following() == rutter_core::Following::Lost;
+        let unjoined = unjoined.filter(|_| sites.is_empty() || sites.iter().any(is_lost));
+        self.sites.problems().into_iter().chain(unjoined).collect()
+    }
+
+    fn replication(&self) -> BoxFuture<'_, Result<Replication, MembershipError>> {
+        Box::pin(async move {
+            let response = self.execute(Operation::Replication(false)).await?;
+            Ok(Replicated::decode(response.bytes).unwrap_or_default().into())
+        })
+    }
+}

@@ -1,0 +1,279 @@
+//! Copies the policies, roles and global tokens of the primary datacenter into this one's log, while this server leads.
+//!
+//! Local tokens, auth methods and the tokens of their logins belong to each datacenter. While the primary is away, the
+//! copies stay as they are.
+
+use super::Sites;
+use super::lock;
+use catalog::acl::Change;
+use catalog::{Command, Held, Outcome, Reply, View, Watch};
+use model::acl::{Kind, Object, Token};
+use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
+use rutter_core::{CatalogAccess, Replication};
+use rutter_core::{Consistency, Proposal, Site};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+const TENANT: Tenant = Tenant::DEFAULT;
+
+/// The most changes in one entry of the log, and the bytes of rules from which it takes no more.
+const AT_ONCE: usize = 256;
+const AT_ONCE_BYTES: usize = 128 << 10;
+
+/// The pause after a failure, and between two looks whether this server leads.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// The pause after a round, in which further changes gather.
+const GATHERING: Duration = Duration::from_millis(20);
+
+/// The longest time between two rounds, so that a primary that is away is noticed.
+const PERIOD: Duration = Duration::from_secs(10);
+
+/// The time to fetch the secrets.
+const FETCH_LIMIT: Duration = Duration::from_secs(30);
+
+/// Replicates for ever.
+pub(super) async fn run(
+    access: &CatalogAccess,
+    sites: &Sites,
+    state: &std::sync::Mutex<Replication>,
+    primary: String,
+) {
+    let (here, mut failure) = (&access.reader, None);
+    let own_changes = here.subscribe(&[Watch::Acl(TENANT)]);
+    loop {
+        if !here.leadership().is_leader || here.view().acl_settings().is_none() {
+            sleep(RETRY).await;
+            continue;
+        }
+        let site = sites.get(&primary).map(|it| Arc::clone(&it.site));
+        let changes = site.as_ref().map(|site| site.access.reader.subscribe(&[Watch::Acl(TENANT)]));
+        let result = match &site {
+            Some(site) => round(access, site).await,
+            None => Err("no server of it is known; run `rutter join -wan`".to_owned()),
+        };
+        match (result, changes) {
+            (Ok(index), Some(changes)) => {
+                lock(state).success = Some((index, SystemTime::now()));
+                failure.take().inspect(|_| info!(primary, "ACLs are replicated again"));
+                sleep(GATHERING).await;
+                let either = async {
+                    tokio::select! { () = changes.changed() => {}, () = own_changes.changed() => {} }
+                };
+                let _either = timeout(PERIOD, either).await;
+            }
+            (result, _) => {
+                let error = result.err().unwrap_or_default();
+                if failure.replace(error.clone()).as_ref() != Some(&error) {
+                    warn!(
+                        primary,
+                        error,
+                        "ACLs are not replicated from the primary datacenter; the last copy applies"
+                    );
+                }
+                lock(state).error = Some((error, SystemTime::now()));
+                sleep(RETRY).await;
+            }
+        }
+    }
+}
+
+/// Makes the copies equal. Returns the primary's index.
+async fn round(access: &CatalogAccess, primary: &Site) -> Result<Index, String> {
+    let there = &*primary.access.reader;
+    let view = there
+        .current(Consistency::Default)
+        .await
+        .map_err(|_| "it does not respond, or has no leader")?;
+    let own =
+        access.reader.current(Consistency::Default).await.map_err(|error| error.to_string())?;
+    // Without this, a primary that is being set up would take all tokens away.
+    if view.acl(TENANT).bootstrapped() == Index(0) {
+        return Err(
+            "it has no ACLs yet; enable them there, and run `rutter acl bootstrap`".to_owned()
+        );
+    }
+    let now = own.time().max(access.reader.now());
+    let compare = |view: &View| Ok((differences(view, &own, now)?, view.acl(TENANT).index()));
+    let (changes, index) = rutter_core::evaluate(there, view, FETCH_LIMIT, compare)
+        .await
+        .map_err(|error| error.to_string())?;
+    drop(own);
+    let (mut changes, mut is_whole) = (changes.into_iter().peekable(), true);
+    while changes.peek().is_some() {
+        let (mut commands, mut bytes) = (Vec::new(), 0);
+        while let Some(change) =
+            changes.next_if(|_| commands.len() < AT_ONCE && bytes < AT_ONCE_BYTES)
+        {
+            if let Change::Create(Object::Policy(it), _) | Change::Update(Object::Policy(it)) =
+                &change
+            {
+                bytes += it.rules.len();
+            }
+            commands.push(Command::Acl(Box::new(change)));
+        }
+        is_whole &= write(access, commands).await?;
+    }
+    if is_whole {
+        Ok(index)
+    } else {
+        Err("a local token has the id or the secret of a global one; delete it".to_owned())
+    }
+}
+
+/// Returns whether all changes were made.
+async fn write(access: &CatalogAccess, commands: Vec<Command>) -> Result<bool, String> {
+    let author =
+        Author { actor: "replication".into(), origin: Origin::Leader, ..Author::default() };
+    let proposal = Proposal::reconcile(author, Owner::leader(), commands);
+    match access.writer.propose(proposal).await.map_err(|error| error.to_string())?.outcome {
+        Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
+        Outcome::Refused(refusal) => Err(refusal.to_string()),
+    }
+}
+
+/// The copy of an object of the primary; `None` if it gets none.
+fn copy(object: &Object, now: Timestamp) -> Option<Object> {
+    match object {
+        // By this datacenter's clock; otherwise it would be created and removed in turns.
+        Object::Token(token) if token.is_local || token.expires.is_some_and(|end| end <= now) => {
+            None
+        }
+        // The auth method is not here.
+        Object::Token(token) => {
+            Some(Object::Token(Token { auth_method: Text::EMPTY, ..token.clone() }))
+        }
+        other => Some(other.clone()),
+    }
+}
+
+fn name(object: &Object) -> &str {
+    match object {
+        Object::Policy(policy) => &policy.name,
+        Object::Role(role) => &role.name,
+        _ => "",
+    }
+}
+
+/// The changes that make the copies equal. Removals come first, so that their names and secrets are free.
+fn differences(primary: &View, own: &View, now: Timestamp) -> Held<Vec<Change>> {
+    let (there, here) = (primary.acl(TENANT), own.acl(TENANT));
+    let (mut removals, mut others) = (Vec::new(), Vec::new());
+    let is_own = |object: &Object| {
+        object.token().is_some_and(|it| it.is_local || !it.auth_method.is_empty())
+    };
+    let digest = |object: &Object| object.token().map(|token| token.digest);
+    for kind in [Kind::Policy, Kind::Role, Kind::Token, Kind::Bootstrapped] {
+        let is_gone = |row: &Object| there.get(row.key()).and_then(|it| copy(it, now)).is_none();
+        removals.extend(
+            here.all(kind)
+                .filter(|row| !is_own(row) && is_gone(row))
+                .map(|row| Change::Remove(row.key())),
+        );
+        for wanted in there.all(kind).filter_map(|row| copy(row, now)) {
+            let secret = || {
+                Ok(match wanted.token() {
+                    Some(token) => primary.secret_of(TENANT, token.accessor)?.cloned(),
+                    None => None,
+                })
+            };
+            let is_name_taken =
+                || here.named(kind, name(&wanted)).is_some_and(|it| it.key() != wanted.key());
+            others.push(match here.get(wanted.key()) {
+                Some(old) if old.claim == wanted => continue,
+                Some(old) if !is_own(old) && digest(old) == digest(&wanted) && !is_name_taken() => {
+                    Change::Update(wanted)
+                }
+                old => {
+                    removals.extend(
+                        old.filter(|old| !is_own(old)).map(|old| Change::Remove(old.key())),
+                    );
+                    Change::Create(wanted.clone(), secret()?)
+                }
+            });
+        }
+    }
+    // An update may free the name that a new object has.
+    others.sort_by_key(|change| matches!(change, Change::Create(..)));
+    removals.append(&mut others);
+    Ok(removals)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::Acl;
+    use doubles::FakeCatalog;
+    use model::acl::{Policy, Secret};
+    use uuid::Uuid;
+
+    async fn apply(catalog: &Arc<FakeCatalog>, changes: Vec<Change>) {
+        let commands = changes.into_iter().map(|it| Command::Acl(Box::new(it))).collect();
+        let proposal = Proposal::reconcile(Author::default(), Owner::leader(), commands);
+        let outcome = catalog.access().writer.propose(proposal).await.unwrap().outcome;
+        assert!(
+            matches!(outcome, Outcome::Done(replies) if !replies.contains(&Reply::ConditionFailed))
+        );
+    }
+
+    fn policy(id: u128, name: &str) -> Change {
+        Change::Create(
+            Object::Policy(Policy {
+                id: Uuid::from_u128(id),
+                name: name.into(),
+                ..Policy::default()
+            }),
+            None,
+        )
+    }
+
+    fn token(id: u128, secret: &str, token: Token) -> Change {
+        Change::Create(
+            Object::Token(Token { accessor: Uuid::from_u128(id), ..token }),
+            Some(Secret(secret.into())),
+        )
+    }
+
+    #[tokio::test]
+    async fn one_round_makes_the_copies_equal_and_leaves_local_tokens_alone() {
+        let (primary, own) = (FakeCatalog::new(Acl::DENY), FakeCatalog::new(Acl::DENY));
+        let (global, local) = (Token::default, || Token { is_local: true, ..Token::default() });
+        let expired = Token { expires: Some(Timestamp(5)), ..global() };
+        let there = [
+            policy(11, "a"),
+            policy(12, "b"),
+            token(13, "new", global()),
+            token(14, "theirs", local()),
+        ];
+        apply(
+            &primary,
+            there
+                .into_iter()
+                .chain([token(15, "late", expired), token(16, "same", global())])
+                .collect(),
+        )
+        .await;
+        let here =
+            [policy(11, "b"), policy(12, "a"), policy(17, "gone"), token(13, "old", global())];
+        apply(
+            &own,
+            here.into_iter()
+                .chain([token(18, "ours", local()), token(19, "same", global())])
+                .collect(),
+        )
+        .await;
+        let view = |of: &Arc<FakeCatalog>| of.access().reader.view();
+        let left = || differences(&view(&primary), &view(&own), Timestamp(9)).unwrap();
+        apply(&own, left()).await;
+        assert!(left().is_empty());
+        let is_known =
+            |secret| view(&own).acl(TENANT).presented(&catalog::Token::new(secret)).is_some();
+        assert_eq!(
+            ["new", "same", "ours", "old", "theirs", "late"].map(is_known),
+            [true, true, true, false, false, false]
+        );
+        assert!(view(&own).acl(TENANT).named(Kind::Policy, "gone").is_none());
+    }
+}

@@ -1,0 +1,66 @@
+//! How a server finds other datacenters again: those whose servers have all failed, and configured ones that it has never
+//! reached.
+
+use super::order::datacenter;
+use crate::joining::expect_known;
+use crate::joining::{Attempt, SearchState, pauses};
+use gossip::{Gossip, Member, Status};
+use rutter_core::Join;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use tokio::time::sleep;
+
+/// The most addresses that are remembered as reached.
+const MAX_REACHED: usize = 4096;
+
+/// Searches for ever. `remembered` are the addresses that an older version has stored without their members.
+pub(super) async fn run(
+    wan: &Gossip,
+    own: &str,
+    (configured, remembered): (Join, Vec<SocketAddr>),
+    state: &SearchState,
+) {
+    let (mut changes, mut reached, mut pause) =
+        (wan.members(), BTreeSet::new(), pauses(&configured));
+    // At the start, the configured servers are being joined anyway.
+    let mut given = None;
+    loop {
+        let members = changes.borrow_and_update().clone();
+        let lost = of_lost_datacenters(&members);
+        let is_alone = members.iter().all(|it| datacenter(it) == own);
+        let mut attempt = Attempt::default();
+        attempt.add_configured(given.replace(&configured).unwrap_or(&Join::default())).await;
+        expect_known(&mut attempt, wan);
+        let is_alive = |at: &SocketAddr| {
+            members.iter().any(|it| it.address == *at && it.status == Status::Alive)
+        };
+        let is_new =
+            |at: &SocketAddr| !reached.contains(at) && members.iter().all(|it| it.address != *at);
+        attempt.targets.retain(|at, _| !is_alive(at) && (!lost.is_empty() || is_new(at)));
+        let further: Vec<_> =
+            lost.iter().filter(|it| !attempt.targets.contains_key(&it.address)).collect();
+        attempt.add_members(further);
+        attempt.add_remembered(remembered.iter().copied().filter(|_| is_alone));
+        attempt.run(wan).await;
+        state.record(&attempt);
+        if reached.len() < MAX_REACHED {
+            reached
+                .extend(attempt.joined.iter().copied().chain(members.iter().map(|it| it.address)));
+        }
+        let has_work = !(attempt.targets.is_empty() && configured.addresses.is_empty());
+        let loses_more = async {
+            changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
+        };
+        tokio::select! {
+            () = sleep(pause.peek(0)), if has_work => { pause.step(); }
+            is_running = loses_more => if is_running { pause.reset() } else { return },
+        }
+    }
+}
+
+/// The failed servers of the datacenters that have none alive.
+fn of_lost_datacenters(members: &[Member]) -> Vec<Member> {
+    let with = |status| members.iter().filter(move |it| it.status == status);
+    let alive: BTreeSet<&str> = with(Status::Alive).map(datacenter).collect();
+    with(Status::Failed).filter(|it| !alive.contains(datacenter(it))).cloned().collect()
+}

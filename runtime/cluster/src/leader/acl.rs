@@ -1,0 +1,109 @@
+//! Publishes the leader's settings of access control, creates the built-in objects, and removes expired tokens.
+
+use super::{RETRY, Runner};
+use catalog::acl::{Change, templates};
+use catalog::{Acl, Command, View, Watch};
+use model::acl::{
+    ANONYMOUS, ANONYMOUS_SECRET, Enabled, GLOBAL_MANAGEMENT, Kind, Links, Object, Secret, Token,
+};
+use model::{Tenant, Text, Timestamp};
+use std::time::Duration;
+use tracing::info;
+use uuid::Uuid;
+
+/// The most tokens that one entry removes.
+const EXPIRED_AT_ONCE: usize = 256;
+
+/// The longest wait for the next expiry. The leader's clock is slewed, so the time is computed again.
+const MAX_WAIT: Duration = Duration::from_secs(60);
+
+/// What a leader with ACLs needs besides their settings.
+#[derive(Debug, Clone, Default)]
+pub struct AclSetup {
+    /// This datacenter.
+    pub datacenter: Text,
+    /// The secret of a management token that each new leader creates if it does not exist.
+    pub initial_management: Option<Secret>,
+    /// Settings that replace the configured ones while the server runs.
+    pub later: tokio::sync::watch::Sender<Option<model::acl::Settings>>,
+}
+
+impl Runner {
+    /// Makes the changes that are due. Returns whether all succeeded.
+    pub(super) async fn correct_acl(&self, is_new_leader: bool) -> bool {
+        let view = self.access.reader.view();
+        let changes = due(&view, &self.member_sync.acl, self.clock.now(), is_new_leader);
+        drop(view);
+        let commands: Vec<_> = changes.into_iter().map(|one| Command::Acl(Box::new(one))).collect();
+        commands.is_empty() || self.write(commands).await.is_ok()
+    }
+
+    /// Repeats that after each change and at each expiry, for ever.
+    pub(super) async fn follow_acl(&self, mut is_new_leader: bool) {
+        let changes = self.access.reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
+        let mut later = self.member_sync.acl.later.subscribe();
+        loop {
+            if !self.correct_acl(is_new_leader).await {
+                tokio::time::sleep(RETRY).await;
+                continue;
+            }
+            is_new_leader = false;
+            let wait = {
+                let view = self.access.reader.view();
+                let (next, now) = (view.acl(Tenant::DEFAULT).expiries().next(), self.clock.now());
+                next.map(|(end, _)| Duration::from_millis(end.0.saturating_sub(now.0)))
+            };
+            tokio::select! {
+                () = changes.changed() => {}
+                _ = later.changed() => {}
+                () = tokio::time::sleep(wait.unwrap_or_default().min(MAX_WAIT)), if wait.is_some() => {}
+            }
+        }
+    }
+}
+
+/// The changes that bring a view into line with this leader's configuration and clock.
+fn due(view: &View, setup: &AclSetup, now: Timestamp, is_new_leader: bool) -> Vec<Change> {
+    let known = view.acl(Tenant::DEFAULT);
+    let expired = known.expiries().take_while(|(end, _)| *end <= now).take(EXPIRED_AT_ONCE);
+    let mut changes: Vec<Change> =
+        expired.map(|(_, id)| Change::Remove(Kind::Token.key(id))).collect();
+    let Acl::On(settings) = setup.later.borrow().map_or(view.configured_acl(), Acl::On) else {
+        if known.enabled().is_some() {
+            info!("the leader has ACLs disabled; they end on all nodes that do not enable them");
+            changes.push(Change::Remove(Kind::Enabled.key("")));
+        }
+        return changes;
+    };
+    let enabled = Enabled { settings, datacenter: setup.datacenter.clone() };
+    match known.enabled() {
+        Some(same) if *same == enabled => {}
+        Some(_) => changes.push(Change::Update(Object::Enabled(enabled))),
+        None => changes.push(Change::Create(Object::Enabled(enabled), None)),
+    }
+    let token = |accessor, description: &str| Token {
+        accessor,
+        description: description.into(),
+        created: now,
+        ..Token::default()
+    };
+    let anonymous =
+        (Object::Token(token(ANONYMOUS, "Anonymous Token")), Some(Secret(ANONYMOUS_SECRET.into())));
+    let policies = templates::built_in_policies().map(|policy| (Object::Policy(policy), None));
+    let missing =
+        policies.into_iter().chain([anonymous]).filter(|(it, _)| known.get(it.key()).is_none());
+    changes.extend(missing.map(|(object, secret)| Change::Create(object, secret)));
+    // It is also missing after a snapshot from the time before ACLs was restored.
+    let initial = setup
+        .initial_management
+        .clone()
+        .filter(|_| is_new_leader || known.enabled().is_none() || known.bootstrapped().0 == 0);
+    if let Some(secret) =
+        initial.filter(|it| known.presented(&catalog::Token::new(&it.0)).is_none())
+    {
+        let links = Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() };
+        let token = Token { links, ..token(Uuid::new_v4(), "Initial Management Token") };
+        changes.push(Change::Bootstrap { token, secret, reset: known.bootstrapped() });
+    }
+    changes
+}

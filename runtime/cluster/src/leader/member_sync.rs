@@ -1,0 +1,394 @@
+//! What the catalog should say about the members of the datacenter.
+//!
+//! | a member | its rows |
+//! |---|---|
+//! | is alive | its node, a passing liveness check and, for a server, an instance of service `consul` |
+//! | has failed | the liveness check is critical, and so are all services on the node |
+//! | has left | removed, with everything that its agent registered |
+//! | was forgotten by gossip, `reconnect_timeout` after it failed | removed |
+//! | was never known to this leader | critical after [`UNKNOWN_FOR`], and removed after `reconnect_timeout` |
+//!
+//! Members of other clusters have no rows.
+//!
+//! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
+
+use super::members::{
+    LIVENESS, PERIOD, SERVERS, ServerRow, agent_rows, is_member, is_server, liveness,
+};
+use crate::autopilot::Settings;
+use crate::members::Members;
+use crate::tags::{ServerTags, is_client};
+use catalog::{Command, Held, NodeKey, ServiceKey, View};
+use consensus::Consensus;
+use gossip::{Member, Status};
+use model::{CheckId, Folded, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, watch};
+use tokio::time::Instant;
+use tracing::warn;
+
+/// How long a new leader waits for a node of the catalog that is no member, as after a restart of all servers.
+const UNKNOWN_FOR: Duration = Duration::from_secs(30);
+
+/// The members whose rows the leader maintains.
+pub(crate) struct MemberSync {
+    /// This server.
+    pub own: ServerRow,
+    /// What it needs to set up access control.
+    pub acl: super::acl::AclSetup,
+    /// All members, with this server; empty if it is alone.
+    pub members: watch::Receiver<Arc<Vec<Member>>>,
+    /// The log, with its servers; `None` if this server is always alone.
+    pub log: Option<Consensus>,
+    /// How the log's servers are managed; `None` if this server is always alone.
+    pub autopilot: Option<Arc<Settings>>,
+    /// After this time, a node that is no member is removed. Gossip forgets failed members after the same time.
+    pub forgotten_after: Duration,
+    /// Held during a change of the log's servers: by the duty, or by the request of an operator.
+    pub changing: Arc<Mutex<()>>,
+}
+
+/// What is to be written; empty if the catalog is up to date.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Expected {
+    /// The servers that are alive, this one first.
+    pub alive: Vec<ServerRow>,
+    /// The client agents that are alive and whose rows are missing or outdated.
+    pub agents: Vec<Agent>,
+    /// The nodes that do not respond and are not critical yet.
+    pub failed: Vec<NodeName>,
+    /// The nodes to remove.
+    pub gone: Vec<NodeName>,
+}
+
+/// A client agent to register.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Agent {
+    pub node: Node,
+    /// The name under which the catalog has its ID, if that is another one.
+    pub former: Option<NodeName>,
+}
+
+/// What a leader remembers of nodes that are no members.
+#[derive(Debug, Default)]
+pub(crate) struct Unknown {
+    /// Since when nodes of the catalog are missing among the members.
+    since: BTreeMap<Folded, Instant>,
+    /// Nodes that were members during this leader's term. Gossip has forgotten those that are missing now.
+    seen: BTreeSet<Folded>,
+}
+
+impl Unknown {
+    /// When to compare the catalog with the members again, if nothing changes.
+    pub fn period(&self) -> Duration {
+        if self.since.is_empty() { PERIOD } else { UNKNOWN_FOR }
+    }
+}
+
+impl MemberSync {
+    /// The roster of a running server.
+    pub fn new(
+        own: ServerRow,
+        acl: super::acl::AclSetup,
+        members: &Members,
+        forgotten_after: Duration,
+    ) -> MemberSync {
+        MemberSync {
+            own,
+            acl,
+            members: members.watch(),
+            log: Some(members.consensus.clone()),
+            autopilot: Some(Arc::clone(&members.autopilot)),
+            forgotten_after,
+            changing: Arc::clone(&members.changing),
+        }
+    }
+
+    /// A server that is always alone.
+    #[cfg(test)]
+    pub fn alone(own: ServerRow) -> MemberSync {
+        let members = watch::channel(Arc::default()).1;
+        let forgotten_after = gossip::Timing::default().remember;
+        MemberSync {
+            own,
+            acl: Default::default(),
+            members,
+            log: None,
+            autopilot: None,
+            forgotten_after,
+            changing: Arc::default(),
+        }
+    }
+
+    /// The members now.
+    pub fn now(&self) -> Arc<Vec<Member>> {
+        Arc::clone(&self.members.borrow())
+    }
+
+    /// Compares the catalog with the members.
+    pub fn expected(&self, view: &View, unknown: &mut Unknown, now: Instant) -> Held<Expected> {
+        let members = self.now();
+        let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
+        let mut expected = compare(&self.own, &members, cluster, view)?;
+        let own = self.own.node.name.fold();
+        let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
+        add_unknown(&mut expected, &known.collect(), view, unknown, (now, self.forgotten_after))?;
+        Ok(expected)
+    }
+
+    /// Whether a node of the catalog is a former name of this server, which is alive: it has the same ID.
+    pub fn is_former_name(&self, server: &ServerRow, node: &Row<Node>) -> bool {
+        let name = node.name.fold();
+        if name == server.node.name.fold() {
+            return false;
+        }
+        let members = self.members.borrow();
+        let member = members.iter().find(|member| Folded::new(&member.name) == name);
+        match node.id {
+            Some(id) => {
+                Some(id) == server.node.id && member.is_none_or(|one| one.status != Status::Alive)
+            }
+            // The removal of a former name was interrupted.
+            None => member.is_none(),
+        }
+    }
+}
+
+/// Compares the catalog with the members that may be in this cluster.
+fn compare(
+    own: &ServerRow,
+    members: &[Member],
+    cluster: Option<u128>,
+    view: &View,
+) -> Held<Expected> {
+    let mut expected = Expected { alive: vec![own.clone()], ..Expected::default() };
+    let own = own.node.name.fold();
+    for member in members.iter().filter(|member| Folded::new(&member.name) != own) {
+        let tags = ServerTags::of(member);
+        let is_foreign = |tags: &ServerTags| tags.cluster.is_some() && tags.cluster != cluster;
+        if tags.as_ref().map_or(!is_client(member), is_foreign) {
+            continue;
+        }
+        let name = NodeName::from(member.name.as_str());
+        match (member.status, tags) {
+            (Status::Alive | Status::Leaving, Some(tags)) => {
+                let (node, version) = (node_of(member, view)?, tags.version.as_str().into());
+                expected.alive.push(ServerRow { node, port: tags.port, version });
+            }
+            (Status::Alive, None) => expected.agents.extend(agent(member, members, view)?),
+            (Status::Failed, _) if is_passing(&name, view)? => expected.failed.push(name),
+            (Status::Left, _) if is_member(view, &name) || is_server(&name, view)? => {
+                expected.gone.push(name);
+            }
+            _ => {}
+        }
+    }
+    Ok(expected)
+}
+
+/// What is to be written for a client agent that is alive, if anything.
+fn agent(member: &Member, members: &[Member], view: &View) -> Held<Option<Agent>> {
+    let node = node_of(member, view)?;
+    if agent_rows(&node, view)?.is_empty() {
+        return Ok(None);
+    }
+    let holder = node.id.map(|id| view.node_by_id(Tenant::DEFAULT, id)).transpose()?.flatten();
+    let Some(holder) = holder.filter(|key| key.node != node.name.fold()) else {
+        return Ok(Some(Agent { node, former: None }));
+    };
+    let is_holder =
+        |one: &Member| one.status == Status::Alive && Folded::new(&one.name) == holder.node;
+    if members.iter().any(is_holder) {
+        let advice = rutter_core::ConditionKind::Clone.advice();
+        warn!(node = member.name, other = %holder.node, advice, "member not registered: two have the same ID");
+        return Ok(None);
+    }
+    let former = view.node(holder)?.value.map(|row| row.name.clone());
+    Ok(Some(Agent { node, former }))
+}
+
+/// Adds the nodes that were registered as members and are none: first as failed, later as gone.
+fn add_unknown(
+    expected: &mut Expected,
+    known: &BTreeSet<Folded>,
+    view: &View,
+    unknown: &mut Unknown,
+    (now, forgotten_after): (Instant, Duration),
+) -> Held<()> {
+    let servers = ServiceKey::new(Tenant::DEFAULT, &ServiceName::from(SERVERS));
+    let servers = view.service(&servers)?.into_iter();
+    let servers = servers.filter(|offer| offer.instance.owner == Owner::leader());
+    let others = view.nodes(Tenant::DEFAULT)?.value.into_iter();
+    let others = others.filter(|row| !row.owner.is_source() && is_member(view, &row.name));
+    let registered: BTreeMap<Folded, NodeName> = servers
+        .map(|offer| offer.node)
+        .chain(others)
+        .map(|row| (row.name.fold(), row.name.clone()))
+        .filter(|(name, _)| !known.contains(name))
+        .collect();
+    unknown.since.retain(|name, _| registered.contains_key(name));
+    for name in registered.into_values() {
+        let since = *unknown.since.entry(name.fold()).or_insert(now);
+        let missing = now.saturating_duration_since(since);
+        if missing >= forgotten_after || unknown.seen.contains(&name.fold()) {
+            expected.gone.push(name);
+        } else if missing >= UNKNOWN_FOR && is_passing(&name, view)? {
+            expected.failed.push(name);
+        }
+    }
+    unknown.seen.extend(known.iter().cloned());
+    unknown.seen.retain(|name| known.contains(name) || unknown.since.contains_key(name));
+    Ok(())
+}
+
+/// The node of another member. What it does not publish by gossip stays as it is: it writes that itself.
+fn node_of(member: &Member, view: &View) -> Held<Node> {
+    let name = NodeName::from(member.name.as_str());
+    let (id, address) =
+        (member.tags.get("id").and_then(|id| id.parse().ok()), member.address.ip().to_string());
+    let known = view.node(&NodeKey::new(Tenant::DEFAULT, &name))?.value;
+    let is_same = |row: &&Arc<Row<Node>>| row.id == id && row.address == address.as_str();
+    Ok(match known.filter(is_same) {
+        Some(row) => row.claim.clone(),
+        None => Node { name, id, address: Text::from(address.as_str()), ..Node::default() },
+    })
+}
+
+/// Whether a node has a liveness check that is not critical.
+fn is_passing(name: &NodeName, view: &View) -> Held<bool> {
+    let key = NodeKey::new(Tenant::DEFAULT, name).check(&CheckId::from(LIVENESS));
+    Ok(view.check(&key)?.is_some_and(|row| row.status != model::Status::Critical))
+}
+
+/// The command that makes all services of a node critical.
+pub(super) fn fail(name: &NodeName) -> Command {
+    Command::PutCheck(Box::new(liveness(name, model::Status::Critical)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::Acl;
+    use doubles::FakeCatalog;
+    use gossip::Tags;
+    use rutter_core::Reader;
+
+    const CLUSTER: u128 = 7;
+    const HOUR: Duration = Duration::from_secs(3600);
+    const FORGOTTEN_AFTER: Duration = Duration::from_secs(8 * 3600);
+
+    fn member(name: &str, status: Status, cluster: u128) -> Member {
+        let tags = ServerTags { cluster: Some(cluster), ..ServerTags::default() };
+        let mut published =
+            Tags::from([("role".into(), "consul".into()), ("port".into(), "8300".into())]);
+        tags.add_to(&mut published);
+        let address = "10.0.0.2:8301".parse().expect("an address");
+        Member { name: name.into(), id: 2, address, tags: published, status }
+    }
+
+    fn server(name: &str) -> ServerRow {
+        let node = Node { name: name.into(), address: "10.0.0.2".into(), ..Node::default() };
+        ServerRow { node, port: 8300, version: Text::default() }
+    }
+
+    /// A catalog with these servers, written as the leader does.
+    fn catalog(names: &[&str]) -> Arc<FakeCatalog> {
+        let catalog = FakeCatalog::new(Acl::Off);
+        for name in names {
+            let commands = server(name).wanted(&catalog.view());
+            catalog.write_as(Owner::leader(), commands);
+        }
+        catalog
+    }
+
+    /// What follows from a member `b` with this status while `a` leads.
+    #[track_caller]
+    fn check(names: &[&str], status: Status, cluster: u128, expected: &str) {
+        let catalog = catalog(names);
+        let members = [member("b", status, cluster)];
+        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        let alive = found.alive.iter().skip(1).map(|row| format!("alive {}", row.node.name));
+        let failed = found.failed.iter().map(|name| format!("failed {name}"));
+        let gone = found.gone.iter().map(|name| format!("gone {name}"));
+        let shown: Vec<String> = alive.chain(failed).chain(gone).collect();
+        assert_eq!(shown.join(", "), expected, "{names:?} {status:?} {cluster}");
+    }
+
+    #[test]
+    fn rows_follow_the_status_of_their_member() {
+        check(&[], Status::Alive, CLUSTER, "alive b");
+        check(&["a", "b"], Status::Alive, CLUSTER, "alive b");
+        check(&["a", "b"], Status::Failed, CLUSTER, "failed b");
+        check(&["a", "b"], Status::Left, CLUSTER, "gone b");
+        check(&["a"], Status::Failed, CLUSTER, "");
+        check(&["a"], Status::Left, CLUSTER, "");
+        check(&["a"], Status::Alive, 8, "");
+    }
+
+    /// What follows from client agents with these names, IDs and statuses, if the catalog has `c` with the ID 1.
+    #[track_caller]
+    fn check_agents(agents: &[(&str, u128, Status)], expected: &str) {
+        let id = |number| model::NodeId::from_u128(number);
+        let catalog = catalog(&["a"]);
+        let node = Node { id: Some(id(1)), ..server("c").node };
+        catalog.write_as(Owner::leader(), agent_rows(&node, &catalog.view()).expect("held"));
+        let client = |&(name, number, status): &(&str, u128, Status)| {
+            let tags = [("role", "node".to_owned()), ("id", id(number).to_string())];
+            let tags = tags.map(|(name, value)| (name.to_owned(), value)).into();
+            Member { tags, ..member(name, status, CLUSTER) }
+        };
+        let members: Vec<Member> = agents.iter().map(client).collect();
+        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        let alive = found.agents.iter().map(|one| match &one.former {
+            Some(former) => format!("{former} renamed {}", one.node.name),
+            None => format!("alive {}", one.node.name),
+        });
+        let failed = found.failed.iter().map(|name| format!("failed {name}"));
+        let gone = found.gone.iter().map(|name| format!("gone {name}"));
+        assert_eq!(alive.chain(failed).chain(gone).collect::<Vec<_>>().join(", "), expected);
+    }
+
+    #[test]
+    fn client_agents_are_registered_renamed_and_replaced() {
+        check_agents(&[("c", 1, Status::Alive)], "");
+        check_agents(&[("c", 1, Status::Failed), ("d", 2, Status::Alive)], "alive d, failed c");
+        check_agents(&[("c", 1, Status::Left)], "gone c");
+        check_agents(&[("c", 2, Status::Alive)], "alive c");
+        check_agents(&[("c", 1, Status::Failed), ("d", 1, Status::Alive)], "c renamed d, failed c");
+        check_agents(&[("c", 1, Status::Alive), ("d", 1, Status::Alive)], "");
+    }
+
+    #[test]
+    fn a_failed_member_is_written_once() {
+        let catalog = catalog(&["a", "b"]);
+        catalog.write_as(Owner::leader(), vec![fail(&"b".into())]);
+        let members = [member("b", Status::Failed, CLUSTER)];
+        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        assert!(found.failed.is_empty());
+    }
+
+    #[test]
+    fn nodes_that_gossip_has_forgotten_are_removed_and_unknown_ones_much_later() {
+        let catalog = catalog(&["a", "b", "c"]);
+        let (began, mut unknown) = (Instant::now(), Unknown::default());
+        let mut compare = |known: &[&str], after: Duration| {
+            let known = known.iter().map(|name| Folded::new(name)).collect();
+            let mut found = Expected::default();
+            let now = began + after;
+            add_unknown(&mut found, &known, &catalog.view(), &mut unknown, (now, FORGOTTEN_AFTER))
+                .expect("held");
+            let names = |list: Vec<NodeName>| {
+                list.iter().map(NodeName::to_string).collect::<Vec<_>>().join(" ")
+            };
+            (names(found.failed), names(found.gone))
+        };
+        let (none, c) = (String::new(), "c".to_owned());
+        assert_eq!(compare(&["a", "b"], Duration::ZERO), (none.clone(), none.clone()));
+        assert_eq!(compare(&["a", "b"], UNKNOWN_FOR), (c.clone(), none.clone()));
+        assert_eq!(compare(&["a"], HOUR), (c.clone(), "b".to_owned()), "b was a member");
+        assert_eq!(compare(&["a"], HOUR), (c.clone(), "b".to_owned()), "until it is removed");
+        assert_eq!(compare(&["a", "b"], FORGOTTEN_AFTER), (none, c));
+    }
+}

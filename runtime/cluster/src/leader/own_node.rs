@@ -1,0 +1,69 @@
+//! Completes the row of this node, which the leader has registered with what gossip publishes.
+
+use super::RETRY;
+use super::members::{LIVENESS, PERIOD};
+use catalog::{Command, NodeKey, Outcome, Watch};
+use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};
+use rutter_core::{CatalogAccess, Proposal, WriteError};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tracing::warn;
+
+/// What the catalog has of this node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct OwnNode {
+    /// The index at which the leader registered it; `None` unless it is registered with its whole row.
+    pub registered: Option<Index>,
+    /// Whether the leader takes it for alive.
+    pub is_alive: bool,
+}
+
+/// Keeps the row complete and publishes its state, for ever.
+pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Sender<OwnNode>) {
+    let key = NodeKey::new(Tenant::DEFAULT, &own.name);
+    let subscription = access.reader.subscribe(&[Watch::Node(key.clone())]);
+    // Without the permission, the row stays as the leader has written it, and services are registered on that.
+    let mut is_denied = false;
+    loop {
+        let view = access.reader.view();
+        let liveness = view.check(&key.check(&CheckId::from(LIVENESS))).ok().flatten();
+        let liveness = liveness.map(|row| (row.created, row.status == Status::Passing));
+        let row = view.node(&key).ok().and_then(|row| row.value);
+        let is_complete = row.is_some_and(|row| row.claim == *own);
+        // The leader decides which of two machines has a name.
+        let is_of_other = row.is_some_and(|row| row.id.is_some() && row.id != own.id);
+        drop(view);
+        let now = OwnNode {
+            registered: liveness.filter(|_| is_complete || is_denied).map(|(created, _)| created),
+            is_alive: liveness.is_some_and(|(_, is_passing)| is_passing),
+        };
+        state.send_if_modified(|before| std::mem::replace(before, now) != now);
+        let is_done = is_complete
+            || is_of_other
+            || liveness.is_none()
+            || match write(access, own).await {
+                Err(error @ WriteError::Denied(_)) if !is_denied => {
+                    warn!(%error, hint = "set acl.tokens.agent", "this node's row was not written");
+                    is_denied = true;
+                    continue;
+                }
+                // Without a leader, it is written later.
+                written => written.unwrap_or(is_denied),
+            };
+        // An error means that the time is over.
+        let _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()).await;
+    }
+}
+
+/// Writes the node through the leader; returns whether that succeeded.
+async fn write(access: &CatalogAccess, node: &Node) -> Result<bool, WriteError> {
+    let actor = Owner::agent(&node.name.fold()).as_str().into();
+    let author = Author { actor, origin: Origin::Agent, ..Author::default() };
+    let commands = vec![Command::PutNode(node.clone())];
+    let proposal = Proposal::reconcile(author, Owner::leader(), commands);
+    let Outcome::Refused(refusal) = access.writer.propose(proposal).await?.outcome else {
+        return Ok(true);
+    };
+    warn!(%refusal, "this node's row was not written");
+    Ok(false)
+}

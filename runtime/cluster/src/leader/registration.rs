@@ -1,0 +1,126 @@
+//! Writes the rows of the members: `member_sync` says what is expected, this file makes it so.
+//!
+//! The leader writes the rows of all members. The others publish only a part of their node's row by gossip, and
+//! correct the rest themselves.
+
+use super::member_sync::{Agent, Unknown, fail};
+use super::members::{ServerRow, agent_rows};
+use super::own_node::{self, OwnNode};
+use super::renamed::FormerName;
+use super::{RENAMED_AT_ONCE, Runner};
+use catalog::View;
+use futures_util::future::join_all;
+use model::NodeName;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tracing::info;
+
+/// How many client agents are registered at a time, so that their entries share a sync.
+const AGENTS_AT_ONCE: usize = 64;
+
+impl Runner {
+    /// Makes the catalog match the members. First what is urgent: services on failed nodes become critical.
+    pub(super) async fn follow_members(&self, unknown: &mut Unknown) -> Result<(), ()> {
+        let view = self.access.reader.view();
+        // The view of a server is complete, so these lookups cannot fail.
+        let expected =
+            self.member_sync.expected(&view, unknown, Instant::now()).unwrap_or_default();
+        for names in expected.failed.chunks(RENAMED_AT_ONCE) {
+            self.write(names.iter().map(fail).collect()).await?;
+            for node in names {
+                info!(%node, "member unreachable, its services are critical");
+            }
+        }
+        for server in &expected.alive {
+            self.register(server).await?;
+        }
+        for name in expected.gone {
+            self.remove(name).await?;
+        }
+        // One whose rows are refused must not keep the others out.
+        let mut done = Ok(());
+        for agents in expected.agents.chunks(AGENTS_AT_ONCE) {
+            let registered = join_all(agents.iter().map(|agent| self.register_agent(agent))).await;
+            done = registered.into_iter().fold(done, Result::and);
+        }
+        done
+    }
+
+    /// Registers a client agent under its present name, and removes its former one.
+    async fn register_agent(&self, Agent { node, former }: &Agent) -> Result<(), ()> {
+        if let Some(former) = former {
+            self.remove(former.clone()).await?;
+            info!(node = %node.name, %former, "node renamed");
+        }
+        let commands = agent_rows(node, &self.access.reader.view()).unwrap_or_default();
+        self.write(commands).await?;
+        info!(node = %node.name, "member alive");
+        Ok(())
+    }
+
+    /// Registers a server under its present name, and removes its former names.
+    async fn register(&self, server: &ServerRow) -> Result<(), ()> {
+        let view = self.access.reader.view();
+        let is_former = |node: &_| self.member_sync.is_former_name(server, node);
+        let former = FormerName::all(&view, is_former).unwrap_or_default();
+        let mut commands = Vec::new();
+        for name in &former {
+            self.remove_registrations(name, &view).await?;
+            commands.extend(name.own_rows());
+            commands.extend(name.node(Some(server), &view).unwrap_or_default());
+        }
+        let wanted = server.wanted(&view);
+        let is_new = !wanted.is_empty();
+        commands.extend(wanted);
+        if !commands.is_empty() {
+            self.write(commands).await?;
+        }
+        for name in &former {
+            info!(node = %server.node.name, former = %name.as_name(), "node renamed");
+        }
+        if is_new {
+            info!(node = %server.node.name, "member alive");
+        }
+        if is_new && server.node.name == self.member_sync.own.node.name {
+            info!(service = "consul", "service synced");
+        }
+        Ok(())
+    }
+
+    /// Removes a node that has left, with everything that its agent registered.
+    async fn remove(&self, node: NodeName) -> Result<(), ()> {
+        let (name, view) = (FormerName(node), self.access.reader.view());
+        self.remove_registrations(&name, &view).await?;
+        let mut commands = Vec::from(name.own_rows());
+        commands.extend(name.node(None, &view).unwrap_or_default());
+        self.write(commands).await?;
+        info!(node = %name.as_name(), "member gone, its rows are removed");
+        Ok(())
+    }
+
+    async fn remove_registrations(&self, name: &FormerName, view: &View) -> Result<(), ()> {
+        for commands in name.sessions(view).unwrap_or_default().chunks(RENAMED_AT_ONCE) {
+            self.write(commands.to_vec()).await?;
+        }
+        for (owner, commands) in name.registrations(view).unwrap_or_default() {
+            for commands in commands.chunks(RENAMED_AT_ONCE) {
+                self.write_as(owner.clone(), commands.to_vec()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// While another server leads: completes this server's node, which the leader has registered. Never returns.
+    pub(super) async fn follow(&self) {
+        if let Some(log) = &self.member_sync.log {
+            log.caught_up().await;
+        }
+        let (state, mut own) = watch::channel(OwnNode::default());
+        let ready = async {
+            // The sender lives as long as this future.
+            let _ = own.wait_for(|own| own.registered.is_some()).await;
+            self.ready.send_replace(true);
+        };
+        tokio::join!(own_node::follow(&self.access, &self.member_sync.own.node, &state), ready);
+    }
+}

@@ -1,0 +1,413 @@
+//! Which servers the log should have, compared with the members of the datacenter.
+//!
+//! | a server | what the leader does |
+//! |---|---|
+//! | is alive and not in the log | adds it without a vote; it gets one when it has been healthy for the stable time |
+//! | the same, while fewer have a vote than `bootstrap_expect` | gives it a vote as soon as it has caught up |
+//! | has left in order, or gossip has forgotten it (`force-leave -prune`) | removes it |
+//! | returned under its name or address with an empty data directory | adds it in place of the former one, without waiting |
+//! | failed | removes it after [`FAILED_FOR`], if [`FEWEST_VOTERS`] and `min_quorum` remain and `cleanup_dead_servers` is set |
+//! | has the ID in the log of another one that is alive | does not move that ID to its address |
+//! | belongs to another cluster, or was removed by an operator | reports it, and does not add it |
+//!
+//! A removal is postponed if the remaining voters that are alive were not a majority.
+//!
+//! Source: openraft, "Dynamic membership"; Consul, "Autopilot", dead server cleanup.
+
+use super::member_sync::MemberSync;
+use crate::autopilot::has_majority_without;
+use crate::autopilot::{Settings, Stability};
+use crate::tags::{ServerTags, server_address};
+use consensus::{ChangeError, Consensus, Server};
+use gossip::{Member, Status};
+use model::Autopilot;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{error, info, warn};
+
+/// How long a server must have failed before it is removed.
+pub(crate) const FAILED_FOR: Duration = Duration::from_secs(10);
+
+/// How long to wait after a change that failed, and after one that changed nothing.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// No failed voter is removed if fewer would remain: two tolerate no more than three of which one has failed.
+const FEWEST_VOTERS: u64 = 3;
+
+/// How often the servers are compared without a change of the members: by a leader that is alone, by one with other
+/// servers, and while one waits for its vote.
+const ALONE_PERIOD: Duration = Duration::from_secs(10);
+const PERIOD: Duration = Duration::from_secs(1);
+const WAITING_PERIOD: Duration = Duration::from_millis(250);
+
+/// The duty, which runs as long as this server leads.
+pub(crate) struct LogServers {
+    log: Consensus,
+    members: watch::Receiver<Arc<Vec<Member>>>,
+    changing: Arc<Mutex<()>>,
+    names: BTreeMap<u64, String>,
+    failed: BTreeMap<u64, Instant>,
+    refused: BTreeSet<Rejection>,
+    autopilot: Arc<Settings>,
+    /// The last index of the log at the last comparison.
+    compared: u64,
+}
+
+/// The servers of the log and the members, as the leader knows them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Situation {
+    /// The leader's ID in the log.
+    pub own: u64,
+    /// The cluster's ID.
+    pub cluster: u128,
+    /// The newest format of log entries that the cluster has used.
+    pub format: u32,
+    /// The servers with a vote.
+    pub voters: Vec<Server>,
+    /// The servers without a vote.
+    pub learners: Vec<Server>,
+    /// Names under which servers of the log were seen, also if a server now has another ID there.
+    pub names: BTreeMap<u64, String>,
+    /// Servers that have failed for at least [`FAILED_FOR`].
+    pub failed: BTreeSet<u64>,
+    /// Servers that have been healthy for the stable time.
+    pub stable: BTreeSet<u64>,
+    /// The configuration in effect.
+    pub autopilot: Autopilot,
+}
+
+/// A change of the log's servers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Change {
+    /// Add the server without a vote.
+    Learn { name: String, server: Server },
+    /// Add the server, or give it its vote or its new address. A former server of this name is removed.
+    Add { name: String, server: Server, replaced: Option<u64> },
+    /// Remove the server.
+    Remove { name: String, id: u64, reason: &'static str },
+}
+
+/// Why a member does not become a server of the log. Its name is the first part of the message.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Rejection {
+    /// It has the log of another cluster.
+    OtherCluster(String),
+    /// It cannot read the entries that the log has.
+    OtherFormat(String, u32),
+    /// An operator removed it.
+    Removed(String),
+}
+
+impl fmt::Display for Rejection {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Rejection::OtherCluster(name) => write!(
+                out,
+                "{name} already has the data of another cluster, as after a start with -bootstrap; both keep their \
+                 data. To add one of the servers to the other's cluster, stop it, move its data directory away and \
+                 start it without -bootstrap"
+            ),
+            Rejection::OtherFormat(name, format) => write!(
+                out,
+                "{name} reads only up to version {format} of the log's format, and the cluster has used a newer one; \
+                 upgrade it, or remove its max_format"
+            ),
+            Rejection::Removed(name) => write!(
+                out,
+                "{name} was removed from this cluster by an operator; to add it again, stop it, move its data \
+                 directory away and start it"
+            ),
+        }
+    }
+}
+
+impl LogServers {
+    /// A leader without memory of the members; `None` if this server is always alone.
+    pub fn new(member_sync: &MemberSync) -> Option<LogServers> {
+        let (log, autopilot) = (member_sync.log.clone()?, member_sync.autopilot.clone()?);
+        *autopilot.stability() = Stability::default();
+        let (members, changing) = (member_sync.members.clone(), Arc::clone(&member_sync.changing));
+        let (names, failed, refused, compared) = Default::default();
+        Some(LogServers { log, members, changing, names, failed, refused, autopilot, compared })
+    }
+
+    /// Adds and removes servers as long as the future is polled.
+    pub async fn follow(mut self) {
+        let mut last = None;
+        loop {
+            let changing = Arc::clone(&self.changing).lock_owned().await;
+            let members = Arc::clone(&self.members.borrow_and_update());
+            let Some(situation) = self.situation(&members) else { return pending().await };
+            let (change, refusals) = situation.compare(&members);
+            for refusal in refusals.difference(&self.refused) {
+                error!("{refusal}");
+            }
+            self.refused = refusals;
+            let Some(change) = change else {
+                drop(changing);
+                last = None;
+                // An error means that the time is over, or that this server stops.
+                let _ = timeout(situation.period(), self.members.changed()).await;
+                continue;
+            };
+            let done = self.execute(&change).await;
+            drop(changing);
+            if done.is_err() || last.as_ref() == Some(&change) {
+                sleep(RETRY).await;
+            }
+            last = Some(change);
+        }
+    }
+
+    /// What the leader knows now; `None` if it is in no cluster.
+    fn situation(&mut self, members: &[Member]) -> Option<Situation> {
+        let (status, now) = (self.log.status(), Instant::now());
+        let mut failed = BTreeMap::new();
+        for member in members {
+            let Some(tags) = ServerTags::of(member) else { continue };
+            self.names.insert(tags.log, member.name.clone());
+            if member.status == Status::Failed {
+                let since = self.failed.get(&tags.log).copied().unwrap_or(now);
+                failed.insert(tags.log, since);
+            }
+        }
+        self.failed = failed;
+        let servers = || status.voters.iter().chain(&status.learners);
+        self.names.retain(|id, _| servers().any(|server| server.id == *id));
+        let is_old = |since: &Instant| now.saturating_duration_since(*since) >= FAILED_FOR;
+        let failed = self.failed.iter().filter(|(_, since)| is_old(since)).map(|(id, _)| *id);
+        let (failed, autopilot) = (failed.collect(), self.autopilot.now().0);
+        let stable = self.stable(members, &status, &autopilot);
+        Some(Situation {
+            stable,
+            autopilot,
+            own: status.node_id,
+            cluster: status.cluster_id?,
+            format: status.format,
+            failed,
+            voters: status.voters,
+            learners: status.learners,
+            names: self.names.clone(),
+        })
+    }
+
+    /// Records which servers are healthy, and returns those that have been for the stable time.
+    fn stable(
+        &mut self,
+        members: &[Member],
+        status: &consensus::Status,
+        autopilot: &Autopilot,
+    ) -> BTreeSet<u64> {
+        // Under load, a server always lacks the entries that were written a moment ago.
+        let due = std::mem::replace(&mut self.compared, status.last_log_index);
+        let others = self.log.progress().into_iter().filter(|server| {
+            autopilot.keeps_up(server.last_contact, due.saturating_sub(server.matched))
+                && may_catch_up(members, server.id, status.cluster_id)
+        });
+        let healthy = others.map(|server| server.id).chain([status.node_id]).collect();
+        let (mut stability, now) = (self.autopilot.stability(), Instant::now());
+        stability.observe(&healthy, now);
+        stability
+            .stable_for(autopilot.server_stabilization_time.positive().unwrap_or_default(), now)
+    }
+
+    /// Changes the log's servers. A server that fails while it catches up is not waited for.
+    async fn execute(&mut self, change: &Change) -> Result<(), ()> {
+        let done = match change {
+            Change::Learn { name, server } => {
+                info!(
+                    node = name,
+                    address = server.address,
+                    "server receives the log, and gets a vote when it is stable"
+                );
+                self.log.add_learner(server.clone()).await
+            }
+            Change::Add { name, server, replaced } => {
+                let id = server.id;
+                if self.log.status().voters.iter().any(|voter| voter.id == id) {
+                    info!(node = name, address = server.address, "server has another address");
+                    return self.finish(self.log.add_server(server.clone()).await);
+                }
+                info!(node = name, address = server.address, "server joins the log");
+                let adding = match replaced {
+                    Some(old) => self.log.replace_server(*old, server.clone()),
+                    None => self.log.add_server(server.clone()),
+                };
+                let cluster = self.log.status().cluster_id;
+                let is_gone = |members: &Arc<Vec<Member>>| !may_catch_up(members, id, cluster);
+                tokio::select! {
+                    done = adding => done,
+                    _ = self.members.wait_for(is_gone) => {
+                        warn!(node = name, "server failed before it had caught up");
+                        return Err(());
+                    }
+                }
+            }
+            Change::Remove { name, id, reason } => {
+                info!(node = name, reason, "server removed from the log");
+                self.log.remove_server(*id).await
+            }
+        };
+        if let (Ok(()), Change::Add { name, .. }) = (&done, change) {
+            info!(node = name, "server has a vote");
+        }
+        self.finish(done)
+    }
+
+    fn finish(&self, done: Result<(), ChangeError>) -> Result<(), ()> {
+        match done {
+            // The next call goes on.
+            Ok(()) | Err(ChangeError::CatchingUp) => Ok(()),
+            Err(error) => {
+                warn!(%error, "the log's servers were not changed, trying again");
+                Err(())
+            }
+        }
+    }
+}
+
+/// Whether a member with this ID in the log is alive and in no other cluster.
+fn may_catch_up(members: &[Member], id: u64, cluster: Option<u128>) -> bool {
+    let may =
+        |tags: ServerTags| tags.log == id && (tags.cluster.is_none() || tags.cluster == cluster);
+    let mut alive = members.iter().filter(|member| member.status == Status::Alive);
+    alive.any(|member| ServerTags::of(member).is_some_and(may))
+}
+
+/// A member that is a server.
+struct Seen<'m> {
+    member: &'m Member,
+    tags: ServerTags,
+}
+
+impl Situation {
+    /// The next change, and the members that are refused. After a change, the function is called again.
+    pub fn compare(&self, members: &[Member]) -> (Option<Change>, BTreeSet<Rejection>) {
+        let servers: Vec<Seen<'_>> = members
+            .iter()
+            .filter_map(|member| Some(Seen { member, tags: ServerTags::of(member)? }))
+            .collect();
+        let mut refusals = BTreeSet::new();
+        let mut joining = Vec::new();
+        for server in servers.iter().filter(|server| server.member.status == Status::Alive) {
+            match self.refusal(server) {
+                Some(refusal) => drop(refusals.insert(refusal)),
+                None => joining.push(server),
+            }
+        }
+        let change = self.removal(&servers, &joining).or_else(|| self.addition(&joining));
+        (change, refusals)
+    }
+
+    /// When to compare again if no member changes.
+    fn period(&self) -> Duration {
+        match (self.voters.len(), self.learners.len()) {
+            (1, 0) => ALONE_PERIOD,
+            (_, 0) => PERIOD,
+            _ => WAITING_PERIOD,
+        }
+    }
+
+    fn refusal(&self, server: &Seen<'_>) -> Option<Rejection> {
+        let (name, tags) = (server.member.name.clone(), &server.tags);
+        if tags.cluster.is_some_and(|cluster| cluster != self.cluster) {
+            return Some(Rejection::OtherCluster(name));
+        }
+        if self.contains(tags.log) {
+            return None;
+        }
+        if tags.is_removed {
+            return Some(Rejection::Removed(name));
+        }
+        (tags.format < self.format).then_some(Rejection::OtherFormat(name, tags.format))
+    }
+
+    fn contains(&self, id: u64) -> bool {
+        self.all().any(|server| server.id == id)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Server> {
+        self.voters.iter().chain(&self.learners)
+    }
+
+    fn removal(&self, servers: &[Seen<'_>], joining: &[&Seen<'_>]) -> Option<Change> {
+        let alive: BTreeSet<u64> =
+            joining.iter().map(|server| server.tags.log).chain([self.own]).collect();
+        let gone = self.all().filter(|server| !alive.contains(&server.id));
+        for server in gone {
+            let Some((name, reason)) = self.why_removed(server, servers, joining) else { continue };
+            if has_majority_without(&self.voters, server.id, &alive) {
+                return Some(Change::Remove { name, id: server.id, reason });
+            }
+        }
+        None
+    }
+
+    /// The name of a server that is not alive, and why it should be removed; `None` if it stays.
+    fn why_removed(
+        &self,
+        server: &Server,
+        servers: &[Seen<'_>],
+        joining: &[&Seen<'_>],
+    ) -> Option<(String, &'static str)> {
+        let id = server.id;
+        let seen = servers.iter().find(|seen| seen.tags.log == id);
+        let name = seen.map(|seen| &seen.member.name).or_else(|| self.names.get(&id));
+        let shown = || name.cloned().unwrap_or_else(|| server.address.clone());
+        if seen.is_some_and(|seen| seen.member.status == Status::Left) {
+            return Some((shown(), "it has left"));
+        }
+        let is_forgotten = seen.is_none() && name.is_some();
+        if is_forgotten && !servers.iter().any(|new| self.replaces(new, server)) {
+            return Some((shown(), "it is no member any more"));
+        }
+        let other = |seen: &Seen<'_>| seen.tags.cluster.is_some_and(|id| id != self.cluster);
+        if seen.is_some_and(other) {
+            return Some((shown(), "it has joined another cluster"));
+        }
+        let has_vote = |id: u64| self.voters.iter().any(|voter| voter.id == id);
+        if joining.iter().any(|new| has_vote(new.tags.log) && self.replaces(new, server)) {
+            return Some((shown(), "it has returned without its data"));
+        }
+        let is_spare = self.voters.len() as u64 > self.autopilot.min_quorum.max(FEWEST_VOTERS);
+        let may_go = self.autopilot.cleanup_dead_servers && (is_spare || !has_vote(id));
+        (may_go && self.failed.contains(&id)).then(|| (shown(), "it has failed"))
+    }
+
+    /// Whether a member has the name or address of another server of the log.
+    fn replaces(&self, new: &Seen<'_>, old: &Server) -> bool {
+        let has_name = self.names.get(&old.id) == Some(&new.member.name);
+        let has_address = server_address(new.member, &new.tags) == old.address;
+        new.tags.log != old.id && (has_name || has_address)
+    }
+
+    fn addition(&self, joining: &[&Seen<'_>]) -> Option<Change> {
+        let is_alive = |server: &Server| joining.iter().any(|seen| seen.tags.log == server.id);
+        let expected = joining.iter().filter_map(|seen| seen.tags.expect).max().unwrap_or(0);
+        let is_founding = self.voters.len() < expected as usize;
+        let waits = !is_founding && self.autopilot.server_stabilization_time.positive().is_some();
+        joining.iter().find_map(|new| {
+            let address = server_address(new.member, &new.tags);
+            let server = Server { id: new.tags.log, address };
+            let is_cloned = joining.iter().filter(|seen| seen.tags.log == server.id).count() > 1;
+            if is_cloned || self.voters.contains(&server) {
+                return None;
+            }
+            let former = self.voters.iter().find(|old| !is_alive(old) && self.replaces(new, old));
+            let (name, replaced) = (new.member.name.clone(), former.map(|old| old.id));
+            let has_vote = self.voters.iter().any(|voter| voter.id == server.id);
+            if !waits || has_vote || replaced.is_some() || self.stable.contains(&server.id) {
+                return Some(Change::Add { name, server, replaced });
+            }
+            (!self.learners.contains(&server)).then_some(Change::Learn { name, server })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

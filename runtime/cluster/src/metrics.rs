@@ -1,0 +1,149 @@
+//! Metrics of the replicated log and the catalog.
+//!
+//! Histograms are updated where the time is spent. Sizes are read from the newest view when the metrics
+//! are scraped, so that they cost the writers nothing.
+
+use catalog::View;
+use consensus::Leadership;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Registry, Unit};
+use std::fmt;
+use tokio::sync::watch;
+
+/// The metrics of a server; clones share them.
+#[derive(Debug, Clone)]
+pub struct Metrics {
+    /// Seconds from a proposal to its response, without proposals that failed.
+    pub(crate) commit: Histogram,
+    /// Entries in each applied batch.
+    pub(crate) batch: Histogram,
+    /// Seconds from the start of applying a batch until its view and DNS records are published.
+    pub(crate) publish: Histogram,
+    /// Proposals that were not written to the log, or whose outcome is unknown.
+    pub(crate) failed: Counter,
+    /// Proposals that were sent to another server because it leads, with repetitions.
+    pub(crate) forwarded: Counter,
+    /// Leaders that were elected after the first one that this server knew.
+    leader_changes: Counter,
+}
+
+impl Default for Metrics {
+    fn default() -> Metrics {
+        let seconds = || Histogram::new(exponential_buckets(0.000_05, 2.0, 18));
+        Metrics {
+            commit: seconds(),
+            batch: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
+            publish: seconds(),
+            failed: Counter::default(),
+            forwarded: Counter::default(),
+            leader_changes: Counter::default(),
+        }
+    }
+}
+
+impl Metrics {
+    /// Counts the changes of the leader, until the log ends.
+    pub(crate) async fn count_leaders(self, mut leadership: watch::Receiver<Leadership>) {
+        let mut last = None;
+        loop {
+            let now = leadership.borrow_and_update().clone();
+            let elected = now.leader.map(|leader| (now.term, leader.id));
+            if elected.is_some_and(|new| last.replace(new).is_some_and(|old| old != new)) {
+                self.leader_changes.inc();
+            }
+            if leadership.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    pub(crate) fn register(
+        &self,
+        registry: &mut Registry,
+        sizes: impl prometheus_client::collector::Collector,
+    ) {
+        registry.register_with_unit(
+            "commit",
+            "Time from a proposal to its response",
+            Unit::Seconds,
+            self.commit.clone(),
+        );
+        registry.register(
+            "commit_batch_entries",
+            "Entries in each applied batch",
+            self.batch.clone(),
+        );
+        registry.register_with_unit(
+            "publish",
+            "Time from the start of applying a batch until its view and DNS records are published",
+            Unit::Seconds,
+            self.publish.clone(),
+        );
+        registry.register(
+            "proposals_failed",
+            "Proposals that were not written to the log, or whose outcome is unknown",
+            self.failed.clone(),
+        );
+        registry.register(
+            "proposals_forwarded",
+            "Proposals sent to another server because it leads, with repetitions",
+            self.forwarded.clone(),
+        );
+        registry.register(
+            "leader_changes",
+            "Leaders elected after the first one that this server knew",
+            self.leader_changes.clone(),
+        );
+        registry.register_collector(Box::new(sizes));
+    }
+}
+
+/// Encodes gauges without a unit, each with its name and help.
+pub(crate) fn encode_gauges(
+    encoder: &mut DescriptorEncoder<'_>,
+    gauges: &[(&str, &str, u64)],
+) -> Result<(), fmt::Error> {
+    gauges.iter().try_for_each(|(name, help, value)| gauge(encoder, name, help, None, *value))
+}
+
+/// Encodes the number of rows of each table.
+pub(crate) fn encode_rows(
+    encoder: &mut DescriptorEncoder<'_>,
+    view: &View,
+) -> Result<(), fmt::Error> {
+    let help = "Rows of the catalog by table";
+    let mut family = encoder.encode_descriptor("catalog_rows", help, None, MetricType::Gauge)?;
+    for (table, count) in view.counts() {
+        ConstGauge::new(count as u64).encode(family.encode_family(&[("table", table)])?)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn gauge(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    unit: Option<&Unit>,
+    value: u64,
+) -> Result<(), fmt::Error> {
+    let gauge = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
+    ConstGauge::new(value).encode(gauge)
+}
+
+pub(crate) fn counter<N>(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    unit: Option<&Unit>,
+    value: N,
+) -> Result<(), fmt::Error>
+where
+    ConstCounter<N>: EncodeMetric,
+{
+    let counter = encoder.encode_descriptor(name, help, unit, MetricType::Counter)?;
+    ConstCounter::new(value).encode(counter)
+}

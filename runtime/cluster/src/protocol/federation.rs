@@ -1,0 +1,190 @@
+//! The messages about other datacenters: between a client agent and its server, and between two datacenters.
+
+use crate::tags::shown;
+use bytes::Bytes;
+use gossip::{Coordinate, Member, Status};
+use model::Index;
+use prost::{Message, Oneof};
+use rutter_core::{KeyReport, Replication};
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// A request.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Request {
+    #[prost(oneof = "Operation", tags = "1, 2, 3, 4, 5")]
+    pub operation: Option<Operation>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(crate) enum Operation {
+    /// The members of the pool; the response is a [`Pool`].
+    #[prost(message, tag = "1")]
+    Members(()),
+    #[prost(message, tag = "2")]
+    Relay(Relay),
+    /// Fires an event with this content in the server's datacenter.
+    #[prost(bytes, tag = "3")]
+    Fire(Vec<u8>),
+    /// The response is a [`Keyrings`].
+    #[prost(message, tag = "4")]
+    Keys(KeyChange),
+    /// The response is a [`Replicated`]; whether the request was passed on to the leader already.
+    #[prost(bool, tag = "5")]
+    Replication(bool),
+}
+
+/// An agent's request for a server of another datacenter.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Relay {
+    #[prost(string, tag = "1")]
+    pub datacenter: String,
+    #[prost(string, tag = "2")]
+    pub server: String,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub request: Bytes,
+}
+
+/// Lists the keys (0), or installs (1), uses (2) or removes (3) one.
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+pub(crate) struct KeyChange {
+    #[prost(uint32, tag = "1")]
+    pub action: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key: Vec<u8>,
+}
+
+impl std::fmt::Debug for KeyChange {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "KeyChange({})", self.action)
+    }
+}
+
+/// A member, with its coordinate or with its keys.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Listed {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, tag = "2")]
+    address: String,
+    #[prost(btree_map = "string, string", tag = "3")]
+    tags: BTreeMap<String, String>,
+    #[prost(uint32, tag = "4")]
+    status: u32,
+    /// The vector, then error, adjustment and height.
+    #[prost(double, repeated, tag = "5")]
+    coordinate: Vec<f64>,
+    #[prost(bytes = "vec", repeated, tag = "6")]
+    keys: Vec<Vec<u8>>,
+    /// Why it has listed no keys.
+    #[prost(string, optional, tag = "7")]
+    error: Option<String>,
+}
+
+const STATUSES: [Status; 4] = [Status::Alive, Status::Leaving, Status::Left, Status::Failed];
+
+impl Listed {
+    pub fn new(member: &Member, coordinate: Option<&Coordinate>) -> Listed {
+        let numbers = |it: &Coordinate| {
+            it.vector.into_iter().chain([it.error, it.adjustment, it.height]).collect()
+        };
+        Listed {
+            name: member.name.clone(),
+            address: member.address.to_string(),
+            tags: member.tags.clone(),
+            status: STATUSES.iter().position(|status| *status == member.status).unwrap_or(0) as u32,
+            coordinate: coordinate.map(numbers).unwrap_or_default(),
+            ..Listed::default()
+        }
+    }
+
+    /// The member, without its id.
+    pub fn member(&self) -> Option<Member> {
+        let (address, status) = (self.address.parse().ok()?, *STATUSES.get(self.status as usize)?);
+        Some(Member { name: self.name.clone(), id: 0, address, tags: self.tags.clone(), status })
+    }
+
+    pub fn coordinate(&self) -> Option<Coordinate> {
+        let (vector, &[error, adjustment, height]) = self.coordinate.split_last_chunk()?;
+        Some(Coordinate { vector: vector.try_into().ok()?, error, adjustment, height })
+    }
+}
+
+/// The pool as a server knows it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Pool {
+    #[prost(message, repeated, tag = "1")]
+    pub members: Vec<Listed>,
+    /// The other datacenters, the nearest first.
+    #[prost(string, repeated, tag = "2")]
+    pub order: Vec<String>,
+}
+
+/// The keys of the members of a datacenter.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Keyrings {
+    #[prost(message, repeated, tag = "1")]
+    members: Vec<Listed>,
+    #[prost(bool, tag = "2")]
+    is_sent: bool,
+}
+
+impl From<gossip::KeyReport> for Keyrings {
+    fn from(report: gossip::KeyReport) -> Keyrings {
+        let listed = |(member, keys): (Member, Result<_, String>)| match keys {
+            Ok(keyring) => {
+                Listed { keys: crate::pool::bytes(keyring), ..Listed::new(&member, None) }
+            }
+            Err(why) => Listed { error: Some(why), ..Listed::new(&member, None) },
+        };
+        Keyrings {
+            members: report.members.into_iter().map(listed).collect(),
+            is_sent: report.is_sent,
+        }
+    }
+}
+
+impl From<Keyrings> for KeyReport {
+    fn from(all: Keyrings) -> KeyReport {
+        let one = |it: Listed| Some((shown(&it.member()?), it.error.map_or(Ok(it.keys), Err)));
+        KeyReport {
+            members: all.members.into_iter().filter_map(one).collect(),
+            is_sent: all.is_sent,
+        }
+    }
+}
+
+/// A [`Replication`]; times are milliseconds since 1970, and 0 for none.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Replicated {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+    #[prost(uint64, tag = "2")]
+    succeeded_at: u64,
+    #[prost(string, tag = "3")]
+    error: String,
+    #[prost(uint64, tag = "4")]
+    failed_at: u64,
+}
+
+/// A time in milliseconds since 1970.
+pub(crate) fn millis(time: SystemTime) -> u64 {
+    super::values::millis(time.duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+impl From<Replication> for Replicated {
+    fn from(Replication { success, error }: Replication) -> Replicated {
+        let (index, succeeded_at) = success.map_or((0, 0), |(index, at)| (index.0, millis(at)));
+        let (error, failed_at) = error.map(|(text, at)| (text, millis(at))).unwrap_or_default();
+        Replicated { index, succeeded_at, error, failed_at }
+    }
+}
+
+impl From<Replicated> for Replication {
+    fn from(it: Replicated) -> Replication {
+        let time = |ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)).filter(|_| ms > 0);
+        let success = time(it.succeeded_at).map(|at| (Index(it.index), at));
+        Replication { success, error: time(it.failed_at).map(|at| (it.error, at)) }
+    }
+}

@@ -1,0 +1,39 @@
+//! Complaints in responses, grouped by cause.
+
+use crate::problem::Problem;
+use http::StatusCode;
+use rutter_core::Diagnostic;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The most complaints with the same cause that are listed.
+const MAX_DETAILS: usize = 10;
+
+/// All complaints with the same cause.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DiagnosticJson<'r> {
+    cause: &'r str,
+    count: usize,
+    details: Vec<&'r str>,
+}
+
+/// Groups complaints by cause.
+pub fn by_cause(complaints: &[Diagnostic]) -> Vec<DiagnosticJson<'_>> {
+    let mut causes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for complaint in complaints {
+        causes.entry(complaint.cause).or_default().push(&complaint.detail);
+    }
+    let shape = |(cause, mut details): (_, Vec<_>)| {
+        let count = details.len();
+        details.truncate(MAX_DETAILS);
+        DiagnosticJson { cause, count, details }
+    };
+    causes.into_iter().map(shape).collect()
+}
+
+/// The error for a request that a sink could not answer.
+pub fn failure(Diagnostic { cause, detail }: Diagnostic) -> Problem {
+    let text = format!("{cause}: {detail}");
+    Problem::Own { status: StatusCode::INTERNAL_SERVER_ERROR, code: "", text }
+}

@@ -1,0 +1,530 @@
+//! Handles a request from its dialect and endpoint to the encoded response.
+
+use crate::access::forward::ForAgents;
+use crate::access::{Caller, audit};
+use crate::admission::Class;
+use crate::answer::{Answer, Encoding, accepts_gzip};
+use crate::cache::ResponseCache;
+use crate::call::{Call, Shared};
+use crate::context::Context;
+use crate::dialect::{Dialect, Hints, Matched, Routing};
+use crate::metrics::EndpointMetrics;
+use crate::problem::Problem;
+use crate::read;
+use crate::routes::{Endpoint, Handler, Verb};
+use crate::scheduler::{self, OnOverload, RequestInfo, Scheduler, Work, can_finish_inline};
+use algorithms::hash::mix;
+use http::header::{HeaderName, HeaderValue};
+use http::{HeaderMap, Method, StatusCode};
+use jiff::Timestamp;
+use net::http::{Request, Response, Service};
+use net::tls::Tls;
+use rutter_core::BoxFuture;
+use std::future::ready;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::{Instrument, debug, debug_span};
+use uuid::Uuid;
+
+/// A running HTTP server.
+pub struct Server {
+    server: net::http::Server,
+    local: net::http::Local,
+    ending: CancellationToken,
+}
+
+/// A port, and the dialects that are served there.
+pub struct Listener {
+    /// The listening socket.
+    pub socket: TcpListener,
+    /// A request goes to the first dialect that claims it, or to the last one if none does.
+    pub dialects: Vec<Arc<dyn Dialect>>,
+    /// Its TLS, if it has any.
+    pub tls: Option<Tls>,
+}
+
+impl Listener {
+    /// A port without TLS for these dialects.
+    pub fn new(socket: TcpListener, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
+        Listener { socket, dialects, tls: None }
+    }
+
+    /// The same port with this TLS.
+    pub fn secured(self, tls: Option<&Tls>) -> Listener {
+        Listener { tls: tls.cloned(), ..self }
+    }
+}
+
+/// Serves these listeners, and the dialect `local` to this process itself.
+pub fn serve(
+    listeners: Vec<Listener>,
+    local: Arc<dyn Dialect>,
+    context: Context,
+) -> std::io::Result<Server> {
+    let ending = CancellationToken::new();
+    let (limits, traffic) = (context.limits.clone(), context.metrics.traffic());
+    let (mut sockets, mut mounted) = (Vec::new(), Vec::new());
+    for Listener { socket, dialects, tls } in listeners {
+        if dialects.is_empty() {
+            let error = "a port for HTTP without a dialect";
+            return Err(std::io::Error::new(ErrorKind::InvalidInput, error));
+        }
+        let first = mounted.len();
+        mounted.extend(dialects.into_iter().map(Mounted::new));
+        sockets.push((socket, first..mounted.len(), tls));
+    }
+    let own = mounted.len();
+    mounted.push(Mounted::new(local));
+    let shared = Arc::new(Shared {
+        cache: ResponseCache::new(context.settings.cache_bytes, context.metrics.cache()),
+        context,
+        dialects: mounted,
+        scheduler: Scheduler::default(),
+        states: Default::default(),
+        quotas: Default::default(),
+        since: Timestamp::now(),
+        ending: ending.clone(),
+    });
+    let ids = Arc::new(Ids::new());
+    let router = Router {
+        shared: Arc::clone(&shared),
+        ids: Arc::clone(&ids),
+        dialects: own..own + 1,
+        tls: None,
+    };
+    let listeners = sockets.into_iter().map(|(socket, dialects, tls)| {
+        let router = Router { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects, tls };
+        (socket, Arc::new(router) as Arc<dyn Service>)
+    });
+    let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
+    let local = server.local(Arc::new(router));
+    shared.dialects[own].dialect.start(&shared);
+    Ok(Server { server, local, ending: shared.ending.clone() })
+}
+
+impl Server {
+    /// The listeners' addresses, in their order.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        self.server.addresses()
+    }
+
+    /// Consul's API for this process itself, which needs no port.
+    pub fn local(&self) -> net::http::Local {
+        self.local.clone()
+    }
+
+    /// The same for the requests that client agents pass on.
+    pub fn for_agents(&self) -> Arc<dyn rutter_core::ServerApi> {
+        Arc::new(ForAgents { local: self.local(), ending: self.ending.clone() })
+    }
+
+    /// Stops the server. Blocking queries get a 500, and running requests have a grace period.
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        self.server.shutdown()
+    }
+}
+
+/// A dialect on a port, with its metrics.
+pub struct Mounted {
+    /// The dialect.
+    pub dialect: Arc<dyn Dialect>,
+    metrics: EndpointMetrics,
+}
+
+impl Mounted {
+    fn new(dialect: Arc<dyn Dialect>) -> Mounted {
+        Mounted { metrics: EndpointMetrics::of(dialect.routes()), dialect }
+    }
+}
+
+/// Handles the requests of one port.
+struct Router {
+    shared: Arc<Shared>,
+    ids: Arc<Ids>,
+    /// The port's dialects, as a range of `Shared::dialects`.
+    dialects: Range<usize>,
+    tls: Option<Tls>,
+}
+
+impl Service for Router {
+    fn tls(&self) -> Option<&Tls> {
+        self.tls.as_ref()
+    }
+
+    /// A request that can be answered from the current view is answered immediately, without a future for its
+    /// handler.
+    fn call(&self, request: Request) -> net::http::ResponseFuture {
+        let mut exchange =
+            Exchange::begin(&self.shared, self.dialect_of(&request), &self.ids, &request);
+        match exchange.dialect().route(&self.shared.context, &request) {
+            Routing::Bare(answer) => Box::pin(ready(exchange.respond_bare(answer))),
+            Routing::Refused(answer) => Box::pin(ready(exchange.respond_unrouted(answer))),
+            Routing::Endpoint(matched) => {
+                let route = RouteMatch::of(&matched);
+                let is_write = matches!(route.class, Class::Heartbeat | Class::Write);
+                if is_write && !self.shared.context.settings.may_write_for(&request) {
+                    let answer = exchange.dialect().refuse(&Problem::Restricted);
+                    return Box::pin(ready(exchange.respond_unrouted(answer)));
+                }
+                let handler = matched.handler;
+                let mut call = exchange.call(route, request, matched);
+                call.find_site();
+                let checked =
+                    call.check_forwarded().map_or_else(|it| Some(Err(it)), |()| call.check_token());
+                exchange.caller.clone_from(&call.caller);
+                match checked {
+                    Some(Ok(())) => exchange.hidden = call.dialect().report_hidden(&call),
+                    Some(Err(problem)) => {
+                        let answer = exchange.answer_or_error(Err(problem));
+                        return exchange.respond(route, answer);
+                    }
+                    None => return Box::pin(confirm_and_handle(exchange, route, handler, call)),
+                }
+                match handler {
+                    _ if call.is_for_server() => Box::pin(forward(exchange, route, handler, call)),
+                    Handler::Read(read) => match read::answer_at_once(call, &read) {
+                        Ok(answer) => exchange.respond(route, answer),
+                        Err(call) => Box::pin(handle(exchange, route, handler, call)),
+                    },
+                    _ => Box::pin(handle(exchange, route, handler, call)),
+                }
+            }
+        }
+    }
+}
+
+impl Router {
+    fn dialect_of(&self, request: &Request) -> usize {
+        let last = self.dialects.end - 1;
+        let mut others = self.dialects.start..last;
+        others.find(|at| self.shared.dialects[*at].dialect.claims(request)).unwrap_or(last)
+    }
+}
+
+/// The endpoint that a request matched, and how it is handled.
+#[derive(Clone, Copy)]
+struct RouteMatch {
+    endpoint: Endpoint,
+    verb: Verb,
+    class: Class,
+    hints: Hints,
+}
+
+impl RouteMatch {
+    fn of(matched: &Matched) -> RouteMatch {
+        let Matched { endpoint, verb, handler, hints, .. } = *matched;
+        let class = match handler {
+            Handler::Query(_) => endpoint.class,
+            _ => endpoint.class_of(verb),
+        };
+        RouteMatch { endpoint, verb, class, hints }
+    }
+}
+
+/// What is known about a request and needed for its response. None of it refers to the buffer that the head
+/// was read into, because it lives as long as the request waits.
+struct Exchange {
+    shared: Arc<Shared>,
+    /// The index of its dialect.
+    dialect: usize,
+    began: Instant,
+    peer: SocketAddr,
+    method: Method,
+    path: String,
+    id: HeaderValue,
+    gzip: bool,
+    caller: Option<Arc<Caller>>,
+    /// Why the response may be incomplete.
+    hidden: Option<Box<(HeaderName, HeaderValue)>>,
+}
+
+impl Exchange {
+    fn begin(shared: &Arc<Shared>, dialect: usize, ids: &Ids, request: &Request) -> Exchange {
+        let headers = &request.head.headers;
+        Exchange {
+            shared: Arc::clone(shared),
+            dialect,
+            began: Instant::now(),
+            peer: request.peer,
+            method: request.head.method.clone(),
+            path: request.head.uri.path().to_owned(),
+            id: ids.of(headers),
+            gzip: accepts_gzip(headers),
+            hidden: None,
+            caller: None,
+        }
+    }
+
+    fn id(&self) -> &str {
+        self.id.to_str().unwrap_or_default()
+    }
+
+    fn dialect(&self) -> &dyn Dialect {
+        &*self.shared.dialects[self.dialect].dialect
+    }
+
+    fn call(&self, route: RouteMatch, request: Request, matched: Matched) -> Box<Call> {
+        Box::new(Call {
+            shared: Arc::clone(&self.shared),
+            dialect: self.dialect,
+            endpoint: route.endpoint,
+            class: route.class,
+            token: matched.token,
+            caller: None,
+            is_identified: false,
+            site: None,
+            is_moved: false,
+            request,
+            query: matched.query,
+            hints: matched.hints,
+            filter: OnceLock::new(),
+            rest: matched.rest,
+            id: self.id.clone(),
+        })
+    }
+
+    /// Logs the response.
+    fn log(&self, answer: &Answer) {
+        debug!(
+            method = %self.method, path = self.path, status = answer.status.as_u16(),
+            request = self.id(), peer = %self.peer,
+            elapsed_s = self.began.elapsed().as_secs_f64(), "answered"
+        );
+    }
+
+    /// The response to a request that matched no endpoint or was rejected before its handler.
+    fn respond_unrouted(&self, mut answer: Answer) -> Response {
+        self.dialect().report_acls(&mut answer, &self.shared.context);
+        let mut response = self.respond_bare(answer);
+        self.add_configured(&mut response);
+        response
+    }
+
+    /// The same without the configured headers.
+    fn respond_bare(&self, answer: Answer) -> Response {
+        let (context, status) = (&self.shared.context, answer.status.as_u16());
+        context.metrics.count_request("none", "other", status, self.began.elapsed(), false);
+        self.log(&answer);
+        let encoding = Encoding { pretty: context.identity.dev_mode, gzip: self.gzip };
+        answer.with(REQUEST_ID, self.id.clone()).finish(encoding, &self.shared.cache)
+    }
+
+    fn request_info(&self, route: RouteMatch) -> RequestInfo<'_> {
+        let RouteMatch { endpoint, class, .. } = route;
+        let client = self.peer.ip();
+        RequestInfo { client, class, endpoint: endpoint.identity(), path: &self.path }
+    }
+
+    fn encoding(&self, route: RouteMatch) -> Encoding {
+        let pretty = self.shared.context.identity.dev_mode || route.hints.pretty;
+        Encoding { pretty, gzip: self.gzip && !route.hints.uncompressed }
+    }
+
+    /// The handler's response, or the dialect's response to its error.
+    fn answer_or_error(&self, result: Result<Answer, Problem>) -> Answer {
+        result.unwrap_or_else(|mut problem| {
+            if let Some(caller) = &self.caller {
+                problem = caller.explain(problem, &self.shared.context);
+            }
+            self.shared.context.metrics.count_rejection(&problem);
+            self.dialect().refuse(&problem)
+        })
+    }
+
+    /// Counts and logs a response, and adds the headers that all responses have.
+    fn record(&self, route: RouteMatch, answer: Answer) -> Answer {
+        let RouteMatch { endpoint, verb, hints: Hints { could_wait, .. }, .. } = route;
+        let (metrics, took) = (&self.shared.context.metrics, self.began.elapsed());
+        match answer.status {
+            StatusCode::OK => {
+                let handles = &self.shared.dialects[self.dialect].metrics;
+                metrics.count_success(handles, endpoint, verb, took, could_wait);
+            }
+            status => {
+                let (route, method) = (endpoint.pattern, verb.as_str());
+                metrics.count_request(route, method, status.as_u16(), took, could_wait);
+            }
+        }
+        self.log(&answer);
+        self.audit(route, &answer);
+        let mut answer = self.dialect().add_headers(answer, &self.id);
+        if let (Some((name, notice)), StatusCode::OK | StatusCode::NOT_FOUND) =
+            (self.hidden.as_deref(), answer.status)
+        {
+            answer = answer.with(name.clone(), notice.clone());
+        }
+        if self.caller.is_some() {
+            self.dialect().report_acls(&mut answer, &self.shared.context);
+        }
+        answer.with(REQUEST_ID, self.id.clone())
+    }
+
+    /// Adds the request to the audit file, if there is one.
+    fn audit(&self, route: RouteMatch, answer: &Answer) {
+        let context = &self.shared.context;
+        let Some(log) = &context.settings.access.audit else { return };
+        let accessor = self.caller.as_ref().and_then(|caller| caller.accessor());
+        let event = audit::Event {
+            accessor_id: accessor.map(|id| id.to_string()).unwrap_or_default(),
+            request_id: self.id(),
+            remote_addr: self.peer,
+            method: self.method.as_str(),
+            path: &self.path,
+            route: route.endpoint.pattern,
+            status: answer.status.as_u16(),
+        };
+        event.write_to(&**log);
+    }
+
+    /// The encoded response. If encoding needs a permit, the future waits for one.
+    fn respond(self, route: RouteMatch, answer: Answer) -> net::http::ResponseFuture {
+        let encoding = self.encoding(route);
+        if !can_finish_inline(&answer, encoding) {
+            return Box::pin(self.finish(route, answer));
+        }
+        let mut response = self.record(route, answer).finish(encoding, &self.shared.cache);
+        self.add_configured(&mut response);
+        Box::pin(ready(response))
+    }
+
+    async fn finish(self, route: RouteMatch, answer: Answer) -> Response {
+        let encoding = self.encoding(route);
+        let request_info = self.request_info(route);
+        let on_overload = match request_info.class {
+            Class::Heartbeat | Class::Write => OnOverload::Proceed,
+            Class::Read | Class::Bulk => OnOverload::Wait,
+        };
+        let permit = self
+            .shared
+            .scheduler
+            .permit_to_finish(request_info, &answer, encoding, on_overload)
+            .await;
+        let (permit, answer) = match permit {
+            Ok(permit) => (permit, answer),
+            Err(problem) => (None, self.answer_or_error(Err(problem))),
+        };
+        let answer = self.record(route, answer);
+        let mut response = scheduler::finish(permit.as_ref(), answer, encoding, &self.shared.cache);
+        self.add_configured(&mut response);
+        response
+    }
+
+    fn add_configured(&self, response: &mut Response) {
+        for (name, value) in &self.shared.context.settings.response_headers {
+            response.headers_mut().entry(name).or_insert_with(|| value.clone());
+        }
+    }
+}
+
+const REQUEST_ID: HeaderName = HeaderName::from_static("x-rutter-request-id");
+
+/// The headers in which a client or proxy may send a request id, in order of precedence.
+static REQUEST_IDS: [HeaderName; 2] = [REQUEST_ID, HeaderName::from_static("x-request-id")];
+
+/// The longest request id that is accepted, because the log stores it with each write.
+const MAX_REQUEST_ID: usize = 128;
+
+/// Assigns ids to requests.
+struct Ids {
+    /// Random, per process.
+    seed: (u64, u64),
+    next: AtomicU64,
+}
+
+impl Ids {
+    fn new() -> Ids {
+        Ids { seed: Uuid::new_v4().as_u64_pair(), next: AtomicU64::new(0) }
+    }
+
+    /// The id that the client sent, if it is printable and short enough; otherwise a new one.
+    fn of(&self, headers: &HeaderMap) -> HeaderValue {
+        let fits = |id: &&HeaderValue| {
+            (1..=MAX_REQUEST_ID).contains(&id.len())
+                && id.as_bytes().iter().all(u8::is_ascii_graphic)
+        };
+        let sent = REQUEST_IDS.iter().find_map(|name| headers.get(name).filter(fits));
+        let sent = sent.and_then(|id| HeaderValue::from_bytes(id.as_bytes()).ok());
+        sent.unwrap_or_else(|| self.make())
+    }
+
+    /// A new unique id. It is derived from a counter, because reading random numbers from the kernel would
+    /// take longer than the rest of a request.
+    fn make(&self) -> HeaderValue {
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        let halves = [mix(number ^ self.seed.0), mix(number.wrapping_add(self.seed.1))];
+        let mut text = [0; 32];
+        for (half, text) in halves.into_iter().zip(text.chunks_exact_mut(16)) {
+            for (digit, shift) in text.iter_mut().zip((0..16).rev()) {
+                *digit = b"0123456789abcdef"[usize::from((half >> (4 * shift)) as u8 & 15)];
+            }
+        }
+        HeaderValue::from_bytes(&text).expect("digits are valid in a header")
+    }
+}
+
+/// Handles a request whose token this node does not know, if the leader does.
+async fn confirm_and_handle(
+    mut exchange: Exchange,
+    route: RouteMatch,
+    handler: Handler,
+    mut call: Box<Call>,
+) -> Response {
+    match call.confirm_token().await {
+        Ok(()) => {
+            exchange.hidden = call.dialect().report_hidden(&call);
+            if call.is_for_server() {
+                return forward(exchange, route, handler, call).await;
+            }
+            handle(exchange, route, handler, call).await
+        }
+        Err(problem) => {
+            let answer = exchange.answer_or_error(Err(problem));
+            exchange.finish(route, answer).await
+        }
+    }
+}
+
+/// Has the server of this agent handle a request.
+async fn forward(
+    exchange: Exchange,
+    route: RouteMatch,
+    handler: Handler,
+    mut call: Box<Call>,
+) -> Response {
+    let Some(result) = call.forward(exchange.method == Method::GET).await.transpose() else {
+        return handle(exchange, route, handler, call).await;
+    };
+    let answer = exchange.answer_or_error(result);
+    exchange.finish(route, answer).await
+}
+
+async fn handle(
+    exchange: Exchange,
+    route: RouteMatch,
+    handler: Handler,
+    call: Box<Call>,
+) -> Response {
+    let span = debug_span!("http.request", request = exchange.id());
+    let handling = async {
+        match handler {
+            Handler::Read(read) => read::answer(call, &read).await,
+            Handler::Wait(act) => exchange.answer_or_error(act(*call).await),
+            Handler::Act(act) | Handler::Query(act) => match route.class {
+                Class::Heartbeat | Class::Write => exchange.answer_or_error(act(*call).await),
+                Class::Read | Class::Bulk => {
+                    let (request_info, is_search) =
+                        (exchange.request_info(route), call.hints.searches);
+                    let work = Work { request_info, auth: None, is_list: false, is_search };
+                    exchange.answer_or_error(exchange.shared.scheduler.act(work, act(*call)).await)
+                }
+            },
+        }
+    };
+    let answer = handling.instrument(span).await;
+    exchange.finish(route, answer).await
+}

@@ -1,0 +1,99 @@
+//! Limits what a sink reads to what its token may.
+
+use crate::mutex::lock;
+use catalog::acl::{Access, Resource};
+use catalog::{Authorizer, Token, View};
+use gocompat::settings::{Key, Settings};
+use rutter_core::{AgentTokens, Diagnostic, TokenUse};
+use std::sync::{Arc, Mutex, Weak};
+
+/// The key of every sink for its token.
+pub const TOKEN: Key = Key::text_or(
+    "token",
+    "with ACLs, the secret of the token whose rights the sink has; without it, the agent's default token",
+    "",
+);
+
+/// A view, rights, and what they show of it.
+type Filtered = (Weak<View>, Authorizer, Weak<View>);
+
+/// The agent's tokens, and the views that were filtered for sinks, which those with the same rights share.
+#[derive(Clone, Default)]
+pub struct Tokens {
+    agent: AgentTokens,
+    filtered: Arc<Mutex<Vec<Filtered>>>,
+}
+
+/// The rights of one sink.
+#[derive(Clone, Default)]
+pub struct Rights {
+    tokens: Tokens,
+    own: Token,
+}
+
+impl Tokens {
+    /// For the sinks of an agent with these tokens.
+    pub fn new(agent: AgentTokens) -> Tokens {
+        Tokens { agent, filtered: Arc::default() }
+    }
+
+    /// The rights of the sink with these settings.
+    pub fn of_sink(&self, settings: &Settings) -> Rights {
+        Rights { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
+    }
+}
+
+impl Rights {
+    /// The token in the sink's settings.
+    pub fn own(&self) -> &Token {
+        &self.own
+    }
+
+    /// The sink's token at the moment.
+    pub fn token(&self) -> Token {
+        if self.own.is_anonymous() {
+            self.tokens.agent.get(TokenUse::Default)
+        } else {
+            self.own.clone()
+        }
+    }
+
+    /// Completes when the agent's tokens change after this call.
+    pub fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.tokens.agent.changed()
+    }
+
+    /// The sink's rights in a view. A token that can read nothing is taken for a mistake, so that the sink keeps what
+    /// it has instead of removing everything.
+    pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Diagnostic> {
+        let rights = view.authorizer(&self.token());
+        let any = |resource| rights.allows_any(resource, Access::Read);
+        let cause = match any(Resource::Service) && any(Resource::Node)
+            || reads_keys && any(Resource::Key)
+        {
+            true => return Ok(rights),
+            false if rights.is_unknown() => "token does not exist or has expired",
+            false => "token may read no instance",
+        };
+        let detail = "nothing is changed until the sink's `token`, or the agent's default token, has \
+                      service:read and node:read";
+        Err(Diagnostic { cause, detail: detail.to_owned() })
+    }
+
+    /// A view with only the rows that these rights include. It may read all rows, so it is for a thread that may block.
+    pub fn visible(&self, view: &Arc<View>, rights: &Authorizer) -> Arc<View> {
+        if !rights.is_enforced() {
+            return Arc::clone(view);
+        }
+        let mut filtered = lock(&self.tokens.filtered);
+        filtered.retain(|(.., shown)| shown.strong_count() > 0);
+        let is_same =
+            |(of, with, _): &&Filtered| of.as_ptr() == Arc::as_ptr(view) && with == rights;
+        if let Some(known) = filtered.iter().find(is_same).and_then(|(.., shown)| shown.upgrade()) {
+            return known;
+        }
+        let shown = Arc::new(view.visible_to(rights));
+        filtered.push((Arc::downgrade(view), rights.clone(), Arc::downgrade(&shown)));
+        shown
+    }
+}

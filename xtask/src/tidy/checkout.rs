@@ -7,12 +7,8 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use super::{Complaint, modules};
-use crate::dependencies::ONE_BUILD;
 use crate::metadata::{Dependency, Metadata, Package, short_name};
 use crate::shell;
-
-/// The crates that each crate may have as dev-dependencies.
-const FOR_ALL_TESTS: [&str; 2] = [ONE_BUILD, "testkit"];
 
 /// Everything that the rules check; paths are relative to the root, with `/`.
 #[derive(Default)]
@@ -30,7 +26,7 @@ pub(super) struct Crate {
     pub name: String,
     /// Its directory; empty for the package in the root.
     pub directory: String,
-    /// The workspace's crates on which it depends, except for those that all tests may use.
+    /// The workspace's crates on which its library or program depends.
     pub ours: Vec<String>,
     /// The other projects' crates on which its library or program depends.
     pub foreign: Vec<String>,
@@ -106,7 +102,8 @@ impl Crate {
             directory,
             ours: ours
                 .iter()
-                .filter(|it| is_shipped(it) || !FOR_ALL_TESTS.contains(&it.name.as_str()))
+                .copied()
+                .filter(is_shipped)
                 .map(|dependency| short_name(&dependency.name).to_owned())
                 .collect(),
             foreign: foreign

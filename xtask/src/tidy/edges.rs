@@ -1,7 +1,7 @@
 //! Compares the dependencies between crates with the table in `ARCHITECTURE.md`.
 //!
 //! A row is `| name | what it holds | what it may use | IO, clock |` under a heading that begins with `| crate | holds
-//! | may use`. The third cell has names in backticks, or the words `all` or `shared`.
+//! | may use`. The third cell has names in backticks, or the words `all`, `base` or `shared`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,13 @@ use super::{Complaint, PURE_CRATES};
 
 const MAP: &str = "ARCHITECTURE.md";
 
-/// What the word `shared` stands for.
-const SHARED: &str =
-    "`integration` `client` `sources` `sinks` `core` `catalog` `model` `gocompat` `net`";
+/// The folders whose crates have no row.
+const UNLISTED: &[&str] = &["bench", "fuzz", "testing", "third_party", "xtask"];
+
+/// What the words `base` and `shared` stand for.
+const BASE: &str =
+    "`algorithms` `model` `gocompat` `catalog` `reconcile` `core` `dnswire` `net` `os` `pki`";
+const SHARED: &str = "base `integration` `client` `sources` `sinks` `http` `dns` `agent`";
 
 /// Libraries that give a pure crate a runtime, sockets, a clock or random numbers.
 const RUNTIMES: &[&str] = &[
@@ -43,8 +47,9 @@ pub(super) fn edges_match_the_table(checkout: &Checkout) -> Vec<Complaint> {
         return vec![complain(MAP, 1, "the file is missing, which lists the allowed edges")];
     };
     let table = table(map);
+    let is_shipped = |it: &&Crate| !UNLISTED.iter().any(|top| it.directory.starts_with(top));
     let mut complaints = Vec::new();
-    for krate in &checkout.crates {
+    for krate in checkout.crates.iter().filter(is_shipped) {
         let manifest = krate.manifest();
         let Some((line, may_use)) = table.get(&krate.name) else {
             let message = format!("crate {} has no row in {MAP}", krate.name);
@@ -135,7 +140,10 @@ fn table(map: &str) -> BTreeMap<String, (usize, MayUse)> {
             let cells: Vec<&str> = line.trim_matches('|').split('|').map(str::trim).collect();
             let [name, _holds, may_use, ..] = cells[..] else { continue };
             let name = name.trim_matches('`').to_owned();
-            rows.insert(name, (index + 1, MayUse::read(&may_use.replace("shared", SHARED))));
+            rows.insert(
+                name,
+                (index + 1, MayUse::read(&may_use.replace("shared", SHARED).replace("base", BASE))),
+            );
         }
     }
     rows

@@ -5,7 +5,7 @@
 use super::inventory::{
     Direction, FAILED_IN_RUTTER, Inventory, LIVENESS, NEWER_FIELDS, is_check, items,
 };
-use super::record::KeyVersions;
+use super::record::Marks;
 use super::report::Difference;
 use super::row::{Id, is_empty_field, is_user_map};
 use serde_json::Value;
@@ -61,12 +61,7 @@ impl Judge {
     }
 
     /// Removes and returns the rows that only the target ever had. A client of the source does not miss them.
-    pub fn take_own(
-        &self,
-        source: &Inventory,
-        target: &mut Inventory,
-        marks: &KeyVersions,
-    ) -> Vec<Id> {
+    pub fn take_own(&self, source: &Inventory, target: &mut Inventory, marks: &Marks) -> Vec<Id> {
         let is_copy = |id: &Id| {
             marks
                 .get(&id.digest())

@@ -12,7 +12,7 @@
 //! | missing | changed, or never recorded | the target's own: unchanged |
 
 use super::inventory::{Direction, Inventory, LeftOut};
-use super::record::{KeyVersions, Mark};
+use super::record::{Mark, Marks};
 use super::row::{Id, Row};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,7 +87,7 @@ pub struct Planner<'p> {
     /// The rows that the target has.
     pub target: &'p Inventory,
     /// The record.
-    pub marks: &'p KeyVersions,
+    pub marks: &'p Marks,
     /// The rules.
     pub rules: Rules,
 }

@@ -48,7 +48,7 @@ pub struct Mark {
 }
 
 /// The marks of a part, by the number of their row.
-pub type KeyVersions = BTreeMap<u64, Mark>;
+pub type Marks = BTreeMap<u64, Mark>;
 
 /// The state of an import as a whole.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub struct Head {
 pub struct Record {
     /// The state.
     pub head: Head,
-    marks: [KeyVersions; 4],
+    marks: [Marks; 4],
 }
 
 /// Changes of a record. They can be applied again after another process has changed it.
@@ -107,7 +107,7 @@ impl Record {
     }
 
     /// The marks of a part.
-    pub fn marks(&self, part: Part) -> &KeyVersions {
+    pub fn marks(&self, part: Part) -> &Marks {
         &self.marks[part as usize]
     }
 

@@ -61,7 +61,7 @@ struct State {
     listed: Option<Result<(), Diagnostic>>,
 }
 
-struct Follower {
+struct Poller {
     config: Config,
     catalog: Arc<dyn Reader>,
     aws: Aws,
@@ -81,7 +81,7 @@ impl Source for Ecs {
             shared.lock().secret_failure = mailbox.read_secret().await.err();
             publisher.accept_events(mailbox.clone());
             publisher.take_earlier().iter().for_each(|row| shared.lock().known.had(row));
-            let this = Follower { config, catalog, aws, shared, mailbox, publisher };
+            let this = Poller { config, catalog, aws, shared, mailbox, publisher };
             let queue = async {
                 if let Some(url) = &this.config.queue {
                     queue::follow(&this.aws, url, &this.shared).await;
@@ -167,7 +167,7 @@ impl Shared {
     }
 }
 
-impl Follower {
+impl Poller {
     async fn secrets(&self) {
         loop {
             sleep(self.config.intervals.tasks).await;

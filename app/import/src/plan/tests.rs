@@ -42,7 +42,7 @@ fn inventory(words: &str) -> Inventory {
 }
 
 /// A `~` before a row says that it was not brought, a `^` that it is held, a `>` that its write is pending.
-fn marks(words: &str) -> KeyVersions {
+fn marks(words: &str) -> Marks {
     let mark = |word: &str| {
         let (id, Row { digest, .. }) = row(word.trim_start_matches(['~', '^', '>']));
         let (agreed, pending) = if word.starts_with('>') { (0, digest) } else { (digest, 0) };

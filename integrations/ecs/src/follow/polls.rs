@@ -1,6 +1,6 @@
 //! The periodic reads: the list of clusters, and for each cluster its own loops.
 
-use super::Follower;
+use super::Poller;
 use crate::aws::{AwsError, TASKS_PER_CALL};
 use crate::cluster::Polled;
 use crate::read;
@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 /// How often the tasks are described that wait for their start or their health.
 const SOON: Duration = Duration::from_secs(1);
 
-impl Follower {
+impl Poller {
     /// Follows each cluster for as long as it is listed; never returns.
     pub(super) async fn polls(&self) {
         let (listed, mut loops, mut names) =

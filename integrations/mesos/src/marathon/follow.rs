@@ -43,7 +43,7 @@ struct Reading {
     result: Result<Found, Diagnostic>,
 }
 
-struct Follower {
+struct Watcher {
     upstream: Upstream,
     publisher: Publisher,
     known: Known,
@@ -75,7 +75,7 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
     known.set_framework(DEFAULT_FRAMEWORK);
     publisher.take_earlier().iter().for_each(|row| known.had(row));
     publisher.reads_every(resync);
-    let mut follower = Follower {
+    let mut watcher = Watcher {
         upstream,
         publisher,
         known,
@@ -95,27 +95,27 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
     let mut batch = Vec::new();
     loop {
         let idle_until = loop {
-            match follower.plan.next(Instant::now()) {
-                Ok(scope) => readings.push(follower.begin(scope)),
+            match watcher.plan.next(Instant::now()) {
+                Ok(scope) => readings.push(watcher.begin(scope)),
                 Err(next) => break next,
             }
         };
-        follower.look_up();
-        let publish_at = follower.rests_until;
+        watcher.look_up();
+        let publish_at = watcher.rests_until;
         tokio::select! {
             () = &mut stream => unreachable!("the stream is followed while news are received"),
-            _ = news.recv_many(&mut batch, MAX_NEWS) => follower.apply(batch.drain(..)),
-            Some(reading) = readings.next() => follower.finish(reading),
-            Some((name, addresses)) = follower.lookups.next() => {
-                follower.resolved(&name, addresses);
+            _ = news.recv_many(&mut batch, MAX_NEWS) => watcher.apply(batch.drain(..)),
+            Some(reading) = readings.next() => watcher.finish(reading),
+            Some((name, addresses)) = watcher.lookups.next() => {
+                watcher.resolved(&name, addresses);
             }
-            () = sleep_until(publish_at), if follower.is_changed => follower.publish(),
+            () = sleep_until(publish_at), if watcher.is_changed => watcher.publish(),
             () = sleep_until(idle_until) => {}
         }
     }
 }
 
-impl Follower {
+impl Watcher {
     fn begin(&mut self, scope: Scope) -> BoxFuture<'static, Reading> {
         self.known.begin_read(&scope);
         self.plan.is_busy[scope.lane()] = true;

@@ -7,7 +7,7 @@
 use super::ids;
 use super::members::{Agent, Framework, HostPort};
 use super::objects::{Record, Update};
-use super::state::{KeyVersions, Snapshot, StateOnly};
+use super::state::{Marks, Snapshot, StateOnly};
 use super::task::{State, Task};
 use super::tasks::{Tasks, key};
 use model::{InstanceId, Text};
@@ -41,7 +41,7 @@ pub struct Cluster {
     pub earlier: Vec<(InstanceId, Text)>,
     /// When a read last found a new task that waits for its start or its health; `None` if none waits.
     pub waits_since: Option<Duration>,
-    marks: Arc<KeyVersions>,
+    marks: Arc<Marks>,
 }
 
 /// What an event means for the one who follows the cluster.
@@ -61,7 +61,7 @@ impl Effect {
 
 impl Cluster {
     /// The tasks of the last read by their text, with which the next one saves parsing.
-    pub fn marks(&self) -> Arc<KeyVersions> {
+    pub fn marks(&self) -> Arc<Marks> {
         Arc::clone(&self.marks)
     }
 

@@ -4,7 +4,7 @@
 //! leader. A leader that is neither configured nor in ZooKeeper gets no credentials.
 
 use super::members::HostPort;
-use super::state::{KeyVersions, ReadError, Reader, STATE, Snapshot, StateOnly};
+use super::state::{Marks, ReadError, Reader, STATE, Snapshot, StateOnly};
 use super::zookeeper::{Directory, Found};
 use http::StatusCode;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
@@ -119,10 +119,7 @@ impl Leaders {
     }
 
     /// Reads the state of the leading master, and begins again when ZooKeeper names another.
-    pub async fn read(
-        &mut self,
-        marks: Arc<KeyVersions>,
-    ) -> Result<(Leader, Snapshot), Diagnostic> {
+    pub async fn read(&mut self, marks: Arc<Marks>) -> Result<(Leader, Snapshot), Diagnostic> {
         loop {
             let reading = find(
                 self.upstream.clone(),
@@ -176,7 +173,7 @@ impl Leaders {
 async fn find(
     upstream: Upstream,
     servers: Vec<Url>,
-    marks: Arc<KeyVersions>,
+    marks: Arc<Marks>,
     deadline: Deadline,
 ) -> Result<(Leader, Snapshot), Diagnostic> {
     let upstream = upstream.with_servers(&servers);
@@ -203,7 +200,7 @@ impl Leader {
     }
 
     /// Reads its state again.
-    pub async fn read(self, marks: Arc<KeyVersions>) -> Result<Snapshot, Diagnostic> {
+    pub async fn read(self, marks: Arc<Marks>) -> Result<Snapshot, Diagnostic> {
         let (leader, snapshot) =
             read(&self.upstream, std::slice::from_ref(&self.url), &marks, &self.deadline).await?;
         if leader.url != self.url || other_leader(&leader, &snapshot)?.is_some() {
@@ -242,7 +239,7 @@ fn is_unsupported(status: StatusCode) -> bool {
 async fn read(
     upstream: &Upstream,
     servers: &[Url],
-    marks: &Arc<KeyVersions>,
+    marks: &Arc<Marks>,
     deadline: &Deadline,
 ) -> Result<(Leader, Snapshot), Diagnostic> {
     let (mut failures, mut elsewhere, limits) = (Vec::<Diagnostic>::new(), None, deadline.limits());
@@ -296,7 +293,7 @@ async fn request_state(
 /// Returns the URL of the master with its state.
 async fn receive(
     mut response: Response,
-    marks: &Arc<KeyVersions>,
+    marks: &Arc<Marks>,
 ) -> Result<(Url, Snapshot), Diagnostic> {
     let unreadable = |error: ReadError| Diagnostic {
         cause: "state cannot be read",

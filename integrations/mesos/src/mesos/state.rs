@@ -92,7 +92,7 @@ const GET_STATE: &[(&str, Plan<Kind>)] = &[
 
 /// Tasks by the hash of their JSON and its length. The hash differs in each process, so that nobody can choose JSON
 /// that is taken for another task.
-pub type KeyVersions = HashMap<(u64, usize), Arc<Task>, RandomState>;
+pub type Marks = HashMap<(u64, usize), Arc<Task>, RandomState>;
 
 /// A whole cluster as it was read.
 #[derive(Debug, Default)]
@@ -121,7 +121,7 @@ pub struct StateOnly {
     /// The leading master.
     pub leader: Text,
     /// The tasks by their JSON.
-    pub marks: KeyVersions,
+    pub marks: Marks,
 }
 
 /// Why a state or record cannot be read. It is dropped as a whole.
@@ -147,8 +147,8 @@ pub struct Reader {
 
 #[derive(Debug, Default)]
 struct Parts {
-    known: Arc<KeyVersions>,
-    marks: KeyVersions,
+    known: Arc<Marks>,
+    marks: Marks,
     /// Each task with the position of its framework.
     tasks: Vec<(usize, Arc<Task>)>,
     completed: Vec<Text>,
@@ -159,8 +159,8 @@ struct Parts {
 
 impl Reader {
     /// Begins to read what has this plan; `known` has the tasks of the last read.
-    pub fn new(plan: &'static Plan<Kind>, known: Arc<KeyVersions>) -> Reader {
-        let marks = KeyVersions::with_hasher(known.hasher().clone());
+    pub fn new(plan: &'static Plan<Kind>, known: Arc<Marks>) -> Reader {
+        let marks = Marks::with_hasher(known.hasher().clone());
         Reader { splitter: Splitter::new(plan), parts: Parts { known, marks, ..Parts::default() } }
     }
 

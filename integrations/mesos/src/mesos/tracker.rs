@@ -7,7 +7,7 @@ use super::cluster::{Cluster, Effect};
 use super::listing::Listing;
 use super::loose;
 use super::masters::Masters;
-use super::state::{KeyVersions, Snapshot};
+use super::state::{Marks, Snapshot};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
 use model::Mesos;
@@ -76,7 +76,7 @@ impl Tracker {
     }
 
     /// The tasks of the last read by their JSON.
-    pub fn marks(&self) -> Arc<KeyVersions> {
+    pub fn marks(&self) -> Arc<Marks> {
         self.cluster.marks()
     }
 

@@ -12,7 +12,7 @@ fn fixture(name: &str) -> Vec<u8> {
     std::fs::read(format!("{MESOS}/{name}")).expect(name)
 }
 
-fn read(json: &[u8], known: &Arc<KeyVersions>) -> Result<Snapshot, ReadError> {
+fn read(json: &[u8], known: &Arc<Marks>) -> Result<Snapshot, ReadError> {
     let mut reader = Reader::new(&STATE, Arc::clone(known));
     for part in json.chunks(1000) {
         reader.push(part)?;

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Fields whose values may be secrets, and are not printed.
-const SECRET: [&str; 6] = ["Value", "Token", "PrivateKey", "Header", "Body", "JWKS"];
+const SECRET: [&str; 7] = ["SecretID", "Value", "Token", "PrivateKey", "Header", "Body", "JWKS"];
 
 /// How a missing field is printed.
 const EMPTY: &str = "empty";
@@ -96,6 +96,10 @@ impl Judge {
                 }
                 (one, _) => found.push(self.one_sided(request, id.to_string(), one.is_some())),
             }
+        }
+        // The settings of an auth method may have credentials.
+        for it in found.iter_mut().filter(|it| it.field == "Config" && request.contains("/acl/")) {
+            (it.consul, it.rutter) = ("one value".to_owned(), "another".to_owned());
         }
         // An older Consul has dropped these when a check was copied back.
         found.retain(|it| !(NEWER_FIELDS.contains(&it.field.as_str()) && it.consul == EMPTY));

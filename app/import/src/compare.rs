@@ -52,6 +52,13 @@ pub struct Comparison<'c> {
 impl Comparison<'_> {
     /// Compares a part.
     pub async fn run(&mut self, part: Part, direction: Direction) -> Result<Report, Error> {
+        if (part, direction) == (Part::Acl, Direction::Back) {
+            return Ok(Report::default());
+        }
+        self.import.with_progress(part, "comparing", self.compare(part, direction)).await
+    }
+
+    async fn compare(&mut self, part: Part, direction: Direction) -> Result<Report, Error> {
         let (import, mut report) = (self.import, Report::default());
         let (mut source, mut target) = import.read(part, direction).await?;
         let (from, to) = direction.names();
@@ -81,9 +88,10 @@ impl Comparison<'_> {
             target.rows.extend(other.rows.into_iter().filter(|_| part != Part::Keys));
         }
         let probes = match part {
+            _ if import.consul.snapshot.is_some() => Vec::new(),
             Part::Catalog => self.catalog_probes(&source, &target, &managed),
             Part::Queries if executes => self.query_probes(&source, &managed),
-            Part::Queries | Part::Keys | Part::Config => Vec::new(),
+            Part::Queries | Part::Keys | Part::Acl | Part::Config => Vec::new(),
         };
         report.compared = Some(compared);
         report.add(self.probe_all(probes, &judge).await?);
@@ -211,6 +219,7 @@ fn lists(part: Part, prefixes: &[String]) -> Vec<(String, (&'static str, &str))>
             prefixes.iter().map(|prefix| (keys_path(prefix), ("keys", &**prefix))).collect()
         }
         Part::Queries => vec![whole((QUERIES, "queries"))],
+        Part::Acl => super::acl::KINDS.map(|kind| whole((kind.list, kind.table))).into(),
         Part::Config => vec![whole((ENTRIES, "config entries"))],
     }
 }

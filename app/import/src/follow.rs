@@ -68,7 +68,11 @@ impl Replicator<'_> {
             }
             Part::Keys => self.import.prefixes.iter().map(|it| (keys_path(it), WAIT)).collect(),
             Part::Queries => vec![(QUERIES.into(), WAIT)],
-            Part::Config => vec![("/v1/config/service-defaults".into(), SHORT_WAIT)],
+            Part::Config => vec![
+                ("/v1/config/service-defaults".into(), SHORT_WAIT),
+                (super::read::INTENTIONS.into(), WAIT),
+            ],
+            Part::Acl => super::acl::KINDS.map(|kind| (kind.list.into(), WAIT)).into(),
         };
         tokio::select! {
             () = self.rounds(progress) => {}

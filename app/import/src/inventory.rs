@@ -72,6 +72,8 @@ pub enum LeftOut {
     HiddenToken,
     /// It is a config entry of a kind that only Consul Enterprise has.
     UnknownKind,
+    /// It is a token with rules of its own.
+    LegacyToken,
 }
 
 impl LeftOut {
@@ -81,6 +83,9 @@ impl LeftOut {
             LeftOut::Server => "each system has its own servers",
             LeftOut::BoundToSession => "bound to a session, which is not copied",
             LeftOut::HiddenToken => "the query has a token, and reading that needs acl:write",
+            LeftOut::LegacyToken => {
+                "a token from before Consul 1.4; give it policies with `consul acl token update -upgrade-legacy`"
+            }
             LeftOut::UnknownKind => "rutter does not have this kind of config entry",
         }
     }
@@ -99,12 +104,48 @@ pub struct Inventory {
     pub filtered: Vec<String>,
     /// Lists that the system does not have.
     pub missing: Vec<String>,
+    /// Objects of access control that have another id in the target.
+    pub renamed: Vec<Id>,
 }
 
 impl Inventory {
     /// Adds or replaces a row.
     pub fn add(&mut self, (id, row): (Id, Row)) {
         self.rows.insert(id, row);
+    }
+
+    /// Adds a key, which is managed if it is locked.
+    pub fn add_key(&mut self, key: Value) {
+        let is_locked = !text(&key["Session"]).is_empty();
+        let (id, row) = Row::key(key);
+        self.managed.extend(is_locked.then(|| id.clone()));
+        self.add((id, row));
+    }
+
+    /// Adds the intentions of a Consul before 1.9 as the config entries that later versions make of them.
+    pub fn add_old_intentions(&mut self, list: Value) {
+        let mut all = Vec::from_iter(items(list));
+        all.sort_by_key(|it| {
+            (
+                text(&it["DestinationName"]).to_owned(),
+                it["SourceName"] == "*",
+                text(&it["SourceName"]).to_owned(),
+            )
+        });
+        let source = |it: &Value| {
+            json!({
+                "Name": it["SourceName"], "Action": it["Action"], "Type": "consul", "Precedence": it["Precedence"],
+                "Description": it["Description"], "LegacyID": it["ID"], "LegacyMeta": it["Meta"],
+                "LegacyCreateTime": it["CreatedAt"], "LegacyUpdateTime": it["UpdatedAt"],
+            })
+        };
+        for same in all.chunk_by(|one, next| one["DestinationName"] == next["DestinationName"]) {
+            let (name, sources) =
+                (&same[0]["DestinationName"], Value::from_iter(same.iter().map(source)));
+            self.add(Row::entry(
+                json!({ "Kind": "service-intentions", "Name": name, "Sources": sources }),
+            ));
+        }
     }
 
     /// Adds an entry of `/v1/health/service` or `/v1/catalog/service`, and returns the id of its instance.
@@ -160,6 +201,9 @@ impl Inventory {
         let is_of_server = |id: Option<Id>| id.is_some_and(|id| of_servers.contains(&id));
         let reason = |id: &Id, row: &Row| match id {
             Id::Key(_) => None,
+            Id::Acl(kind, _) => (kind.name == "token"
+                && (row.text(kind.id).is_empty() || !row.text("Rules").is_empty()))
+            .then_some(LeftOut::LegacyToken),
             Id::Query(_) if !row.text("Session").is_empty() => Some(LeftOut::BoundToSession),
             Id::Query(_) => (row.text("Token") == "<hidden>").then_some(LeftOut::HiddenToken),
             Id::Entry(kind, _) => (!KINDS.contains(&&**kind)).then_some(LeftOut::UnknownKind),

@@ -5,22 +5,26 @@
 //! | pure | with IO |
 //! |---|---|
 //! | `row`, `inventory`: the data of a system | `system`, `read`: its API |
+//! | `acl`: the objects of access control; `snapshot`: Consul's file | `protection`: what ACLs may hide |
 //! | `record`: what both had when they last agreed | `store`: keeps that in rutter |
 //! | `plan`: the changes | `write` makes them, `round` connects these, `follow` repeats rounds |
 //! | `answers`: differences of responses | `compare`, `dns`: the requests |
 //! | `report`: the output | `steps`: what each flag does |
 
+mod acl;
 mod answers;
 mod compare;
 mod dns;
 mod follow;
 mod inventory;
 mod plan;
+mod protection;
 mod read;
 mod record;
 mod report;
 mod round;
 mod row;
+mod snapshot;
 mod source_flags;
 mod steps;
 mod store;
@@ -43,7 +47,7 @@ use system::System;
 /// Flags of `rutter import consul`.
 #[derive(Args)]
 #[command(
-    long_about = "Copies the nodes, instances, checks, keys, prepared queries and config entries of the Consul at URL \
+    long_about = "Copies the nodes, instances, checks, keys, queries, config entries and ACL objects of the Consul at URL \
                   into the agent at -http-addr, and compares the answers of both. It changes and removes only what it \
                   has brought. The exit code is 2 if the answers differ.",
     after_help = "Examples:\n  $ rutter import consul -dry-run http://consul.example.com:8500\n  \
@@ -52,7 +56,7 @@ use system::System;
                   $ rutter import consul -back -follow http://consul.example.com:8500"
 )]
 pub struct Consul {
-    /// Address of an agent of Consul: HOST:PORT, http://…, https://… or unix:///PATH
+    /// Address of an agent of Consul: HOST:PORT, http://…, https://… or unix:///PATH; or the file of `consul snapshot save`
     #[arg(value_name = "URL")]
     url: Option<String>,
     /// Print what would be written and removed, and change nothing
@@ -122,8 +126,8 @@ impl Consul {
         }
         let url = self.url.as_deref().ok_or_else(|| unchanged("the URL of Consul is missing"))?;
         let import = Import {
-            consul: Reader::new(self.source.system(url).map_err(unchanged)?),
-            rutter: Reader::new(rutter),
+            consul: self.reader(url).map_err(unchanged)?,
+            rutter: Reader::new(rutter, None),
             store: Default::default(),
             direction: if self.back { Direction::Back } else { Direction::In },
             prefixes: disjoint(&self.prefix),
@@ -136,7 +140,8 @@ impl Consul {
             parts: Part::ALL
                 .into_iter()
                 .filter(|it| self.only.is_empty() || self.only.contains(it))
-                .collect(),
+                .collect::<Vec<_>>()
+                .into(),
             resolvers: self.consul_dns_addr.map(resolvers),
             allow_removals: self.allow_removals,
             force: self.force,
@@ -148,6 +153,20 @@ impl Consul {
             Consul { switch: true, .. } => steps.switch().await,
             _ => steps.copy().await,
         }
+    }
+
+    fn reader(&self, url: &str) -> Result<Reader, String> {
+        let looks_like_file =
+            !url.contains(':') && (url.starts_with(['/', '.']) || url.ends_with(".snap"));
+        if !looks_like_file && !std::path::Path::new(url).is_file() {
+            return Ok(Reader::new(self.source.system(url)?, None));
+        }
+        if self.follow || self.back {
+            return Err("-follow and -back need a running Consul, not a snapshot".to_owned());
+        }
+        let bytes = std::fs::read(url).map_err(|error| format!("cannot read {url}: {error}"))?;
+        let snapshot = snapshot::Snapshot::new(bytes).map_err(|why| format!("{url} {why}"))?;
+        Ok(Reader::new(System::of_snapshot(url), Some(snapshot)))
     }
 
     fn check_flags(&self) -> Result<(), String> {

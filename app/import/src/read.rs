@@ -3,8 +3,11 @@
 //! No endpoint lists all instances, so there is a request for each service. Their results are kept while the index of
 //! `/v1/catalog/services` stays the same: a change of a check then costs three requests.
 
+use super::acl;
 use super::inventory::{Inventory, KINDS, LIVENESS, is_check, items};
-use super::row::{Id, Part, Row, text};
+use super::protection::may_hide;
+use super::row::{AclKind, Id, Part, Row, text};
+use super::snapshot::Snapshot;
 use super::system::{AT_ONCE, Error, Listing, System};
 use client::path;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -23,6 +26,8 @@ pub const QUERIES: &str = "/v1/query";
 /// The list of all config entries, which older versions of Consul do not have.
 pub const ENTRIES: &str = "/v1/config/";
 
+/// The list of intentions, which are config entries since Consul 1.9.
+pub const INTENTIONS: &str = "/v1/connect/intentions";
 /// The instances of at most this many services are read in each round.
 const FEW_SERVICES: usize = 32;
 
@@ -31,20 +36,25 @@ pub fn keys_path(prefix: &str) -> String {
     format!("{}?recurse", path("/v1/kv/", prefix))
 }
 
+type Objects = BTreeMap<u64, Option<(Id, Row)>>;
 type Instances = Vec<(Id, Row)>;
 
 /// Reads a system.
 pub struct Reader {
     /// The system.
     pub system: System,
+    /// The file that is read in its place.
+    pub snapshot: Option<Snapshot>,
+    /// The objects of access control that need a request of their own, by the digest of their entry in the list.
+    objects: RefCell<BTreeMap<&'static AclKind, Objects>>,
     /// The instances, and the list of services with its index when they were read.
     instances: RefCell<Option<(u64, Value, Instances)>>,
 }
 
 impl Reader {
     /// A reader that has read nothing.
-    pub fn new(system: System) -> Reader {
-        Reader { system, instances: RefCell::default() }
+    pub fn new(system: System, snapshot: Option<Snapshot>) -> Reader {
+        Reader { system, snapshot, objects: RefCell::default(), instances: RefCell::default() }
     }
 
     /// Makes the next read request all instances.
@@ -54,17 +64,24 @@ impl Reader {
 
     /// Reads a part; of the keys, those with the prefixes.
     pub async fn read(&self, part: Part, prefixes: &[String]) -> Result<Inventory, Error> {
+        if let Some(snapshot) = &self.snapshot {
+            return Ok(snapshot.read(part, prefixes));
+        }
         let mut found = Inventory::default();
+        // The token may lose its rights or get them back while the lists are read.
+        let hides = async || {
+            Ok::<_, Error>(
+                self.system.name == "Consul" && may_hide(&self.system, part, prefixes).await?,
+            )
+        };
+        let did_hide = hides().await?;
         match part {
             Part::Catalog => self.catalog(&mut found).await?,
             Part::Keys => {
                 for prefix in prefixes {
-                    for key in items(self.list(&keys_path(prefix), &mut found).await?) {
-                        let is_locked = !text(&key["Session"]).is_empty();
-                        let (id, row) = Row::key(key);
-                        found.managed.extend(is_locked.then(|| id.clone()));
-                        found.add((id, row));
-                    }
+                    let path = keys_path(prefix);
+                    let listing = self.system.read_each(&path, |key| found.add_key(key)).await?;
+                    self.note(&path, listing, &mut found)?;
                 }
             }
             Part::Queries => {
@@ -72,13 +89,87 @@ impl Reader {
                     .for_each(|it| found.add(Row::query(it)));
             }
             Part::Config => self.entries(&mut found).await?,
+            // In this order, all that an object refers to is listed.
+            Part::Acl => {
+                for kind in acl::KINDS.into_iter().rev() {
+                    self.objects(kind, &mut found).await?;
+                }
+            }
+        }
+        if found.filtered.is_empty() && (did_hide || hides().await?) {
+            self.forget_instances();
+            found.filtered.push(format!(
+                "{}: its rules do not allow all of it, or cannot be read; use a management token",
+                part.name()
+            ));
         }
         Ok(found)
     }
 
+    async fn objects(&self, kind: &'static AclKind, found: &mut Inventory) -> Result<(), Error> {
+        let mut known = self.objects.borrow_mut().remove(kind).unwrap_or_default();
+        let listed = items(self.list(kind.list, found).await?).map(|listed| {
+            let digest = super::row::Digest::new().bytes(listed.to_string().as_bytes()).finish();
+            let known = known.remove(&digest);
+            async move {
+                Ok::<_, Error>((
+                    digest,
+                    match known {
+                        Some(row) => row,
+                        None => self.object(kind, listed).await?,
+                    },
+                ))
+            }
+        });
+        let mut all: Objects = stream::iter(listed).buffered(AT_ONCE).try_collect().await?;
+        let count = all.len();
+        all.retain(|_, it| it.as_ref().is_none_or(|(_, row)| row.text("SecretID") != "<hidden>"));
+        found.filtered.extend(
+            (all.len() < count).then(|| "the secrets of tokens, which need acl:write".to_owned()),
+        );
+        found.rows.extend(all.values().flatten().cloned());
+        self.objects.borrow_mut().insert(kind, all);
+        Ok(())
+    }
+
+    /// Completes an entry of a list.
+    async fn object(
+        &self,
+        kind: &'static AclKind,
+        listed: Value,
+    ) -> Result<Option<(Id, Row)>, Error> {
+        let id = text(&listed[kind.id]);
+        let is_whole = kind.unlisted.is_empty()
+            || listed.get(kind.unlisted).is_some() && listed["Legacy"] != true;
+        if is_whole || id.is_empty() {
+            return Ok(acl::row(kind, listed));
+        }
+        let path = path(&format!("/v1/acl/{}/", kind.name), id);
+        let response = self.system.get(&path).await?;
+        if let Some(object) = response.json().ok().filter(|it| it.get(kind.id).is_some()) {
+            return Ok(acl::row(kind, object));
+        }
+        // Consul says the same about a deleted object and about the expired token of the request.
+        let why = self.system.complaint(&response);
+        let is_gone = response.status == 404 || why.contains("ACL not found");
+        match is_gone && self.system.find("/v1/acl/token/self").await?.is_some() {
+            true => Ok(None),
+            false => Err(self.system.rejected("GET", &path, &why)),
+        }
+    }
+
     /// Reads a list, and notes its index and whether it is complete.
     async fn list(&self, path: &str, found: &mut Inventory) -> Result<Value, Error> {
-        let Some(Listing { body, index, is_filtered }) = self.system.read(path).await? else {
+        self.note(path, self.system.read(path).await?, found)
+    }
+
+    fn note(
+        &self,
+        path: &str,
+        listing: Option<Listing>,
+        found: &mut Inventory,
+    ) -> Result<Value, Error> {
+        let Some(Listing { body, index, is_filtered }) = listing else {
             found.missing.push(path.to_owned());
             return Ok(Value::Null);
         };
@@ -167,6 +258,11 @@ impl Reader {
         let paths = [""].into_iter().chain(KINDS).map(|kind| format!("{ENTRIES}{kind}"));
         for path in paths {
             items(self.list(&path, found).await?).for_each(|entry| found.add(Row::entry(entry)));
+        }
+        if found.missing.iter().any(|path| path.ends_with("service-intentions"))
+            && let Some(list) = self.system.read(INTENTIONS).await?
+        {
+            found.add_old_intentions(list.body);
         }
         // Each version of Consul has other kinds, and all lists have the same index.
         let is_supported = found.missing.len() <= KINDS.len();

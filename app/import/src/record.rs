@@ -67,7 +67,7 @@ pub struct Head {
 pub struct Record {
     /// The state.
     pub head: Head,
-    marks: [Marks; 4],
+    marks: [Marks; Part::ALL.len()],
 }
 
 /// Changes of a record. They can be applied again after another process has changed it.

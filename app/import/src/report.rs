@@ -201,7 +201,11 @@ impl Report {
     pub fn text(&self) -> String {
         let mut table =
             vec![["Rows", "Written", "Removed", "Unchanged"].map(str::to_owned).to_vec()];
-        for (name, it) in TABLES.iter().filter_map(|name| self.tables.get_key_value(name)) {
+        for (name, it) in TABLES
+            .into_iter()
+            .chain(super::acl::KINDS.map(|it| it.table))
+            .filter_map(|name| self.tables.get_key_value(name))
+        {
             let numbers = [it.written, it.removed, it.unchanged].map(|count| count.to_string());
             table.push([(*name).to_owned()].into_iter().chain(numbers).collect());
         }

@@ -16,6 +16,9 @@ use tokio::sync::Mutex;
 /// How long a mass loss must last before it is applied, as in decision 0015.
 const CONFIRMED_AFTER: Duration = Duration::from_secs(30);
 
+/// The time between two lines of progress.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(2);
+
 /// Both systems, and what the user has chosen.
 pub struct Import {
     /// Consul.
@@ -94,7 +97,35 @@ impl Import {
             self.rutter.add_managed_by_rutter(&mut rutter).await?;
             consul.add_managed_by_consul();
         }
+        if part == Part::Acl {
+            super::acl::align(&mut consul, &rutter, self.store.lock().await.record.marks(part));
+        }
         Ok(direction.order(consul, rutter))
+    }
+
+    /// Does some work, and reports on standard error how far it is while it takes long.
+    pub async fn with_progress<T>(
+        &self,
+        part: Part,
+        doing: &str,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let responses = || self.consul.system.responses.get() + self.rutter.system.responses.get();
+        let (mut work, began, before) = (Box::pin(work), Instant::now(), responses());
+        loop {
+            if let Ok(done) = tokio::time::timeout(PROGRESS_PERIOD, &mut work).await {
+                return done;
+            }
+            let (part, seconds, count) =
+                (part.name(), began.elapsed().as_secs(), responses() - before);
+            let left = match self.sides(self.direction).1.system.unwritten.get() {
+                0 => String::new(),
+                rows => format!(", {rows} rows left to write"),
+            };
+            client::output::eprint(&format!(
+                "{part}: {doing} for {seconds}s, {count} requests{left}"
+            ));
+        }
     }
 
     /// Puts parts into a phase.
@@ -107,7 +138,15 @@ impl Import {
 
     /// Makes the target follow the source once, and reports what was done.
     pub async fn round(&self, progress: &mut Progress) -> Result<Report, Error> {
+        self.with_progress(progress.part, "copying", self.copy(progress)).await
+    }
+
+    async fn copy(&self, progress: &mut Progress) -> Result<Report, Error> {
         let mut report = Report::default();
+        if (progress.part, self.direction) == (Part::Acl, Direction::Back) {
+            report.remark(Topic::LeftOut, "changes of ACL objects, which are not copied to Consul");
+            return Ok(report);
+        }
         let (mut source, target) = self.read(progress.part, self.direction).await?;
         let (from, to) = self.direction.names();
         if let Some(list) = target.filtered.first() {
@@ -156,9 +195,9 @@ impl Import {
             direction: self.direction,
             overwrite: self.overwrite,
             allow_removals: progress.allow_removals,
-            has_index_fallen: indexes
-                .iter()
-                .any(|(list, now)| last(list).is_some_and(|it| now < it)),
+            // A snapshot may be older than what was copied before.
+            has_index_fallen: self.consul.snapshot.is_some()
+                || indexes.iter().any(|(list, now)| last(list).is_some_and(|it| now < it)),
             is_mass_loss_confirmed: progress
                 .mass_loss_since
                 .is_some_and(|it| it.elapsed() >= CONFIRMED_AFTER),
@@ -198,7 +237,9 @@ impl Import {
     async fn execute(&self, progress: &Progress, round: &mut Round) -> Result<Failures, Error> {
         let (part, reader) = (progress.part, self.sides(self.direction).1);
         let Round { source, target, plan, before } = round;
-        let failures = Writer { system: &reader.system, source, target, plan }.write(part).await?;
+        let failures = Writer { system: &reader.system, source, target, plan }.write(part).await;
+        reader.system.unwritten.set(0);
+        let failures = failures?;
         // Keys are stored as they are written. Other rows may get defaults, or lose fields in an older Consul.
         let stored = match part == Part::Keys || plan.writes.is_empty() {
             true => Inventory::default(),
@@ -271,7 +312,19 @@ fn note_gaps(
     report: &mut Report,
 ) {
     for (id, why) in left_out {
-        report.note(Topic::LeftOut, why.reason(), id);
+        let topic = if *why == LeftOut::LegacyToken { Topic::Refused } else { Topic::LeftOut };
+        report.note(topic, why.reason(), id);
+    }
+    for id in &source.renamed {
+        report.note(
+            Topic::Kept,
+            "the id, because rutter has an object with this name or secret",
+            id,
+        );
+    }
+    for (id, row) in source.rows.iter().filter(|(id, _)| id.table() == super::acl::METHOD.table) {
+        let text = "logins need the type jwt; the tokens of these methods work, but no new ones are issued";
+        report.note_if(row.text("Type") != "jwt", Topic::Warning, text, id);
     }
     for id in source.managed.iter().filter(|id| matches!(id, Id::Key(_))) {
         report.note(Topic::LeftOut, "the lock, whose session is not copied; the value is", id);

@@ -33,11 +33,13 @@ pub enum Part {
     Queries,
     /// Config entries
     Config,
+    /// Policies, roles, auth methods, binding rules and tokens
+    Acl,
 }
 
 impl Part {
     /// All parts.
-    pub const ALL: [Part; 4] = [Part::Catalog, Part::Keys, Part::Queries, Part::Config];
+    pub const ALL: [Part; 5] = [Part::Catalog, Part::Keys, Part::Queries, Part::Config, Part::Acl];
 
     /// Its name in `-only`.
     pub fn name(self) -> &'static str {
@@ -46,8 +48,26 @@ impl Part {
             Part::Keys => "keys",
             Part::Queries => "queries",
             Part::Config => "config",
+            Part::Acl => "acl",
         }
     }
+}
+
+/// A kind of object of access control.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AclKind {
+    /// Its name in paths.
+    pub name: &'static str,
+    /// The name of its table.
+    pub table: &'static str,
+    /// The path of its list.
+    pub list: &'static str,
+    /// The field with its id.
+    pub id: &'static str,
+    /// Another field that no two objects have in common; empty if there is none.
+    pub unique: &'static str,
+    /// The field that the list may lack; empty if it has all.
+    pub unlisted: &'static str,
 }
 
 /// What identifies a row in both systems. Names other than keys are in lower case. A row sorts after those that it needs.
@@ -65,6 +85,8 @@ pub enum Id {
     Query(String),
     /// A config entry, by kind and name.
     Entry(String, String),
+    /// An object of access control, by its id.
+    Acl(&'static AclKind, String),
 }
 
 impl Id {
@@ -109,6 +131,7 @@ impl Id {
             Id::Check(node, id) => ("checks", node, id),
             Id::Key(key) => ("keys", key, ""),
             Id::Query(name) => ("queries", name, ""),
+            Id::Acl(kind, id) => (kind.table, id, ""),
             Id::Entry(kind, name) => ("config entries", kind, name),
         }
     }
@@ -122,6 +145,7 @@ impl fmt::Display for Id {
             Id::Check(node, id) => write!(f, "check {id} on {node}"),
             Id::Key(key) => write!(f, "key {key}"),
             Id::Query(name) => write!(f, "query {name}"),
+            Id::Acl(kind, id) => write!(f, "{} {id}", kind.name),
             Id::Entry(kind, name) => write!(f, "config entry {kind}/{name}"),
         }
     }
@@ -132,7 +156,8 @@ impl fmt::Display for Id {
 pub struct Row {
     /// Its fields, as both systems accept them in a write.
     pub body: Value,
-    /// What a write needs besides: the name of the node of an instance or check, the id of a query.
+    /// What a write needs besides: the name of the node of an instance or check, the id of a query, the intentions
+    /// of an entry with their ids, the time of a token's creation.
     pub address: String,
     /// The index of its last change.
     pub index: u64,
@@ -141,7 +166,8 @@ pub struct Row {
 }
 
 impl Row {
-    fn new(mut body: Value, address: String, derived: &[&str]) -> Row {
+    /// A row without the `derived` fields.
+    pub fn new(mut body: Value, address: String, derived: &[&str]) -> Row {
         let index = body["ModifyIndex"].as_u64().unwrap_or(0);
         if let Some(fields) = body.as_object_mut() {
             fields.retain(|name, _| ![&ASSIGNED, derived].iter().any(|all| all.contains(&&**name)));
@@ -173,7 +199,10 @@ impl Row {
     /// A key, without its lock.
     pub fn key(body: Value) -> (Id, Row) {
         let id = Id::Key(text(&body["Key"]).to_owned());
-        (id, Row::new(body, String::new(), &["Session", "LockIndex"]))
+        let row = Row::new(body, String::new(), &["Session", "LockIndex"]);
+        // A new map has no room for the removed fields, which is half of the memory of a key.
+        let Value::Object(fields) = row.body else { return (id, row) };
+        (id, Row { body: Value::Object(fields.into_iter().collect()), ..row })
     }
 
     /// A prepared query; one without a name is identified by its id.
@@ -186,6 +215,8 @@ impl Row {
 
     /// A config entry.
     pub fn entry(mut body: Value) -> (Id, Row) {
+        let has_ids = body["Sources"][0]["LegacyID"].as_str().is_some_and(|id| !id.is_empty());
+        let with_ids = if has_ids { body["Sources"].to_string() } else { String::new() };
         let sources = body.get_mut("Sources").and_then(Value::as_array_mut).into_iter().flatten();
         for source in sources.filter_map(Value::as_object_mut) {
             source.retain(|name, _| !OF_OLD_INTENTIONS.contains(&name.as_str()));
@@ -195,7 +226,7 @@ impl Row {
             fields.retain(|name, value| !(value.is_object() && is_empty_field(name, value)));
         }
         let id = Id::Entry(text(&body["Kind"]).to_owned(), text(&body["Name"]).to_lowercase());
-        (id, Row::new(body, String::new(), &["Status"]))
+        (id, Row::new(body, with_ids, &["Status"]))
     }
 
     /// A field that is text; empty if it is missing.
@@ -249,7 +280,7 @@ pub fn is_empty_field(name: &str, value: &Value) -> bool {
 }
 
 /// Removes empty fields, which an older Consul may not know. Empty lists and maps stay: clients see that they are not null.
-fn pruned(value: Value) -> Value {
+pub fn pruned(value: Value) -> Value {
     let Value::Object(fields) = value else { return value };
     let field = |(name, value): (String, Value)| match is_user_map(&name) || value.is_array() {
         true => (!value.is_null()).then_some((name, value)),

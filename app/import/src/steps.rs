@@ -4,6 +4,7 @@ use super::compare::Comparison;
 use super::dns::Resolvers;
 use super::follow::{Replicator, TICK};
 use super::inventory::Direction;
+use super::protection::Protection;
 use super::record::Phase;
 use super::report::{Report, Topic};
 use super::round::{Import, Progress};
@@ -14,6 +15,7 @@ use client::output::{self, Format};
 use client::signals::Stop;
 use client::status::HAS_COMPLAINTS;
 use futures_util::future::join_all;
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -23,12 +25,20 @@ const ATTEMPTS: usize = 5;
 /// The pause before a comparison is repeated, in which a follower can catch up.
 const SETTLING: Duration = Duration::from_millis(300);
 
+/// The lists of what ends with its system.
+const NEVER_COPIED: [(&str, &str); 4] = [
+    ("sessions", "/v1/session/list"),
+    ("events", "/v1/event/list"),
+    ("coordinates", "/v1/coordinate/nodes"),
+    ("peerings", "/v1/peerings"),
+];
+
 /// The systems, and how the steps treat them.
 pub struct Steps {
     /// The systems.
     pub import: Import,
     /// The selected parts.
-    pub parts: Vec<Part>,
+    pub parts: RefCell<Vec<Part>>,
     /// The DNS servers, if names are compared.
     pub resolvers: Option<Resolvers>,
     /// Whether rows that would be held are removed.
@@ -58,7 +68,11 @@ impl Steps {
         let Import { consul, rutter, store, .. } = &self.import;
         let mut store = store.lock().await;
         store.load(&rutter.system).await?;
-        let (theirs, ours) = (consul.system.datacenter().await?, rutter.system.datacenter().await?);
+        let theirs = match &consul.snapshot {
+            Some(snapshot) => snapshot.datacenter.clone(),
+            None => consul.system.datacenter().await?,
+        };
+        let ours = rutter.system.datacenter().await?;
         let recorded = &store.record.head.datacenter;
         if !theirs.is_empty() && !recorded.is_empty() && theirs != *recorded {
             return Err(Error::Rejected(format!(
@@ -71,13 +85,74 @@ impl Steps {
             );
             report.remark(Topic::Warning, text);
         }
+        self.check_protection(report).await?;
         Ok(theirs)
+    }
+
+    /// Leaves out the part `acl` unless both systems have ACLs, and warns at once if rutter protects less than Consul.
+    async fn check_protection(&self, report: &mut Report) -> Result<(), Error> {
+        let Import { consul, rutter, direction, .. } = &self.import;
+        let theirs = match &consul.snapshot {
+            Some(snapshot) => snapshot.has_acls.then_some(false),
+            None => Protection::of(&consul.system).await?.map(|it| it.default_allows),
+        };
+        let ours = Protection::of(&rutter.system).await?.map(|it| it.default_allows);
+        if theirs.and(ours).is_none() {
+            if *self.parts.borrow() == [Part::Acl] {
+                let name = if ours.is_none() { "rutter" } else { "Consul" };
+                return Err(Error::Rejected(format!("{name} has no ACLs")));
+            }
+            self.parts.borrow_mut().retain(|part| *part != Part::Acl);
+        }
+        let (from, to) = direction.names();
+        let lack = match direction.order(theirs, ours) {
+            (Some(_), None) => "has none, and gets no tokens or policies",
+            (Some(false), Some(true)) => "allows by default",
+            _ => return Ok(()),
+        };
+        let text = format!(
+            "{from} has ACLs and {to} {lack}: its clients can read what is copied, keys and tokens of queries too"
+        );
+        output::eprint(&format!("Warning: {text}"));
+        report.remark(Topic::Warning, text);
+        Ok(())
+    }
+
+    /// Counts what the source has besides the parts.
+    async fn count_left_out(&self, report: &mut Report) -> Result<(), Error> {
+        let source = self.import.sides(self.import.direction).0;
+        let acl =
+            super::acl::KINDS.into_iter().filter(|_| !self.parts.borrow().contains(&Part::Acl));
+        let acl: Vec<_> = acl.map(|kind| (kind.table, kind.list)).collect();
+        let mut counts = source.snapshot.as_ref().map(|it| it.left_out.clone()).unwrap_or_default();
+        if let Some(snapshot) = source.snapshot.as_ref().filter(|_| !acl.is_empty()) {
+            for id in snapshot.read(Part::Acl, &[]).rows.keys() {
+                *counts.entry(id.table().to_owned()).or_default() += 1;
+            }
+        }
+        for (name, path) in
+            NEVER_COPIED.into_iter().chain(acl).filter(|_| source.snapshot.is_none())
+        {
+            let list = source.system.find(path).await?;
+            counts.extend(list.and_then(|it| Some((name.to_owned(), it.as_array()?.len()))));
+        }
+        report
+            .remark(Topic::LeftOut, "sessions, events, coordinates and the certificate authority");
+        for (name, count) in counts.into_iter().filter(|(_, count)| *count > 0) {
+            report.remark(Topic::LeftOut, format!("{name}: {count}"));
+        }
+        Ok(())
     }
 
     /// The selected parts whose phase is as wanted.
     async fn parts_in(&self, is_wanted: impl Fn(Option<Phase>) -> bool) -> Vec<Part> {
         let store = self.import.store.lock().await;
-        self.parts.iter().copied().filter(|part| is_wanted(store.record.phase(*part))).collect()
+        self.parts
+            .borrow()
+            .iter()
+            .copied()
+            .filter(|part| is_wanted(store.record.phase(*part)))
+            .collect()
     }
 
     /// The parts that may be copied in the chosen direction, which are put into its phase.
@@ -94,11 +169,10 @@ impl Steps {
         if parts.is_empty() {
             return Err(unchanged(format!("the data is not copied, because {why}")));
         }
-        for part in self.parts.iter().filter(|part| !parts.contains(part)) {
+        for part in self.parts.borrow().iter().filter(|part| !parts.contains(part)) {
             report.note(Topic::LeftOut, why, &part.name());
         }
-        report
-            .remark(Topic::LeftOut, "sessions, ACL objects, events, coordinates and certificates");
+        self.count_left_out(report).await.map_err(unchanged)?;
         if !self.import.is_dry_run {
             self.import.enter(&parts, self.phase(), datacenter).await.map_err(unchanged)?;
         }
@@ -163,7 +237,7 @@ impl Steps {
         let (mut report, mut comparison) = (Report::default(), self.comparison());
         self.connect(&mut report).await.map_err(unchanged)?;
         let returning = self.parts_in(|phase| phase == Some(Phase::Returning)).await;
-        for part in &self.parts {
+        for part in &self.parts_in(|_| true).await {
             let direction =
                 if returning.contains(part) { Direction::Back } else { self.import.direction };
             let mut compared = comparison.run(*part, direction).await.map_err(unchanged)?;
@@ -196,11 +270,24 @@ impl Steps {
         let mut report = Report::default();
         let rutter = &self.import.rutter.system;
         self.import.store.lock().await.load(rutter).await.map_err(unchanged)?;
-        let open = self.parts_in(|phase| phase != Some(Phase::Switched)).await;
-        if open.is_empty() {
+        let is_open = |phase| phase != Some(Phase::Switched);
+        // Without ACLs, their part was never begun. Consul may be gone by now.
+        let (open, unbegun) =
+            (self.parts_in(is_open).await, self.parts_in(|it| it.is_none()).await);
+        if open.is_empty()
+            || open == [Part::Acl]
+                && unbegun == open
+                && self.parts.borrow().len() > 1
+                && self
+                    .connect(&mut Report::default())
+                    .await
+                    .map_or(true, |_| !self.parts.borrow().contains(&Part::Acl))
+        {
             return self.finish(&report, "Switched already: the data is rutter's own", true);
         }
         let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
+        let open = self.parts_in(is_open).await;
+        self.count_left_out(&mut report).await.map_err(unchanged)?;
         self.import.enter(&open, Phase::Importing, &datacenter).await.map_err(unchanged)?;
         self.copy_parts(&open, &mut report).await.map_err(interrupted)?;
         if !report.is_clean() && !self.force {

@@ -3,6 +3,8 @@
 use client::{Client, ClientError, Query, Response};
 use http::{Method, StatusCode};
 use serde_json::Value;
+use serde_json::value::RawValue;
+use std::cell::Cell;
 use std::time::Duration;
 
 /// How many requests are sent to a system at a time.
@@ -47,9 +49,16 @@ pub struct Listing {
 pub struct System {
     /// `Consul` or `rutter`.
     pub name: &'static str,
-    client: Client,
+    /// The client, or the name of the snapshot that is read in its place.
+    client: Result<Client, String>,
     datacenter: Option<String>,
     secrets: Vec<String>,
+    /// Whether it is known to have no endpoints for ACLs.
+    pub lacks_acl_api: Cell<bool>,
+    /// The number of its responses so far.
+    pub responses: Cell<usize>,
+    /// The number of rows that wait to be written to it.
+    pub unwritten: Cell<usize>,
 }
 
 impl System {
@@ -60,14 +69,42 @@ impl System {
         datacenter: Option<String>,
         secrets: Vec<String>,
     ) -> System {
-        System { name, client: client.reusing_connections(), datacenter, secrets }
+        let client = Ok(client.reusing_connections());
+        System { name, client, datacenter, secrets, ..System::of_snapshot("") }
+    }
+
+    /// A Consul of which only this file is left.
+    pub fn of_snapshot(file: &str) -> System {
+        let (datacenter, secrets, lacks_acl_api, responses, unwritten) = Default::default();
+        System {
+            name: "Consul",
+            client: Err(format!("the snapshot {file}")),
+            datacenter,
+            secrets,
+            lacks_acl_api,
+            responses,
+            unwritten,
+        }
+    }
+
+    /// Sends a read.
+    pub async fn get(&self, path: &str) -> Result<Response, Error> {
+        self.send(Method::GET, path, Query::new(), Vec::new()).await
+    }
+
+    /// Reads a list or an object; `None` if it does not exist or the token may not read it.
+    pub async fn find(&self, path: &str) -> Result<Option<Value>, Error> {
+        let response = self.get(path).await?;
+        let body = response.json().ok().filter(|it| it.is_object() || it.is_array());
+        Ok(body.filter(|_| response.status == StatusCode::OK))
     }
 
     /// Its name and address.
     pub fn title(&self) -> String {
-        match self.client.url() {
-            url if url.is_empty() => self.name.to_owned(),
-            url => format!("{} at {url}", self.name),
+        match self.client.as_ref().map(Client::url) {
+            Err(file) => file.clone(),
+            Ok(url) if url.is_empty() => self.name.to_owned(),
+            Ok(url) => format!("{} at {url}", self.name),
         }
     }
 
@@ -80,9 +117,12 @@ impl System {
         body: Vec<u8>,
     ) -> Result<Response, Error> {
         let query = query.with_some("dc", self.datacenter.as_deref()).with_timeout(TIMEOUT);
-        let sent = self.client.send(method.clone(), path, &query, body.into()).await;
+        let client =
+            self.client.as_ref().map_err(|file| Error::Rejected(format!("{file} is no server")))?;
+        let sent = client.send(method.clone(), path, &query, body.into()).await;
         let failed = |error: ClientError| format!("{} does not respond: {error}", self.name);
         let response = sent.map_err(|error| Error::Unavailable(self.scrubbed(&failed(error))))?;
+        self.responses.update(|count| count + 1);
         let text = || format!("{} {method} {path}: {}", self.name, self.complaint(&response));
         let is_unavailable = || {
             let body = String::from_utf8_lossy(&response.body);
@@ -97,19 +137,49 @@ impl System {
 
     /// Reads JSON; `None` if the system does not have this endpoint.
     pub async fn read(&self, path: &str) -> Result<Option<Listing>, Error> {
-        let response = self.send(Method::GET, path, Query::new(), Vec::new()).await?;
+        self.listing(path, &self.get(path).await?, |bytes| serde_json::from_slice(bytes))
+    }
+
+    /// The same for a long list, whose objects are parsed one at a time and are not in the result.
+    pub async fn read_each(
+        &self,
+        path: &str,
+        mut each: impl FnMut(Value),
+    ) -> Result<Option<Listing>, Error> {
+        self.listing(path, &self.get(path).await?, |bytes| {
+            let Ok(items) = serde_json::from_slice::<Vec<&RawValue>>(bytes) else {
+                return serde_json::from_slice(bytes);
+            };
+            for item in items.iter().filter(|it| it.get().starts_with('{')) {
+                each(item.get().parse()?);
+            }
+            Ok(Value::Null)
+        })
+    }
+
+    fn listing(
+        &self,
+        path: &str,
+        response: &Response,
+        parse: impl FnOnce(&[u8]) -> serde_json::Result<Value>,
+    ) -> Result<Option<Listing>, Error> {
         let (index, header) = (response.index(), "x-consul-results-filtered-by-acls");
         let is_filtered = response.headers.get(header).is_some_and(|value| value == "true");
         let body = match response.status {
-            StatusCode::OK => {
-                response.json().map_err(|error| self.rejected("GET", path, &error.to_string()))?
-            }
+            StatusCode::OK => parse(&response.body).map_err(|error| {
+                self.rejected("GET", path, &format!("the response is not JSON: {error}"))
+            })?,
             StatusCode::NOT_FOUND if index > 0 && path.starts_with("/v1/kv/") => Value::Null,
             StatusCode::NOT_FOUND
             | StatusCode::METHOD_NOT_ALLOWED
             | StatusCode::NOT_IMPLEMENTED => return Ok(None),
-            _ if is_about_kind(&response) => return Ok(None),
-            _ => return Err(self.rejected("GET", path, &self.complaint(&response))),
+            StatusCode::FORBIDDEN
+                if path.starts_with("/v1/acl/") && self.complaint(response).contains("denied") =>
+            {
+                return Ok(Some(Listing { is_filtered: true, ..Listing::default() }));
+            }
+            _ if is_about_kind(response) => return Ok(None),
+            _ => return Err(self.rejected("GET", path, &self.complaint(response))),
         };
         // Lists that are filtered for the anonymous token are not marked.
         let policy = response.headers.get("x-consul-default-acl-policy");
@@ -129,7 +199,7 @@ impl System {
         for (path, pointer) in
             [("/v1/agent/self", "/Config/Datacenter"), ("/v1/catalog/datacenters", "/0")]
         {
-            let response = self.send(Method::GET, path, Query::new(), Vec::new()).await?;
+            let response = self.get(path).await?;
             let body = response.json().unwrap_or_default();
             if let Some(name) = body.pointer(pointer).and_then(Value::as_str) {
                 return Ok(name.to_owned());

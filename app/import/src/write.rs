@@ -3,6 +3,7 @@
 //! Keys go in transactions, each on the condition that it is unchanged. An instance goes in one registration with its
 //! checks, so that it is never served without them; a transaction cannot carry all fields of a check.
 
+use super::acl;
 use super::inventory::{Inventory, KINDS, LIVENESS, NEWER_FIELDS};
 use super::plan::Plan;
 use super::row::{Id, Part, Row, text};
@@ -68,12 +69,51 @@ pub struct Writer<'w> {
 impl Writer<'_> {
     /// Makes the changes. After an error, any of them may have been made.
     pub async fn write(&self, part: Part) -> Result<Failures, Error> {
+        self.system.unwritten.set(self.plan.writes.len() + self.plan.removals.len());
         match part {
             Part::Catalog => self.catalog().await,
             Part::Keys => self.keys().await,
             Part::Queries => self.send_all(self.queries(), 1).await,
             Part::Config => self.send_all(self.entries(), 1).await,
+            Part::Acl => self.objects().await,
         }
+    }
+
+    /// Removals are first, so that their names are free. An object is written after those that it refers to.
+    async fn objects(&self) -> Result<Failures, Error> {
+        let mut failures = Failures::new();
+        for kind in acl::KINDS.into_iter().rev() {
+            let requests =
+                self.removals().filter(|(id, _)| id.table() == kind.table).map(|(id, row)| {
+                    let path = path(&format!("/v1/acl/{}/", kind.name), row.text(kind.id));
+                    // The anonymous token only loses its rights.
+                    match acl::is_built_in(row.text(kind.id)) {
+                        true => Request::new(
+                            id,
+                            Method::PUT,
+                            path,
+                            Some(&json!({ "Description": row.text("Description") })),
+                        ),
+                        false => Request::new(id, Method::DELETE, path, None),
+                    }
+                });
+            failures.extend(self.send_all(requests, AT_ONCE).await?);
+        }
+        for kind in acl::KINDS {
+            let requests =
+                self.writes().filter(|(id, _)| id.table() == kind.table).map(|(id, row)| {
+                    let mut body = row.body.clone();
+                    body["CreateTime"] = row.address.as_str().into();
+                    Request::new(
+                        id,
+                        Method::PUT,
+                        format!("/v1/rutter/import/acl/{}", kind.name),
+                        Some(&body),
+                    )
+                });
+            failures.extend(self.send_all(requests, AT_ONCE).await?);
+        }
+        Ok(failures)
     }
 
     fn writes(&self) -> impl Iterator<Item = (&Id, &Row)> {
@@ -175,6 +215,8 @@ impl Writer<'_> {
             let response =
                 self.system.send(Method::PUT, "/v1/txn", Query::new(), body.into()).await?;
             if response.status == StatusCode::OK {
+                self.system.unwritten.update(|rows| rows.saturating_sub(ids.len()));
+
                 return Ok(Failures::new());
             }
         }
@@ -226,8 +268,16 @@ impl Writer<'_> {
             )
         });
         let writes = writes.into_iter().map(|(id, row)| {
-            Request::new(id, Method::PUT, "/v1/config", Some(&row.body))
-                .with("cas", self.index_of(id))
+            let put = |body: &Value| {
+                Request::new(id, Method::PUT, "/v1/config", Some(body))
+                    .with("cas", self.index_of(id))
+            };
+            let (mut body, with_ids) = (row.body.clone(), row.address.parse::<Value>());
+            let Some(sources) = with_ids.ok().filter(|_| self.system.name == "rutter") else {
+                return put(&body);
+            };
+            body["Sources"] = sources;
+            put(&body).with("import-ids", true)
         });
         writes.chain(removals)
     }
@@ -251,6 +301,7 @@ impl Writer<'_> {
         if let Some(older) = for_older_consul(&response, &body) {
             response = send(older).await?;
         }
+        self.system.unwritten.update(|rows| rows.saturating_sub(ids.len()));
         let failure = match response.status {
             StatusCode::OK if is_false(&response) => Failure::Raced,
             StatusCode::OK => return Ok(Failures::new()),

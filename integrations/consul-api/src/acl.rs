@@ -13,6 +13,7 @@ pub mod authorize;
 pub mod binding_rule;
 mod body;
 pub mod bootstrap;
+pub mod import;
 mod links;
 pub mod login;
 pub mod policy;

@@ -106,7 +106,8 @@ fn cas(call: &Call) -> Result<Option<Index>, Problem> {
 pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     let given = Entry::read(&gocompat::json::parse(&call.body().await?).map_err(undecodable)?)?;
     let (unchanged, access) = (cas(&call)?, call.access()?);
-    let entry = given.finish(false)?;
+    // `import consul` keeps the ids of intentions, by which Terraform knows them.
+    let entry = given.finish(call.query.has("import-ids"))?;
     let auth = call.authorizer();
 
     let (kind, name) = (entry.kind.clone(), entry.name.clone());

@@ -184,5 +184,6 @@ pub static ROUTES: &[Route] = &[
     route("/v1/peering/token", Unread, Write, &[(Post, UNSUPPORTED)]),
     route("/v1/peerings", Partition, Read, &[(Get, read(PLAIN, absent::none))]),
     route("/v1/snapshot", Unread, Read, &[(Get, wait!(snapshot::save)), (Put, act!(snapshot::restore))]).with_dc(),
+    Route::new("/v1/rutter/import/acl/", Write, &[(Put, act!(acl::import::put))]),
     Route::new("/metrics", Bulk, &[(Get, act!(metrics::scrape))]),
 ];

@@ -21,7 +21,7 @@ pub const JWT: &str = "jwt";
 /// The longest name of an auth method.
 const MAX_NAME: usize = 128;
 
-fn decode(json: &Json) -> Result<AuthMethod, Problem> {
+pub(super) fn decode(json: &Json) -> Result<AuthMethod, Problem> {
     let at = FieldPath::root("ACLAuthMethod");
     let mut method = AuthMethod { config: "{}".into(), ..AuthMethod::default() };
     body::members(json, "structs.ACLAuthMethod", &mut |key, value| {
@@ -84,11 +84,7 @@ fn invalid(why: impl std::fmt::Display) -> Problem {
 
 /// Validates all but the configuration, and takes a missing type from the stored auth method.
 fn completed(scope: &Scope, mut method: AuthMethod) -> Result<AuthMethod, Problem> {
-    if method.name.is_empty() {
-        return Err(invalid("no Name is set"));
-    } else if !is_name(&method.name, MAX_NAME) {
-        return Err(invalid("invalid Name. Only alphanumeric characters, '-' and '_' are allowed"));
-    }
+    check_name(&method.name)?;
     if let Some(old) = find(scope, &method.name) {
         if !method.kind.is_empty() && method.kind != old.kind {
             return Err(Problem::invalid("the Type field of an Auth Method is immutable"));
@@ -122,4 +118,13 @@ async fn check_config(method: &AuthMethod) -> Result<(), String> {
         Some(name) => Err(format!("Config.{name} is required")),
         None => Ok(()),
     }
+}
+
+pub(super) fn check_name(name: &str) -> Result<(), Problem> {
+    if name.is_empty() {
+        return Err(invalid("no Name is set"));
+    } else if !is_name(name, MAX_NAME) {
+        return Err(invalid("invalid Name. Only alphanumeric characters, '-' and '_' are allowed"));
+    }
+    Ok(())
 }

@@ -40,7 +40,7 @@ enum Binding {
 }
 
 /// A binding rule without its id, and the id as the body has it.
-fn decode(json: &Json) -> Result<(BindingRule, Text), Problem> {
+pub(super) fn decode(json: &Json) -> Result<(BindingRule, Text), Problem> {
     let at = FieldPath::root("ACLBindingRule");
     let (mut rule, mut id) = (BindingRule::default(), Text::default());
     body::members(json, "structs.ACLBindingRule", &mut |key, value| {

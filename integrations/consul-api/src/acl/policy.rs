@@ -16,7 +16,7 @@ use uuid::Uuid;
 const MAX_NAME: usize = 128;
 
 /// A policy without its id, and the id as the body has it.
-fn decode(json: &Json) -> Result<(Policy, Text), Problem> {
+pub(super) fn decode(json: &Json) -> Result<(Policy, Text), Problem> {
     let (at, mut policy, mut id) =
         (FieldPath::root("ACLPolicy"), Policy::default(), Text::default());
     body::members(json, "structs.ACLPolicy", &mut |key, value| {

@@ -18,14 +18,14 @@ pub const MAX_NAME: usize = 256;
 
 /// A role in a body.
 #[derive(Default)]
-struct Given {
-    id: Text,
-    name: Text,
-    description: Text,
-    links: links::Given,
+pub(super) struct Given {
+    pub id: Text,
+    pub name: Text,
+    pub description: Text,
+    pub links: links::Given,
 }
 
-fn decode(json: &Json) -> Result<Given, Problem> {
+pub(super) fn decode(json: &Json) -> Result<Given, Problem> {
     let (at, mut given) = (FieldPath::root("ACLRole"), Given::default());
     body::members(json, "structs.ACLRole", &mut |key, value| {
         match key {

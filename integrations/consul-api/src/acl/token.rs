@@ -25,7 +25,7 @@ const DECODING_FAILED: &str = "Token decoding failed";
 
 /// A token in a body.
 #[derive(Default)]
-struct Given {
+pub(super) struct Given {
     accessor: Text,
     secret: Text,
     description: Text,
@@ -34,9 +34,10 @@ struct Given {
     auth_method: Text,
     ttl: Nanos,
     expires: Option<Timestamp>,
+    created: Option<Timestamp>,
 }
 
-fn decode(json: &Json) -> Result<Given, Problem> {
+pub(super) fn decode(json: &Json) -> Result<Given, Problem> {
     let (at, mut given) = (FieldPath::root("ACLToken"), Given::default());
     body::members(json, "structs.ACLToken", &mut |key, value| {
         match key {
@@ -46,6 +47,7 @@ fn decode(json: &Json) -> Result<Given, Problem> {
             "local" => at.boolean("Local", value, &mut given.is_local)?,
             "authmethod" => at.text("AuthMethod", value, &mut given.auth_method)?,
             "expirationttl" => body::duration(&at, "ExpirationTTL", value, &mut given.ttl)?,
+            "createtime" => given.created = time(&at, value).ok().flatten(),
             "expirationtime" => given.expires = time(&at, value)?,
             _ => return given.links.read(&at, key, value),
         }
@@ -121,6 +123,37 @@ pub async fn delete(mut call: Call) -> Result<Answer, Problem> {
 }
 
 impl Given {
+    /// Whether the primary datacenter stores it.
+    pub(super) fn is_global(&self) -> bool {
+        !self.is_local && self.auth_method.is_empty()
+    }
+
+    /// The token with its secret, as another system has issued it.
+    pub(super) fn imported(&self, scope: &Scope) -> Result<(Object, Option<Secret>), Stop> {
+        let accessor = super::import::id(&self.accessor)?;
+        let holder = scope.objects.presented(&catalog::Token::new(&self.secret));
+        let key = Kind::Token.key(accessor);
+        if holder.map(|it| it.key()) != scope.objects.get(key).map(|it| it.key()) {
+            return Err(
+                Problem::invalid("a token here has this id or this secret, but not both").into()
+            );
+        }
+        if !self.auth_method.is_empty() {
+            super::import::must_have_method(scope, &self.auth_method)?;
+        }
+        let token = Token {
+            accessor,
+            description: self.description.clone(),
+            links: self.links(scope)?,
+            is_local: self.is_local,
+            auth_method: self.auth_method.clone(),
+            created: self.created.map_or(scope.now, |it| it.min(scope.now)),
+            expires: self.expires,
+            ..Token::default()
+        };
+        Ok((Object::Token(token), Some(Secret(self.secret.clone()))))
+    }
+
     fn create(&self, scope: &Scope) -> Result<Change, Stop> {
         let new = |text: &Text, field: &str| match check_id(scope, text) {
             _ if text.is_empty() => Ok(Text::from(Uuid::new_v4().to_string())),

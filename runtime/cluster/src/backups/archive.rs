@@ -69,8 +69,7 @@ pub enum ArchiveError {
     Damaged(String),
     /// Consul has written it.
     #[error(
-        "the snapshot was written by Consul, whose state rutter cannot read; copy the keys with `consul kv export` and \
-         `rutter kv import`, and let the agents register their services again"
+        "the snapshot was written by Consul, whose state rutter cannot read; `rutter import consul FILE` copies its data"
     )]
     OfConsul,
     /// A newer version has written it.

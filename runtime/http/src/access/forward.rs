@@ -37,6 +37,7 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/drain/" | "/v1/rutter/flapping/" if call.request.head.method != Method::GET => {
             When::NodesHidden
         }
+        "/v1/rutter/import/acl/" => When::Filtered,
         "/v1/txn" => When::Requested,
         "/v1/query" | "/v1/query/" | "/v1/rutter/audit" | "/v1/rutter/quotas" => When::Filtered,
         other if other.starts_with("/v1/acl/") || other.starts_with("/v1/connect/intentions") => {

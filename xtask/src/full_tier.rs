@@ -30,6 +30,7 @@ const SETS: &[Set] = &[
     Set { name: "patroni", pins: &["requirements.txt"], install: pip },
     Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
+    Set { name: "stack", pins: &["packages.txt"], install: conda },
     Set { name: "java", pins: &["pom.xml"], install: maven },
     Set { name: "docker", pins: &["packages.txt"], install: debian },
     Set { name: "podman", pins: &["packages.txt"], install: debian },
@@ -42,6 +43,24 @@ fn debian(to: &Path) -> Command {
     let mut unpack = Command::new("xargs");
     unpack.arg("--arg-file").arg(to.join("packages.txt")).arg("testing/clients/unpack").arg(to);
     unpack
+}
+
+/// Installs programs from conda-forge.
+fn conda(to: &Path) -> Command {
+    let mut micromamba = Command::new("micromamba");
+    micromamba
+        .args([
+            "create",
+            "--yes",
+            "--quiet",
+            "--override-channels",
+            "--channel=conda-forge",
+            "--prefix",
+        ])
+        .arg(to.join("programs"))
+        .arg("--file")
+        .arg(to.join("packages.txt"));
+    micromamba
 }
 
 /// Maven stores all downloads, its own plugins too, next to the libraries, and so within `target`.

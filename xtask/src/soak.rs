@@ -57,6 +57,8 @@ enum Part {
     Upgrade,
     /// Check that keys, transactions and locks are linearizable while links are cut and servers change
     Partitions,
+    /// Time an import of 120,000 rows from the real Consul; give it an optimised `--binary`
+    Import,
 }
 
 impl Soak {
@@ -81,6 +83,9 @@ impl Soak {
                     .into_iter()
                     .try_for_each(|name| run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older)))
             }
+            Part::Import => run(self
+                .black_box("stack::the_real_consul_is_copied")?
+                .env("RUTTER_SOAK_IMPORT", "1")),
             Part::Partitions => ["3", "5"].into_iter().try_for_each(|count| self.partition(count)),
         })
     }

@@ -110,7 +110,7 @@ pub struct AgentFlags {
     /// Number of rotated log files to keep; 0 for all, -1 for none
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     log_rotate_max_files: Option<i64>,
-    /// Accepted with a warning: syslog is not supported yet
+    /// Also write the log to syslog
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     syslog: Option<bool>,
     /// Enable script checks, also those registered over HTTP: anyone who may register a check can
@@ -139,7 +139,6 @@ pub struct AgentFlags {
 
 /// Runs an agent until it is stopped.
 pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
-    let syslog = flags.syslog == Some(true);
     let is_in_image = flags.is_in_image;
     let mut inputs = flags.into_inputs();
     if is_in_image {
@@ -148,9 +147,6 @@ pub fn run(flags: AgentFlags, invoked_as: &str) -> anyhow::Result<()> {
     let mut loaded = inputs.load()?;
     if is_in_image {
         loaded.warnings.extend(entrypoint::without_volume(&loaded.config));
-    }
-    if syslog {
-        loaded.warnings.push("-syslog is accepted but has no effect in this version".to_owned());
     }
     wiring::run(wiring::Plan { loaded, inputs, sample: false, invoked_as: invoked_as.to_owned() })
 }
@@ -166,7 +162,12 @@ impl AgentFlags {
         Inputs {
             paths: self.config_file.clone(),
             format: self.config_format,
-            fragments: self.hcl.clone(),
+            fragments: self
+                .hcl
+                .iter()
+                .cloned()
+                .chain(self.syslog.map(|is| format!("enable_syslog = {is}")))
+                .collect(),
             other_flags: self.key_flags.tree(),
             dev: self.dev(),
             only_checked: false,

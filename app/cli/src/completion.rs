@@ -26,6 +26,41 @@ enum SupportedShell {
     Fish,
 }
 
+impl SupportedShell {
+    /// Adds the spelling with one dash to the long flags in a line of clap's script.
+    fn with_one_dash(self, line: &str) -> String {
+        let flags = |text: &str| {
+            Vec::from_iter(
+                text.split([' ', '"']).filter(|it| it.starts_with("--")).map(|it| &it[1..]),
+            )
+            .join(" ")
+        };
+        match (self, line.trim_start()) {
+            (SupportedShell::Bash, text) if text.starts_with("opts=\"-") => {
+                line.replacen('"', &format!("\"{} ", flags(text)), 1)
+            }
+            (SupportedShell::Bash, text) if text.starts_with("--") && text.ends_with(')') => {
+                line.replacen(')', &format!("|{}", flags(text)), 1)
+            }
+            (SupportedShell::Zsh, text)
+                if (text.starts_with("'--") || text.starts_with("'*--"))
+                    && text.ends_with("' \\") =>
+            {
+                format!("{line}\n{}", line.replacen("--", "-", 1))
+            }
+            (SupportedShell::Fish, text) if text.starts_with("complete ") => match text
+                .split_once(" -l ")
+            {
+                Some((before, after)) => {
+                    format!("{before} -o {} -l {after}", after.split(' ').next().unwrap_or(after))
+                }
+                None => line.to_owned(),
+            },
+            _ => line.to_owned(),
+        }
+    }
+}
+
 impl Completion {
     /// Prints the script.
     pub fn run(self, mut tree: clap::Command, invoked_as: &str) -> Outcome {
@@ -36,7 +71,9 @@ impl Completion {
         };
         let mut script = Vec::new();
         clap_complete::generate(shell, &mut tree, invoked_as, &mut script);
-        output::print_bytes(script.trim_ascii_end());
+        let script = String::from_utf8_lossy(&script);
+        let lines = Vec::from_iter(script.lines().map(|line| self.shell.with_one_dash(line)));
+        output::print_bytes(lines.join("\n").trim_end().as_bytes());
         Ok(())
     }
 }

@@ -11,6 +11,7 @@ mod completion;
 mod config;
 mod connect;
 mod converge;
+mod debug;
 mod dev;
 mod doctor;
 mod drain;
@@ -22,6 +23,7 @@ mod go_flags;
 mod history;
 mod import;
 mod info;
+mod intention;
 mod join;
 mod key_flags;
 mod keygen;
@@ -90,6 +92,8 @@ enum Command {
     Connect(connect::Connect),
     /// Wait until DNS and all sinks have applied the catalog
     Converge(converge::Converge),
+    /// Write an archive for a bug report, without secrets
+    Debug(debug::DebugFlags),
     /// Run one or more servers with a sample service, without configuration
     Dev(dev::DevFlags),
     /// Show how the catalog differs from an earlier state
@@ -110,6 +114,8 @@ enum Command {
     Import(import::Import),
     /// Print statistics of the agent
     Info(info::Info),
+    /// Read and change which services may connect to which
+    Intention(intention::Intention),
     /// Make the agent join a cluster
     Join(join::Join),
     /// Generate a key for gossip encryption
@@ -173,6 +179,7 @@ impl Command {
             Command::Config(command) => client::run(command.run()),
             Command::Connect(command) => client::run(command.run()),
             Command::Converge(command) => client::run(command.run()),
+            Command::Debug(command) => client::run(command.run()),
             Command::Diff(command) => client::run(command.run()),
             Command::Doctor(command) => client::run(command.run()),
             Command::Drain(command) => client::run(command.run()),
@@ -182,6 +189,7 @@ impl Command {
             Command::History(command) => client::run(command.run()),
             Command::Import(command) => client::run(command.run()),
             Command::Info(command) => client::run(command.run()),
+            Command::Intention(command) => client::run(command.run()),
             Command::Join(command) => client::run(command.run()),
             Command::Keygen(command) => command.run(),
             Command::Keyring(command) => client::run(command.run()),

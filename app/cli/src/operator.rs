@@ -9,6 +9,7 @@ mod raft;
 mod recover;
 mod reset_time;
 mod secure;
+mod usage;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};
@@ -40,6 +41,8 @@ enum Command {
     Secure(secure::Secure),
     /// Shut a client agent out of the cluster
     ShutOut(agents::ShutOut),
+    /// Count services and instances
+    Usage(usage::Usage),
 }
 
 impl Operator {
@@ -55,6 +58,7 @@ impl Operator {
             Command::ResetTime(command) => command.run().await,
             Command::Secure(command) => command.run().await,
             Command::ShutOut(command) => command.run().await,
+            Command::Usage(command) => command.run().await,
         }
     }
 }

@@ -43,6 +43,15 @@ impl ValidateFlags {
             for warning in &loaded.warnings {
                 output::eprint(warning);
             }
+        }
+        if !loaded.config.errors.is_empty() {
+            return Err(format!(
+                "Config validation failed: error: {}",
+                loaded.config.errors.join("\n")
+            )
+            .into());
+        }
+        if self.quiet != Some(true) {
             output::print("Configuration is valid!");
         }
         Ok(())

@@ -74,15 +74,43 @@ fn has_peers(raw: &Raw) -> bool {
 
 /// The addresses on which HTTP and DNS are served.
 pub(super) fn client_addresses(raw: &Raw) -> anyhow::Result<(Vec<IpAddr>, Vec<IpAddr>)> {
-    let client = raw.client_addr.as_deref().unwrap_or("127.0.0.1");
-    ip_list("client_addr", client)?;
-    let of = |key, own: &Option<String>| ip_list(key, own.as_deref().unwrap_or(client));
-    Ok((of("addresses.http", &raw.addresses.http)?, of("addresses.dns", &raw.addresses.dns)?))
+    let client = for_clients(raw)?;
+    let of = |key, own: Option<&str>| own.map_or(Ok(client.clone()), |own| ip_list(key, own));
+    let without_sockets =
+        |text: &str| Vec::from_iter(text.split(' ').filter(|it| !it.starts_with(UNIX))).join(" ");
+    let http = match given(&raw.addresses.http).map(without_sockets) {
+        Some(rest) if rest.trim().is_empty() => Vec::new(),
+        rest => of("addresses.http", rest.as_deref())?,
+    };
+    Ok((http, of("addresses.dns", given(&raw.addresses.dns))?))
+}
+
+/// As in Consul, an empty `client_addr` means that nothing listens.
+fn for_clients(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
+    match raw.client_addr.as_deref().unwrap_or("127.0.0.1") {
+        "" => Ok(Vec::new()),
+        text => ip_list("client_addr", text),
+    }
+}
+
+const UNIX: &str = "unix://";
+
+/// The paths of the unix sockets for HTTP.
+pub(super) fn http_sockets(raw: &Raw) -> impl Iterator<Item = &str> {
+    raw.addresses
+        .http
+        .iter()
+        .flat_map(|text| text.split(' '))
+        .filter_map(|it| it.strip_prefix(UNIX))
+}
+
+/// A text unless it is empty, which means the default.
+pub(super) fn given(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.trim().is_empty())
 }
 
 /// The addresses for HTTPS. Earlier versions accepted any value, so it is not read while the port is off.
 pub(super) fn https_addresses(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
-    let own =
-        raw.addresses.https.as_deref().filter(|_| raw.ports.https.is_some_and(|port| port >= 0));
-    ip_list("addresses.https", own.or(raw.client_addr.as_deref()).unwrap_or("127.0.0.1"))
+    let own = given(&raw.addresses.https).filter(|_| raw.ports.https.is_some_and(|port| port >= 0));
+    own.map_or_else(|| for_clients(raw), |own| ip_list("addresses.https", own))
 }

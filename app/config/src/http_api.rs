@@ -5,8 +5,14 @@ use anyhow::Context;
 use http::header::{HeaderName, HeaderValue};
 
 /// The block `http_config`, and other settings for all requests.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct HttpConfig {
+    /// The unix sockets on which HTTP is served.
+    pub sockets: Vec<std::path::PathBuf>,
+    /// Who may use them.
+    pub socket_access: SocketAccess,
+    /// The most requests a second.
+    pub rates: rutter_http::rates::RateLimits,
     /// The networks that may use methods that write; empty for all.
     pub allow_write_from: Vec<net::Network>,
     /// Paths with one of these prefixes are rejected.
@@ -21,6 +27,17 @@ pub struct HttpConfig {
     pub printable_paths: bool,
     /// The path of the web page, with a slash at each end; `None` if it is disabled.
     pub ui_path: Option<String>,
+}
+
+/// The block `unix_sockets`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SocketAccess {
+    /// The name or number of the owner.
+    pub user: Option<String>,
+    /// The name or number of the group.
+    pub group: Option<String>,
+    /// The permissions.
+    pub mode: Option<u32>,
 }
 
 /// The path of the web page unless another is configured.
@@ -63,6 +80,9 @@ pub(super) fn http_api(raw: &Raw, dev: bool) -> anyhow::Result<HttpConfig> {
     // In Consul, 0 and negative numbers mean the default limit.
     let given = typed.max_header_bytes.and_then(|bytes| usize::try_from(bytes).ok());
     Ok(HttpConfig {
+        sockets: super::addresses::http_sockets(raw).map(Into::into).collect(),
+        socket_access: SocketAccess::default(),
+        rates: Default::default(),
         allow_write_from: allow_write_from.context("http_config.allow_write_http_from")?,
         block_endpoints: typed.block_endpoints.clone().unwrap_or_default(),
         max_header_bytes: given.filter(|bytes| *bytes > 0),

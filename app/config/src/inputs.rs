@@ -42,7 +42,7 @@ impl Format {
     pub(super) fn reader(self) -> fn(&str) -> Result<Tree, SyntaxError> {
         match self {
             Format::Hcl => gocompat::hcl::parse,
-            Format::Json => gocompat::hcl::parse_json,
+            Format::Json => |text| gocompat::hcl::parse_json(text).map(sort::with_last_lists),
         }
     }
 }
@@ -162,6 +162,7 @@ impl Inputs {
             bail!("{}", complaints::together(all.complaints));
         }
         let mut config = super::Config { access, tls, ..resolved? };
+        let lenient = super::lenient::read(&all.guards, &mut config, &mut all.warnings);
         let fixed = self.protect(&mut config, &mut all.warnings)?;
         config.connect.read(&all.guards, &mut all.warnings);
         let domains = own.setup(&config).domains;
@@ -175,7 +176,7 @@ impl Inputs {
         let mut typed = serde_json::to_value(&all.raw)?;
         if let Some(typed) = typed.as_object_mut() {
             typed.extend(blocks::json(&all.own));
-            typed.extend(fixed);
+            typed.extend(fixed.into_iter().chain(lenient));
         }
         let definitions = all.definitions;
         let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, files, definitions };

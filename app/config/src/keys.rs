@@ -64,60 +64,15 @@ pub(super) const APPLIED: &[&str] = &[
     "tagged_addresses",
 ];
 
-/// Keys of features that do not exist yet: accepted, with a warning.
-pub(super) const LATER: &[&str] = &[
-    "acl_disabled_ttl",
-    "acl_enforce_version_8",
-    "acl_policy_ttl",
-    "acl_role_ttl",
-    "acl_token_ttl",
+/// The keys that `lenient` reads.
+pub(super) const LENIENT: &[&str] = &[
     "advertise_reconnect_timeout",
-    "build_date",
-    "cache",
-    "cloud",
-    "disable_anonymous_signature",
-    "disable_host_node_id",
-    "disable_remote_exec",
-    "enable_acl_replication",
     "enable_agent_tls_for_checks",
-    "enable_central_service_config",
-    "enable_debug",
     "enable_syslog",
-    "experiments",
-    "license_path",
-    "locality",
-    "non_voting_server",
-    "partition",
-    "peering",
-    "primary_gateways",
-    "primary_gateways_interval",
-    "protocol",
-    "raft_boltdb",
-    "raft_logstore",
-    "raft_prevote_disabled",
-    "raft_protocol",
-    "raft_snapshot_interval",
-    "raft_snapshot_threshold",
-    "raft_trailing_logs",
-    "read_replica",
-    "reporting",
-    "revision",
-    "rpc",
-    "segment",
-    "segments",
-    "server_rejoin_age_max",
-    "snapshot_agent",
     "syslog_facility",
     "telemetry",
-    "tls_prefer_server_cipher_suites",
     "translate_wan_addrs",
-    "ui_dir",
     "unix_sockets",
-    "use_streaming_backend",
-    "version",
-    "version_metadata",
-    "version_prerelease",
-    "xds",
 ];
 
 /// The keys that `ui` reads.
@@ -221,7 +176,7 @@ const TLS: &[&str] = &[
     "verify_server_hostname",
 ];
 
-/// The keys of blocks without effect, so that misspelt ones are reported nevertheless.
+/// The keys of the blocks that `Raw` does not have, so that misspelt ones are reported.
 pub(super) const INNER: &[(&str, &[&str])] = &[
     (
         "acl",
@@ -344,7 +299,7 @@ pub(super) const INNER: &[(&str, &[&str])] = &[
     ("xds", &["update_max_per_second"]),
 ];
 
-/// Blocks and their keys that will be applied later. A key that is also applied gets a warning if it is enabled.
+/// Blocks, their keys that are applied, and those without effect. A key in both lists gets a warning if it is enabled.
 pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
     ("addresses", &["dns", "http", "https"], &["grpc", "grpc_tls"]),
     ("autopilot", AUTOPILOT, &[]),
@@ -352,7 +307,6 @@ pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
         "dns_config",
         &[
             "a_record_limit",
-            // Responses are never stale and never from a cache, so these four keys change nothing.
             "allow_stale",
             "cache_max_age",
             "disable_compression",

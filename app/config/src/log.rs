@@ -14,6 +14,8 @@ pub struct LogTo {
     pub file: Option<PathBuf>,
     /// When the file is rotated.
     pub rotation: Rotation,
+    /// The number of the facility, if syslog also gets the lines.
+    pub syslog: Option<usize>,
 }
 
 /// Consul's default for the age at which a file is rotated.
@@ -26,6 +28,7 @@ pub(super) fn log_to(raw: &Raw) -> anyhow::Result<LogTo> {
     let most = raw.log_rotate_bytes.unwrap_or(0);
     let keep = raw.log_rotate_max_files.unwrap_or(0);
     Ok(LogTo {
+        syslog: None,
         json: raw.log_json.unwrap_or(false),
         file: raw.log_file.clone().filter(|path| !path.as_os_str().is_empty()),
         rotation: Rotation {

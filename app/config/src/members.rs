@@ -6,6 +6,7 @@ use super::resolve::duration_of;
 use anyhow::{Context, anyhow, ensure};
 use base64::engine::general_purpose::STANDARD;
 use base64::{DecodeError, Engine};
+use integration::join::lookup;
 use model::Nanos;
 use rutter_core::{Expect, Join};
 use std::net::IpAddr;
@@ -38,18 +39,17 @@ pub struct Members {
     pub leave_on_interrupt: bool,
     /// Whether a client agent joins the members of its last run although it has left them.
     pub rejoins: bool,
+    /// How long the others remember this client agent after it has failed.
+    pub advertised_timeout: Option<Duration>,
 }
 
 /// The time between two attempts to join, as in Consul.
 const RETRY_INTERVAL: Nanos = Nanos::seconds(30);
 
-/// Cloud providers, from which Consul learns the addresses of other servers.
-const PROVIDER: &str = "provider=";
-
 impl Members {
     /// Whether other servers may exist now or later, so that this one must be reachable for them.
     pub fn expects_others(&self) -> bool {
-        self.expect != Expect::Alone || !self.join.addresses.is_empty()
+        self.expect != Expect::Alone || !self.join.is_empty()
     }
 
     /// Whether the node leaves its cluster when this signal ends it: `INT` or `TERM`.
@@ -80,6 +80,7 @@ pub(super) fn members(raw: &Raw, bind: IpAddr, gossip_port: u16) -> anyhow::Resu
     let port = if gossip_port == 0 { GOSSIP_PORT } else { gossip_port };
     let multiplier = raw.performance.raft_multiplier.map(u32::try_from).transpose();
     Ok(Members {
+        advertised_timeout: None,
         expect,
         gossip_bind: gossip_bind.unwrap_or(bind),
         gossip_port_given: raw.ports.serf_lan.is_some(),
@@ -105,17 +106,16 @@ pub const GOSSIP_PORT: u16 = 8301;
 /// Warnings about keys of this file that have no effect, or a surprising one.
 pub(super) fn warnings(raw: &Raw) -> Vec<String> {
     let mut warnings = super::autopilot::resolve(&raw.autopilot).1;
-    let providers = raw
-        .retry_join
-        .iter()
-        .chain(&raw.retry_join_wan)
-        .flatten()
-        .filter(|address| address.contains(PROVIDER));
-    warnings.extend(providers.map(|address| {
-        let name = address.split_whitespace().find(|word| word.starts_with(PROVIDER));
-        let name = name.unwrap_or(PROVIDER);
-        format!("retry_join: {name} has no effect in this version; list addresses or DNS names")
-    }));
+    for (key, entries) in [("retry_join", &raw.retry_join), ("retry_join_wan", &raw.retry_join_wan)]
+    {
+        warnings.extend(
+            entries
+                .iter()
+                .flatten()
+                .filter_map(|entry| lookup(entry)?.err())
+                .map(|why| format!("{key}: {why}")),
+        );
+    }
     if raw.server != Some(true) && raw.retry_join_wan.is_some() {
         warnings.push("retry_join_wan has no effect on a client agent".to_owned());
     }
@@ -130,6 +130,19 @@ pub(super) fn warnings(raw: &Raw) -> Vec<String> {
         }
     }
     warnings
+}
+
+/// The error of a node that needs others, and can use no entry of `retry_join`.
+pub(super) fn errors(raw: &Raw, members: &Members) -> Vec<String> {
+    let unusable = raw.retry_join.iter().flatten().filter_map(|entry| lookup(entry)?.err());
+    let unusable = unusable.filter(|_| members.join.is_empty() && members.expect != Expect::Alone);
+    unusable
+        .map(|why| {
+            format!(
+                "this agent cannot join a cluster, because retry_join has no usable entry: {why}"
+            )
+        })
+        .collect()
 }
 
 /// Decodes a key, with Consul's errors.
@@ -154,12 +167,10 @@ pub(super) fn join(
     most: Option<i64>,
     port: u16,
 ) -> anyhow::Result<Join> {
-    let addresses = addresses
-        .iter()
-        .flatten()
-        .filter(|address| !address.is_empty() && !address.contains(PROVIDER));
+    let addresses = addresses.iter().flatten().filter(|address| !address.is_empty());
     Ok(Join {
-        addresses: addresses.cloned().collect(),
+        lookups: addresses.clone().filter_map(|entry| lookup(entry)?.ok()).collect(),
+        addresses: addresses.filter(|entry| lookup(entry).is_none()).cloned().collect(),
         port,
         interval: duration_of(key, interval)?
             .unwrap_or(RETRY_INTERVAL)
@@ -183,6 +194,9 @@ pub(super) fn timing(
     ];
     for (key, text, period) in periods {
         let Some(given) = duration_of(&key, text)? else { continue };
+        if given.0 == 0 && key == remember.0 {
+            continue;
+        }
         let given: Option<Duration> = given.positive();
         *period = given.with_context(|| format!("{key} must be more than 0"))?;
     }

@@ -44,7 +44,11 @@ pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
         https: typed.https.and_then(|port| port.try_into().ok()),
         dns_tls: port("dns_tls", typed.dns_tls.or(Some(-1)), 0)?,
         dns: port("dns", typed.dns, 8600)?,
-        server: needed("server", typed.server, 8300)?,
+        server: needed(
+            "server",
+            typed.server.filter(|port| *port >= 0 || raw.server == Some(true)),
+            8300,
+        )?,
         serf_lan: needed("serf_lan", typed.serf_lan, gossip)?,
         serf_wan: port(
             "serf_wan",
@@ -59,7 +63,7 @@ pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
 fn port(name: &str, given: Option<i64>, usual: u16) -> anyhow::Result<Option<u16>> {
     match given {
         None => Ok(Some(usual)),
-        Some(-1) => Ok(None),
+        Some(..0) => Ok(None),
         Some(port) => match u16::try_from(port) {
             Ok(port) => Ok(Some(port)),
             Err(_) => bail!("ports.{name}={port}: a port is 0 to 65535, or -1 for none"),

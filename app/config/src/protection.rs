@@ -37,7 +37,11 @@ pub(super) fn refusals(guards: &[Guard]) -> Vec<String> {
 /// unless it is empty or disabled.
 fn enables(key: &str, tree: &Tree) -> bool {
     match key {
-        _ if key.split('.').next().is_some_and(|block| super::keys::ACCESS.contains(&block)) => {
+        _ if key
+            .split('.')
+            .next()
+            .is_some_and(|block| !super::keys::PROTECTION.contains(&block)) =>
+        {
             false
         }
         "auto_config.enabled" | "auto_config.authorization.enabled" => !is_off_or_empty(tree),

@@ -29,6 +29,10 @@ pub struct Config {
     pub secured: crate::steps::Steps,
     /// Warnings for the operator.
     pub warnings: Vec<String>,
+    /// Why the agent cannot do its work, although it starts.
+    pub errors: Vec<String>,
+    /// The metrics under Consul's names.
+    pub telemetry: rutter_http::exposition::Telemetry,
     /// The file for the process id.
     pub pid_file: Option<PathBuf>,
     /// Whether the configuration is reloaded when a file changes.
@@ -205,6 +209,8 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         secured: crate::steps::Steps::default(),
         https: super::addresses::https_addresses(&raw).map_err(|error| format!("{error:#}")),
         warnings: warnings(&raw, &name, dev),
+        errors: members::errors(&raw, &members),
+        telemetry: Default::default(),
         members,
         wan: super::wan::wan(&raw, ports.serf_wan)?,
         server,
@@ -246,7 +252,8 @@ fn node_id(raw: &Raw) -> anyhow::Result<Option<Uuid>> {
 }
 
 fn node_name(raw: &Raw) -> anyhow::Result<String> {
-    let name = raw.node_name.clone().map_or_else(net::host::name, Ok)?;
+    let name =
+        raw.node_name.clone().filter(|name| !name.is_empty()).map_or_else(net::host::name, Ok)?;
     ensure!(!name.is_empty(), "node_name cannot be empty");
     Ok(name)
 }
@@ -279,8 +286,15 @@ fn limits(raw: &Raw) -> anyhow::Result<Limits> {
             typed.kv_max_value_size,
             KV_MAX_VALUE_SIZE,
         )?,
-        txn_max_req_len: bytes("limits.txn_max_req_len", typed.txn_max_req_len, TXN_MAX_REQ_LEN)?,
-        http_max_conns_per_client: positive("limits.http_max_conns_per_client", connections)?,
+        txn_max_req_len: bytes(
+            "limits.txn_max_req_len",
+            typed.txn_max_req_len.filter(|it| *it != 0),
+            TXN_MAX_REQ_LEN,
+        )?,
+        http_max_conns_per_client: usize::try_from(connections)
+            .ok()
+            .filter(|most| *most > 0)
+            .unwrap_or(usize::MAX),
     })
 }
 
@@ -303,6 +317,12 @@ fn warnings(raw: &Raw, node_name: &str, dev: bool) -> Vec<String> {
         let even = "bootstrap_expect is even number: A cluster with an even number of servers does \
                     not achieve optimum fault tolerance.";
         warnings.push(even.to_owned());
+    }
+    if raw.client_addr.as_deref() == Some("") {
+        warnings.push(
+            "client_addr is empty: HTTP and DNS listen only where the block addresses says"
+                .to_owned(),
+        );
     }
     warnings.extend(members::warnings(raw));
     warnings.extend(prefer::warning(raw));
@@ -375,7 +395,7 @@ fn log_level(text: &str) -> anyhow::Result<tracing::Level> {
     Ok(match text.to_ascii_lowercase().as_str() {
         "trace" => tracing::Level::TRACE,
         "debug" => tracing::Level::DEBUG,
-        "info" => tracing::Level::INFO,
+        "" | "info" => tracing::Level::INFO,
         "warn" | "warning" => tracing::Level::WARN,
         "err" | "error" => tracing::Level::ERROR,
         _ => bail!("log_level {text:?} is none of trace, debug, info, warn, err"),

@@ -6,7 +6,8 @@
 use super::complaints::MAX_COMPLAINTS;
 use super::definitions::{self, Definition, is_key_of_service, same};
 use super::keys::{
-    ACCESS, APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LATER, LISTS, PROTECTION, RENAMED, UI,
+    ACCESS, APPLIED, BLOCKS, DEFINITIONS, DEPRECATED, INNER, LENIENT, LISTS, PROTECTION, RENAMED,
+    UI,
 };
 use super::kind;
 use super::own;
@@ -27,7 +28,7 @@ pub struct Sorted {
     pub definitions: Vec<Definition>,
     /// The position of each key that is applied, such as `ports.http`.
     pub places: Vec<(String, Place)>,
-    /// Keys that may enable protection, each by its path such as `acl.tokens.agent`; checked after all files were read.
+    /// Keys that `Raw` does not have, each by its path such as `acl.tokens.agent`; checked after all files were read.
     pub guards: Vec<(String, Place, Tree)>,
     /// Keys and blocks that Consul does not have, as written.
     pub own: Vec<Member>,
@@ -58,6 +59,25 @@ pub fn sort_out(file: Tree) -> Sorted {
     sorted
 }
 
+/// Of a list that an object has twice, keeps the last one, as Consul does in JSON.
+pub fn with_last_lists(tree: Tree) -> Tree {
+    let value = match tree.value {
+        Value::List(items) => Value::List(items.into_iter().map(with_last_lists).collect()),
+        Value::Object(members) => {
+            let mut seen = std::collections::BTreeSet::new();
+            let kept = members.into_iter().rev().filter(|it| {
+                !matches!(it.tree.value, Value::List(_)) || seen.insert(it.key.clone())
+            });
+            let mut kept: Vec<_> =
+                kept.map(|it| Member { tree: with_last_lists(it.tree), ..it }).collect();
+            kept.reverse();
+            Value::Object(kept)
+        }
+        other => other,
+    };
+    Tree { value, ..tree }
+}
+
 impl Sorted {
     fn complain(&mut self, place: Place, what: String) {
         self.complaints.push(Diagnostic { place, what });
@@ -86,13 +106,14 @@ impl Sorted {
     }
 
     fn warn(&mut self, key: &str) {
-        let warning = match DEPRECATED.iter().find(|(name, _)| *name == key) {
-            Some((_, instead)) => format!(
-                "The '{key}' field is deprecated. Use the '{instead}' field instead; {key} is \
-                 accepted but has no effect in this version"
-            ),
-            None => format!("{key} is accepted but has no effect in this version"),
-        };
+        let mut warning = super::unused::warning(key).unwrap_or_else(|| {
+            format!("{key} is accepted but has no effect: its value has the wrong type")
+        });
+        if let Some((_, instead)) = DEPRECATED.iter().find(|(name, _)| *name == key) {
+            warning = format!(
+                "The '{key}' field is deprecated. Use the '{instead}' field instead; {warning}"
+            );
+        }
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
@@ -105,7 +126,8 @@ impl Sorted {
         let own = || own::KEYS.iter().map(|key| &key.name).chain(own::BLOCKS).chain(added());
         let all = APPLIED
             .iter()
-            .chain(LATER)
+            .chain(super::unused::keys())
+            .chain(LENIENT)
             .chain(UI)
             .chain(PROTECTION)
             .chain(ACCESS)
@@ -123,6 +145,8 @@ impl Sorted {
             self.take_block(name, place, tree, applied, later);
         } else if APPLIED.contains(&key) {
             self.apply(None, key, place, tree);
+        } else if LENIENT.contains(&key) {
+            self.look_into(key, place, &tree, true);
         } else if DEFINITIONS.contains(&key) {
             self.definitions.extend(definitions::read(key, tree, &mut self.complaints));
         } else {
@@ -135,7 +159,7 @@ impl Sorted {
                 self.warnings.extend(instead.map(|(_, new)| {
                     format!("The '{key}' field is deprecated. Use the '{new}' field instead.")
                 }));
-            } else if !is_nothing(&tree) {
+            } else if is_turned_on(key, &tree) {
                 self.warn(key);
             }
         }
@@ -158,7 +182,7 @@ impl Sorted {
                 ("ui_content_path" | "ui_config.content_path", Value::Text(path)) => {
                     ("content_path", Json::from(path.as_str()))
                 }
-                _ if is_nothing(&tree) => continue,
+                _ if is_off_or_empty(&tree) => continue,
                 _ => {
                     self.warn(&path);
                     continue;
@@ -215,6 +239,13 @@ impl Sorted {
                 continue;
             };
             let shown = format!("{name}.{key}");
+            if shown == "limits.request_limits" {
+                let inner = gocompat::settings::members(tree).into_iter().flatten();
+                self.guards.extend(inner.map(|it| {
+                    (format!("{shown}.{}", it.key.to_ascii_lowercase()), it.place, it.tree)
+                }));
+                continue;
+            }
             // A missing feature is disabled already, so `-1` and `false` change nothing.
             if later.contains(&key) && !is_off(&tree) {
                 self.warn(&shown);
@@ -289,20 +320,20 @@ pub(super) fn plain(key: &str, tree: Tree) -> Json {
     }
 }
 
-/// Whether a value is empty: `{}`, `[]`.
-fn is_nothing(tree: &Tree) -> bool {
-    match &tree.value {
-        Value::Null => true,
-        Value::List(list) => list.iter().all(is_nothing),
-        Value::Object(members) => members.is_empty(),
-        _ => false,
-    }
+/// Whether a value enables a feature, which `disable_…` does with `false`.
+fn is_turned_on(key: &str, tree: &Tree) -> bool {
+    !PROTECTION.contains(&key) && is_off(tree) == key.starts_with("disable_")
 }
 
 fn is_off(tree: &Tree) -> bool {
     match &tree.value {
         Value::Bool(on) => !on,
         Value::Number(number) => number.parse::<f64>().is_ok_and(|n| n <= 0.0),
+        Value::Text(text)
+            if text == "false" || gocompat::duration::parse(text).is_ok_and(|it| it == 0) =>
+        {
+            true
+        }
         _ => is_off_or_empty(tree),
     }
 }

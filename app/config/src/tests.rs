@@ -189,13 +189,6 @@ fn every_key_of_dns_config_is_accepted() {
         },
         ((2, 5), true, false, [1, 2, 3, 4]),
     );
-    for text in
-        [r#"{"dns_config": {"prefer_namespace": true}}"#, r#"{"translate_wan_addrs": true}"#]
-    {
-        let (_, warnings) = resolved(text).expect(text);
-        assert_eq!(warnings.len(), 1, "{text}: {warnings:?}");
-        assert!(warnings[0].contains("has no effect"), "{warnings:?}");
-    }
     for (text, reason) in [
         (r#"{"dns_config": {"a_record_limit": -1}}"#, "a_record_limit cannot be -1. Must be"),
         (r#"{"dns_config": {"udp_answer_limit": -1}}"#, "udp_answer_limit cannot be -1. Must be"),
@@ -234,12 +227,37 @@ fn a_key_of_a_missing_feature_is_accepted_with_a_warning() {
         (r#"{"primary_gateways": ["a"]}"#, "primary_gateways"),
         (r#"{"ui_config": {"enabled": true, "dir": "/srv/ui"}}"#, "ui_config.dir"),
         (r#"{"ports": {"grpc": 8502}}"#, "ports.grpc"),
-        (r#"{"auto_config": {"enabled": false}}"#, "auto_config"),
+        (r#"{"dns_config": {"prefer_namespace": true}}"#, "dns_config.prefer_namespace"),
     ] {
         let (_, warnings) = resolved(text).expect(text);
         assert_eq!(warnings.len(), 1, "{text}: {warnings:?}");
         assert!(warnings[0].starts_with(&format!("{key} ")), "{text}: {warnings:?}");
     }
+}
+
+#[test]
+fn values_that_consul_reads_as_off_or_default_are_read_so() {
+    let text = r#"{"limits": {"http_max_conns_per_client": 0}, "reconnect_timeout": "0s", "log_level": "", "client_addr": "",
+        "addresses": {"http": "unix:///a 127.0.0.2", "dns": ""}, "ports": {"dns": -2}}"#;
+    let (config, _) = resolved(text).expect("it is taken");
+    assert_eq!(config.http_max_conns_per_client, usize::MAX);
+    assert_eq!(config.members.timing.remember, gossip::Timing::default().remember);
+    assert_eq!(
+        (
+            config.http.len(),
+            config.http_api.sockets.len(),
+            config.dns_addresses.len(),
+            config.ports.dns
+        ),
+        (1, 1, 0, None)
+    );
+}
+
+#[test]
+fn of_a_list_that_json_has_twice_the_last_counts() {
+    let read =
+        parse(r#"{"retry_join": ["a"], "retry_join": ["b"]}"#, Format::Json.reader(), "file");
+    assert_eq!(read.raw.retry_join, Some(vec!["b".to_owned()]));
 }
 
 #[test]
@@ -273,7 +291,7 @@ fn a_protection_is_checked_after_all_files_were_read() {
             })
             .collect();
         assert_eq!(named, asking, "{text}");
-        assert_eq!(read.warnings.len(), 1, "{text}: {:?}", read.warnings);
+        assert_eq!(read.warnings.len(), 0, "{text}: {:?}", read.warnings);
     }
 }
 
@@ -334,10 +352,10 @@ fn invalid_values_are_rejected_with_their_key() {
     refuse("{", "file:1:2: expected a key in double quotes");
     refuse(r#"{"ports": {"http": 65536}}"#, "ports.http=65536");
     refuse(r#"{"bind_addr": "x"}"#, "bind_addr");
-    refuse(r#"{"client_addr": ""}"#, "client_addr");
-    refuse(r#"{"addresses": {"http": "unix:///run/x"}}"#, "addresses.http");
+    refuse(r#"{"client_addr": "x"}"#, "client_addr");
+    refuse(r#"{"addresses": {"dns": "unix:///run/x"}}"#, "addresses.dns");
     refuse(r#"{"limits": {"kv_max_value_size": 99999999}}"#, "limits.kv_max_value_size");
-    refuse(r#"{"limits": {"txn_max_req_len": 0}}"#, "limits.txn_max_req_len");
+    refuse(r#"{"limits": {"txn_max_req_len": -1}}"#, "limits.txn_max_req_len");
     refuse(r#"{"limits": {"txn_max_req_len": 99999999}}"#, "limits.txn_max_req_len");
     refuse(r#"{"log_level": "loud"}"#, "log_level");
     refuse(
@@ -636,7 +654,7 @@ fn advertised_addresses_are_applied() {
     check(template, |c| c.http[0].is_loopback(), true);
     refuse("advertise_addr = \"0.0.0.0\"", "Advertise address cannot be 0.0.0.0, :: or [::]");
     refuse("advertise_addr_wan = \"::\"", "Advertise WAN address cannot be 0.0.0.0, :: or [::]");
-    refuse("bind_addr = \"{{ GetNothing }}\"", "bind_addr: template {{GetNothing}}");
+    refuse("bind_addr = \"{{ GetNothing }}\"", "bind_addr: template {{ GetNothing }}");
 }
 
 #[test]
@@ -684,7 +702,10 @@ fn a_deprecated_key_is_accepted_with_its_replacement() {
             "enable_ui = true",
             "The 'enable_ui' field is deprecated. Use the 'ui_config.enabled' field instead.",
         ),
-        ("ports { rpc = 8400 }", "ports.rpc is accepted but has no effect in this version"),
+        (
+            "ports { rpc = 8400 }",
+            "ports.rpc is accepted but has no effect in this version: no such port is opened",
+        ),
     ] {
         let (_, warnings) = resolved(text).expect(text);
         assert_eq!(warnings, [message], "{text}");
@@ -754,14 +775,15 @@ fn a_client_agent_and_any_number_of_servers_are_accepted() {
 
 #[test]
 fn every_key_without_effect_is_warned_about_or_rejected_as_protection() {
-    for key in keys::LATER {
-        let (_, warnings) = resolved(&format!("{key} = \"x\"")).expect(key);
+    for key in unused::keys() {
+        let (_, warnings) =
+            resolved(&format!("{key} = {}", !key.starts_with("disable_"))).expect(key);
         let message = warnings.first().expect(key);
-        let named = format!("{key} is accepted but has no effect in this version");
-        assert!(warnings.len() == 1 && message.ends_with(&named), "{warnings:?}");
+        let named = format!("{key} is accepted but has no effect in this version: ");
+        assert!(warnings.len() == 1 && message.contains(&named), "{warnings:?}");
     }
     for (block, applied, later) in keys::BLOCKS {
-        for key in later.iter().filter(|key| !applied.contains(key)) {
+        for key in later.iter().filter(|key| !applied.contains(key) && **key != "request_limits") {
             let (_, warnings) = resolved(&format!("{block} {{ {key} = \"x\" }}")).expect(key);
             assert!(warnings[0].starts_with(&format!("{block}.{key} ")), "{warnings:?}");
         }

@@ -39,6 +39,8 @@ pub struct TlsConfig {
     pub dialects: Vec<String>,
     /// Certificates from the cluster's authority.
     pub auto: AutoEncrypt,
+    /// If checks use the files of `nodes`: the name that they expect at an IP address, which may be empty.
+    pub name_for_checks: Option<String>,
 }
 
 /// The settings of one kind of port.
@@ -109,8 +111,16 @@ pub(super) fn resolve(keys: &[Guard], warnings: &mut Vec<String>) -> (TlsConfig,
     }
     // A request for a certificate must reach a real server.
     let verifies_outgoing = verifies_outgoing || verifies_server_name || auto.requests;
-    let config =
-        TlsConfig { https, dns, nodes, verifies_outgoing, verifies_server_name, dialects, auto };
+    let config = TlsConfig {
+        https,
+        dns,
+        nodes,
+        verifies_outgoing,
+        verifies_server_name,
+        dialects,
+        auto,
+        name_for_checks: None,
+    };
     let mut seen = std::collections::BTreeSet::new();
     reader.complaints.retain(|complaint| seen.insert(complaint.clone()));
     (config, reader.complaints)

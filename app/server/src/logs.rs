@@ -7,6 +7,7 @@
 mod file;
 mod line;
 mod monitors;
+mod syslog;
 mod words;
 
 pub use file::RotatingFile;
@@ -130,6 +131,7 @@ struct Lines {
     colours: bool,
     as_consul: bool,
     file: Option<Mutex<RotatingFile>>,
+    syslog: Option<syslog::Syslog>,
     wanted: Arc<Wanted>,
 }
 
@@ -151,11 +153,12 @@ impl Lines {
             colours: terminal && !plain && !to.json,
             as_consul,
             file: file.transpose()?.map(Mutex::new),
+            syslog: to.syslog.map(|facility| syslog::Syslog::start(facility, name)).transpose()?,
             wanted,
         })
     }
 
-    fn write(&self, line: &Line<'_>) {
+    fn write(&self, level: Level, line: &Line<'_>) {
         let plain = line.render(self.format, false);
         let shown = if self.colours { line.render(self.format, true) } else { plain.clone() };
         // A closed pipe does not end the process.
@@ -163,6 +166,9 @@ impl Lines {
             true => std::io::stdout().lock().write_all(shown.as_bytes()),
             false => std::io::stderr().lock().write_all(shown.as_bytes()),
         };
+        if let Some(syslog) = &self.syslog {
+            syslog.write(level, &plain);
+        }
         if let Some(file) = &self.file {
             file.lock().unwrap_or_else(PoisonError::into_inner).write(plain.as_bytes());
         }
@@ -206,7 +212,7 @@ impl<S: Subscriber + for<'s> LookupSpan<'s>> Layer<S> for Lines {
         };
         let (configured, monitors) = (self.wanted.configured(), &self.wanted.monitors);
         if level <= configured {
-            lines(configured, &|line| self.write(line));
+            lines(configured, &|line| self.write(level, line));
         }
         if let Some(widest) = monitors.level().filter(|widest| level <= *widest) {
             lines(widest, &|line| monitors.write(level, line));

@@ -8,7 +8,9 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
+use rutter_http::Exposition;
 use std::fmt;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The metrics of all parts, and their registry.
 pub struct Numbers {
@@ -27,6 +29,19 @@ impl Default for Numbers {
         let (http, dns) = (rutter_http::Metrics::default(), dns::Metrics::default());
         Numbers { registry, http, dns }
     }
+}
+
+/// Makes the metrics available: for HTTP, to statsd, and on standard error at SIGUSR1.
+pub fn expose(registry: Registry, config: &config::Config) -> std::io::Result<Exposition> {
+    let exposition = Exposition::new(registry).with(config.telemetry.clone());
+    tokio::spawn(consul_api::metrics::push(exposition.clone()));
+    let (mut requests, metrics) = (signal(SignalKind::user_defined1())?, exposition.clone());
+    tokio::spawn(async move {
+        while requests.recv().await.is_some() {
+            client::output::eprint(&consul_api::metrics::dump(&metrics));
+        }
+    });
+    Ok(exposition)
 }
 
 /// What the kernel reports of this process, read at each scrape.

@@ -10,6 +10,7 @@ use crate::notify::Manager;
 use crate::watches;
 use config::{Fingerprint, Inputs, Loaded, Own, changed};
 use rutter_core::{BoxFuture, Lifecycle, LogMonitor, Registrar, ReloadError, TokenUse};
+use rutter_http::rates::Rates;
 use serde_json::Value;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
@@ -19,7 +20,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 /// The keys that a reload applies, including all keys of a block.
-const APPLIED: [&str; 8] = [
+const APPLIED: [&str; 9] = [
+    "node_meta",
     "log_level",
     "dns_config",
     "recursors",
@@ -52,6 +54,10 @@ pub struct Process {
     /// Allows one reload at a time, so that the last version of a file is the one that is applied.
     reloading: Mutex<()>,
     tokens: Arc<std::sync::Mutex<Tokens>>,
+    /// The metadata of the last reload.
+    node_meta: std::sync::Mutex<Option<model::TextMap>>,
+    /// The limits of requests a second.
+    pub rates: Arc<Rates>,
 }
 
 /// The sources and sinks that were configured last.
@@ -90,6 +96,8 @@ impl Process {
         let adapters = std::sync::Mutex::default();
         let manager = Manager::from_environment();
         let watches = OnceLock::new();
+        let rates = Arc::new(Rates::default());
+        rates.set(loaded.config.http_api.rates);
         Process {
             inputs,
             started_with: loaded.typed.clone(),
@@ -102,6 +110,8 @@ impl Process {
             adapters,
             reloading,
             tokens: Arc::default(),
+            node_meta: Default::default(),
+            rates,
         }
     }
 
@@ -192,7 +202,7 @@ impl Process {
             config.dns.domain.clone_from(&started.domain);
             config.dns.alt_domain.clone_from(&started.alt_domain);
             config.dns.datacenter.clone_from(&started.datacenter);
-            config.dns.availability_zone.clone_from(&started.availability_zone);
+            config.dns.translates_wan = started.translates_wan;
             let setup = loaded.own.setup(&config);
             self.extensions.add_names(&setup, &mut config.dns)?;
             block_in_place(|| parts.protection.check(&config.tls)).map_err(anyhow::Error::msg)?;
@@ -209,7 +219,9 @@ impl Process {
             rutter_core::introduce(reader, &self.tokens().get(TokenUse::Dns)).await;
             config.dns.token = self.tokens().get(TokenUse::Dns);
             parts.dns.reconfigure(&config.dns)?;
-            parts.role.reconfigure(&loaded.own);
+            parts.role.reconfigure(&config, &loaded.own);
+            lock(&self.node_meta).clone_from(&config.node.meta);
+            self.rates.set(config.http_api.rates);
             self.follow(&loaded.own);
             self.extensions.reconfigure(&setup);
         }
@@ -280,6 +292,10 @@ impl Lifecycle for Process {
 
     fn securing(&self) -> Option<Arc<dyn rutter_core::Securing>> {
         self.parts.get()?.securing.clone()
+    }
+
+    fn node_meta(&self) -> Option<model::TextMap> {
+        lock(&self.node_meta).clone()
     }
 
     fn leave(&self) {

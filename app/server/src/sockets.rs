@@ -1,6 +1,8 @@
 //! The sockets of an agent. They are bound first, so that a second process with the same ports fails before it changes
 //! anything.
 
+mod unix;
+
 use crate::tls::Ports;
 use anyhow::Context;
 use config::Config;
@@ -12,6 +14,8 @@ use tracing::warn;
 pub struct Sockets {
     /// For HTTP.
     pub http: Vec<TcpListener>,
+    /// For HTTP on unix sockets.
+    pub unix: Vec<std::os::fd::OwnedFd>,
     /// For HTTPS.
     pub https: Vec<TcpListener>,
     /// For DNS over TLS.
@@ -50,7 +54,20 @@ impl Sockets {
         let server = server.transpose().context("servers (-server-port)")?;
         let gossip = for_gossip(config)?;
         let wan = if gossip.is_some() { for_wan(config)? } else { None };
-        Ok(Sockets { http, https, dns_tls, dns, server, gossip, wan })
+        let unix = config.http_api.sockets.iter().map(|path| {
+            unix::listen(path, &config.http_api.socket_access)
+                .with_context(|| format!("HTTP (addresses.http): cannot bind {}", path.display()))
+        });
+        Ok(Sockets {
+            unix: unix.collect::<Result<_, _>>()?,
+            http,
+            https,
+            dns_tls,
+            dns,
+            server,
+            gossip,
+            wan,
+        })
     }
 
     /// The port for gossip between datacenters; 0 on a server without one.
@@ -120,7 +137,7 @@ fn for_wan(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
         port,
     );
     match bind_both(address) {
-        Err(error) if config.wan.join.addresses.is_empty() => {
+        Err(error) if config.wan.join.is_empty() => {
             warn!(%address, %error, "the port for other datacenters cannot be used, so none can join this server");
             Ok(None)
         }

@@ -145,6 +145,10 @@ impl Protection {
         change(&mut inputs);
         let settings = compose(&mut inputs)?;
         let is_new = settings != applied.settings;
+        let name = &inputs.config.name_for_checks;
+        if is_new || *name != applied.inputs.config.name_for_checks {
+            agent::use_for_checks(&settings[3], name.clone())?;
+        }
         if is_new {
             let Ports { http, https, dns, nodes } = &self.ports;
             [http, https, dns, nodes]

@@ -31,6 +31,7 @@ use rutter_http::Listener;
 use rutter_http::{Identity, Settings};
 use settings::{dns_settings, http_limits, http_settings, identity_of};
 use std::net::{SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
@@ -65,6 +66,9 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
     let level = logs::start(&loaded.config, &invoked_as)?;
     for warning in &loaded.warnings {
         warn!(warning, "configuration");
+    }
+    for error in &loaded.config.errors {
+        tracing::error!(error, "configuration");
     }
     let process = Arc::new(Process::new(inputs, &loaded, level));
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -102,6 +106,7 @@ async fn run_until_stopped(
     invoked_as: String,
 ) -> anyhow::Result<()> {
     let mut signals = signals::Stop::listen()?;
+    signals::survive_others()?;
     let mut hangups = signals::Reload::listen()?;
     let mut config = loaded.config.clone();
     let sockets = Sockets::bind(&config)?;
@@ -236,8 +241,10 @@ async fn start(
     let followed = agent.files().follow(definitions).await;
     followed.map_err(|error| loaded.refused(error, &registered))?;
     let core = Core { cluster, agent, sources, checks, table, shares, http_limits, secrets };
-    let sockets =
-        ClientSockets { http: sockets.http, https: sockets.https, dns: sockets.dns, bound };
+    let mut http =
+        [sockets.http, sockets.https].map(|all| Vec::from_iter(all.into_iter().map(OwnedFd::from)));
+    http[0].extend(sockets.unix);
+    let sockets = ClientSockets { http, dns: sockets.dns, bound };
     let mut running = serve(config, loaded, identity, core, sockets, process)?;
     process.follow(&loaded.own);
     running.cluster.serve_api(&running.http);
@@ -264,8 +271,8 @@ struct Core {
 
 /// The sockets for clients, and the addresses of all ports.
 struct ClientSockets {
-    http: Vec<TcpListener>,
-    https: Vec<TcpListener>,
+    /// Without and with TLS.
+    http: [Vec<OwnedFd>; 2],
     dns: dns::Sockets,
     bound: Bound,
 }
@@ -289,6 +296,7 @@ fn serve(
     let sinks = start_sinks(config, ports, outside, (&sources, process.tokens()));
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
+    process.rates.register(&mut numbers.registry);
     let snapshots = cluster.schedule((config, &loaded.own), &mut numbers.registry);
     let settings = dns_settings(config, &shares);
     let dns = dns::start(sockets.dns, &settings, &table, Arc::clone(&access.reader), &numbers.dns)?;
@@ -309,6 +317,8 @@ fn serve(
         identity,
         settings: Settings {
             access: access::settings(&config.access, process.tokens(), cluster.client())?,
+            rates: Arc::clone(&process.rates),
+            dns_addresses: bound.dns.clone(),
             ..http_settings(config)
         },
         limits: http_limits,
@@ -324,15 +334,15 @@ fn serve(
         sinks: Some(sinks),
         lifecycle: Arc::<Process>::clone(process),
         metrics: numbers.http,
-        exposition: rutter_http::Exposition::new(numbers.registry),
+        exposition: crate::metrics::expose(numbers.registry, config)?,
     };
-    let http = serve_http([sockets.http, sockets.https], &mut bound, &secrets, process, context)?;
+    let http = serve_http(sockets.http, &mut bound, &secrets, process, context)?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, tasks, snapshots })
 }
 
 /// Serves the agent's own ports without and with TLS, and those of the integrations.
 fn serve_http(
-    own: [Vec<TcpListener>; 2],
+    own: [Vec<OwnedFd>; 2],
     bound: &mut Bound,
     secrets: &Secrets,
     process: &Process,

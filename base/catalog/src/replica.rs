@@ -72,6 +72,36 @@ pub struct Changes {
 }
 
 impl Changes {
+    /// Gives nodes and instances the addresses that are tagged `wan`, for the readers in another datacenter.
+    pub fn use_wan_addresses(&mut self) {
+        for row in &mut self.rows {
+            match row {
+                Before::Node(_, Some(row)) => {
+                    let node = &mut Arc::make_mut(row).claim;
+                    let wan = node.tagged_addresses.as_ref().and_then(|all| all.get("wan"));
+                    if let Some(wan) = wan.filter(|it| !it.is_empty()) {
+                        node.address = wan.clone();
+                    }
+                }
+                Before::Instance(_, Some(row)) => {
+                    let instance: &mut model::Instance = &mut Arc::make_mut(row).claim;
+                    let Some(wan) =
+                        instance.tagged_addresses.as_ref().and_then(|all| all.get("wan")).cloned()
+                    else {
+                        continue;
+                    };
+                    if !wan.address.is_empty() {
+                        instance.address = wan.address;
+                    }
+                    if wan.port != 0 {
+                        instance.port = wan.port;
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// The position after the changes.
     pub fn position(&self) -> Position {
         self.position

@@ -1,5 +1,7 @@
 //! How a node finds or creates its cluster.
 
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// What a server with an empty data directory does. Otherwise, this is ignored.
@@ -16,8 +18,10 @@ pub enum Expect {
 }
 
 /// The nodes that a server joins after its start.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Join {
+    /// Ways to learn further addresses, which are used at each attempt.
+    pub lookups: Vec<Lookup>,
     /// Each as `host`, `host:port`, `[ipv6]` or `[ipv6]:port`; a host is an address or a DNS name, of which all
     /// addresses are joined. The default port is [`Join::port`].
     pub addresses: Vec<String>,
@@ -32,6 +36,31 @@ pub struct Join {
 impl Default for Join {
     fn default() -> Join {
         let interval = Duration::from_secs(30);
-        Join { addresses: Vec::new(), port: 8301, interval, max_attempts: 0 }
+        Join { addresses: Vec::new(), lookups: Vec::new(), port: 8301, interval, max_attempts: 0 }
+    }
+}
+
+impl Join {
+    /// Whether nothing is configured.
+    pub fn is_empty(&self) -> bool {
+        self.addresses.is_empty() && self.lookups.is_empty()
+    }
+}
+
+/// Queries a cloud or a program for the nodes to join.
+#[derive(Clone)]
+pub struct Lookup {
+    /// Its name in messages, without secrets.
+    pub name: String,
+    /// Queries once.
+    pub find: Arc<dyn Fn() -> Finding + Send + Sync>,
+}
+
+/// Addresses like [`Join::addresses`], or why there are none.
+pub type Finding = crate::BoxFuture<'static, Result<Vec<String>, String>>;
+
+impl fmt::Debug for Lookup {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.name)
     }
 }

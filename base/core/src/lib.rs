@@ -50,7 +50,7 @@ pub use consumers::{Consumers, Position};
 pub use credential::{Credential, Denied};
 pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip, Wan, WanMember};
 pub use failover::fail_over;
-pub use join::{Expect, Join};
+pub use join::{Expect, Finding, Join, Lookup};
 pub use key_versions::KeyVersions;
 pub use leases::{Candidacy, Leases, NoLeases, RunsOn};
 pub use lifecycle::{Lifecycle, ReloadError};

@@ -23,6 +23,11 @@ pub trait Lifecycle: Send + Sync {
         secret: model::acl::Secret,
     ) -> BoxFuture<'_, Result<(), String>>;
 
+    /// The metadata of this node, if a reload has set it.
+    fn node_meta(&self) -> Option<model::TextMap> {
+        None
+    }
+
     /// Protects the running cluster; `None` if this node cannot reach others.
     fn securing(&self) -> Option<std::sync::Arc<dyn crate::Securing>> {
         None

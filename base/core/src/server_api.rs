@@ -38,6 +38,11 @@ pub struct ApiResponse {
 pub trait ServerApi: Send + Sync {
     /// Executes a request. What it has written is then visible on this node.
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>>;
+
+    /// Counts a write that the client of an agent makes in another way; false if it is above the limit of requests.
+    fn admits_write(&self) -> bool {
+        true
+    }
 }
 
 impl std::fmt::Debug for dyn ServerApi {

@@ -31,6 +31,11 @@ pub struct Autopilot {
 }
 
 impl Autopilot {
+    /// By how much the silence of a server exceeds the usual one.
+    pub fn overdue(last_contact: Duration) -> Duration {
+        last_contact.saturating_sub(USUAL_SILENCE)
+    }
+
     /// Whether a server keeps up with the leader: by the age of their last contact, and the entries that it lacks.
     pub fn keeps_up(&self, last_contact: Option<Duration>, behind: u64) -> bool {
         let limit = USUAL_SILENCE + self.last_contact_threshold.positive().unwrap_or_default();

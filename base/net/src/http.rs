@@ -7,6 +7,7 @@
 
 mod body;
 mod dispatcher;
+mod listener;
 mod local;
 mod pieces;
 mod pool;
@@ -30,6 +31,7 @@ use http::{HeaderValue, StatusCode, header};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use listener::Listener;
 use pieces::SendLimits;
 use rejection::Rejections;
 use response_budget::ResponseBudget;
@@ -41,7 +43,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use stream::Stream;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
@@ -211,7 +213,7 @@ struct Shared {
 ///
 /// Services should watch the same token, so that waiting requests end with it.
 pub fn serve(
-    listeners: Vec<(std::net::TcpListener, Arc<dyn Service>)>,
+    listeners: Vec<(impl Into<std::os::fd::OwnedFd>, Arc<dyn Service>)>,
     limits: Limits,
     traffic: Traffic,
     ending: CancellationToken,
@@ -235,9 +237,8 @@ pub fn serve(
     });
     let mut addresses = Vec::new();
     for (listener, service) in listeners {
-        listener.set_nonblocking(true)?;
-        addresses.push(listener.local_addr()?);
-        let listener = TcpListener::from_std(listener)?;
+        let (listener, address) = Listener::new(listener.into())?;
+        addresses.extend(address);
         tasks.spawn(accept(listener, service, Arc::clone(&shared)));
     }
     Ok(Server { addresses, ending, tasks, grace, shared })
@@ -265,7 +266,7 @@ impl Server {
     }
 }
 
-async fn accept(listener: TcpListener, service: Arc<dyn Service>, shared: Arc<Shared>) {
+async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Shared>) {
     let mut errors = AcceptErrors::default();
     loop {
         let accepted = tokio::select! {

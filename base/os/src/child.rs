@@ -59,16 +59,14 @@ impl Guarded {
         let mut command = Command::new(OURSELVES);
         command
             .arg0("rutter")
-            .env_remove(NOTIFY_SOCKET)
             .arg(WORD)
             .arg(guard::limit_word(open_files))
             .args(words)
             .stdin(Stdio::from(OwnedFd::from(theirs)))
             .stdout(written.try_clone()?)
-            .stderr(written)
-            .process_group(0);
+            .stderr(written);
         Ok(Guarded {
-            group: Group(command.spawn()?),
+            group: Group::start(&mut command)?,
             guard: UnixStream::from_std(ours)?,
             output: pipe::Receiver::from_owned_fd(output.into())?,
             is_over: false,
@@ -128,6 +126,10 @@ async fn take_output(output: &mut pipe::Receiver, written: &mut impl FnMut(&[u8]
 struct Group(Child);
 
 impl Group {
+    fn start(command: &mut Command) -> io::Result<Group> {
+        command.env_remove(NOTIFY_SOCKET).process_group(0).spawn().map(Group)
+    }
+
     fn kill(&self) {
         // Without an id the child was waited for, and the number may belong to another process.
         let id = self.0.id().and_then(|id| i32::try_from(id).ok());
@@ -135,5 +137,26 @@ impl Group {
             // Fails only where all of it has ended.
             let _ = killpg(Pid::from_raw(id), Signal::SIGKILL);
         }
+    }
+}
+
+/// A program without a guard, whose outputs the caller keeps apart. Its group is killed if it is dropped while it runs.
+pub struct Unguarded(Group);
+
+impl Unguarded {
+    /// Starts it.
+    pub fn start(command: &mut Command) -> io::Result<Unguarded> {
+        Group::start(command).map(Unguarded)
+    }
+
+    /// Its process.
+    pub fn child(&mut self) -> &mut Child {
+        &mut self.0.0
+    }
+}
+
+impl Drop for Unguarded {
+    fn drop(&mut self) {
+        self.0.kill();
     }
 }

@@ -127,7 +127,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 /// The events with the requested name that the caller may read.
 fn readable_events(call: &Call) -> Vec<Arc<Event>> {
     let authorizer = call.authorizer();
-    let mut events = user_events(&call).list(call.query.given("name"));
+    let mut events = user_events(call).list(call.query.given("name"));
     events.retain(|event| authorizer.event_read(&event.name));
     events
 }

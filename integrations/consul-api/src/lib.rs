@@ -34,7 +34,7 @@ mod majority;
 pub mod members;
 mod mesh;
 mod mesh_guards;
-mod metrics;
+pub mod metrics;
 mod monitor;
 mod names;
 mod near;

@@ -40,10 +40,13 @@ pub async fn own(call: Call) -> Result<Answer, Problem> {
         "DebugConfig": {
             "ACLsEnabled": call.authorizer().is_enforced(),
             "Bootstrap": is.bootstrap,
+            "ConnectEnabled": !call.context.settings.mesh.lacks_authority,
             "DataDir": is.data_dir,
             "DevMode": is.dev_mode,
+            "DNSAddrs": dns_addresses(&call.context),
             "DNSPort": is.dns_port,
             "GRPCPort": -1,
+            "GRPCTLSPort": -1,
             "HTTPPort": is.http_port,
             "SerfAdvertiseAddrLAN": tcp(is.serf_lan_port),
             "SerfAdvertiseAddrWAN": tcp(is.serf_wan_port),
@@ -55,12 +58,18 @@ pub async fn own(call: Call) -> Result<Answer, Problem> {
         "Coord": call.context.settings.coordinates.then(|| coordinate(&call.context)),
         "Member": shape(&own),
         "Stats": stats(&call, &members, &wan),
-        "Meta": Pairs(&is.node_meta),
+        "Meta": Pairs(&call.context.node_meta()),
     });
     if call.context.settings.xds {
         shown["xDS"] = no_proxies();
     }
     Ok(Answer::json(&shown))
+}
+
+fn dns_addresses(context: &Context) -> Vec<String> {
+    let with =
+        |scheme| context.settings.dns_addresses.iter().map(move |at| format!("{scheme}://{at}"));
+    with("tcp").chain(with("udp")).collect()
 }
 
 /// The value of a Consul that supports no proxies: no port and no versions.

@@ -4,6 +4,12 @@
 //! changes over an interval. Source: Consul, "Agent HTTP API", "View metrics"; OpenMetrics 1.0; "Prometheus
 //! exposition formats".
 
+mod names;
+mod statsd;
+mod summaries;
+
+pub use statsd::push;
+
 use http::StatusCode;
 use http::header::{ACCEPT, HeaderMap};
 use rutter_http::answer::{Answer, Content};
@@ -16,17 +22,41 @@ use tokio::time::Instant;
 
 /// The changes since the beginning of the interval.
 fn changes(metrics: &Exposition) -> Json {
-    let text = metrics.text();
-    let families = Families::of(&text);
-    let now = SampleValues { at: Instant::now(), samples: families.samples() };
-    let at = now.at;
-    metrics.since(now, |began| families.changes_since(began, at))
+    let own = metrics.text();
+    let text = names::translate(&own, &metrics.telemetry, &[names::host(&metrics.telemetry)]);
+    let mut json = Families::of(&(own + &text)).changes_in(&metrics.changes);
+    // The memory is there twice unless the settings change its name.
+    let mut seen = std::collections::BTreeSet::new();
+    json.gauges.retain(|it| seen.insert((it.name.clone(), it.labels.clone())));
+    json
+}
+
+/// The same as the lines that Consul prints at SIGUSR1.
+pub fn dump(metrics: &Exposition) -> String {
+    let Json { timestamp, gauges, counters, samples, .. } = changes(metrics);
+    let line = |kind, name: String, labels: BTreeMap<String, String>, value| {
+        format!(
+            "[{timestamp}][{kind}] '{}': {value}",
+            labels.values().fold(name, |name, label| name + "." + label)
+        )
+    };
+    let gauges =
+        gauges.into_iter().map(|it| line('G', it.name, it.labels, format!("{:.3}", it.value)));
+    let others =
+        counters.into_iter().map(|it| ('C', it)).chain(samples.into_iter().map(|it| ('S', it)));
+    let others = others.map(
+        |(kind, SampleShape { name, labels, count, min, mean, max, stddev, sum, .. })| {
+            let spread = format!("Min: {min:.3} Mean: {mean:.3} Max: {max:.3} Stddev: {stddev:.3}");
+            line(kind, name, labels, format!("Count: {count} {spread} Sum: {sum:.3}"))
+        },
+    );
+    Vec::from_iter(gauges.chain(others)).join("\n")
 }
 
 /// `GET /metrics`: OpenMetrics, or the Prometheus text format if the client does not accept it.
 pub async fn scrape(call: Call) -> Result<Answer, Problem> {
     call.must_read_agent()?;
-    Ok(prometheus_response(&call))
+    Ok(prometheus_response(&call, false))
 }
 
 /// `GET /v1/agent/metrics`: JSON, or text if `format=prometheus` or `Accept` requests it.
@@ -34,7 +64,7 @@ pub async fn metrics(call: Call) -> Result<Answer, Problem> {
     call.must_read_agent()?;
     let format = call.query.first("format").unwrap_or_default();
     if format == "prometheus" || wants_text(&call.request.head.headers) {
-        return Ok(prometheus_response(&call));
+        return Ok(prometheus_response(&call, true));
     }
     Ok(Answer::json(&changes(&call.context.exposition)))
 }
@@ -53,11 +83,17 @@ fn wants_text(headers: &HeaderMap) -> bool {
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-fn prometheus_response(call: &Call) -> Answer {
-    let text = call.context.exposition.text();
-    let content = match accepts(&call.request.head.headers, "application/openmetrics-text") {
-        true => Content::Typed(OPEN_METRICS, text.into()),
-        false => Content::Typed(PROMETHEUS, to_prometheus_text(&text).into()),
+fn prometheus_response(call: &Call, with_consul_names: bool) -> Answer {
+    let (metrics, is_open) = (
+        &call.context.exposition,
+        accepts(&call.request.head.headers, "application/openmetrics-text"),
+    );
+    let own = metrics.text();
+    let more =
+        if with_consul_names { summaries::text(&own, metrics, is_open) } else { String::new() };
+    let content = match is_open {
+        true => Content::Typed(OPEN_METRICS, (more + &own).into()),
+        false => Content::Typed(PROMETHEUS, (more + &to_prometheus_text(&own)).into()),
     };
     Answer::new(StatusCode::OK, content)
 }
@@ -114,6 +150,13 @@ impl<'t> Families<'t> {
         all.map(|(sample, value)| ((*sample).to_owned(), *value)).collect()
     }
 
+    fn changes_in(&self, interval: &rutter_http::exposition::Interval) -> Json {
+        let at = Instant::now();
+        interval.since(SampleValues { at, samples: self.samples() }, |began| {
+            self.changes_since(began, at)
+        })
+    }
+
     fn changes_since(&self, began: &SampleValues, now: Instant) -> Json {
         let seconds = (now - began.at).as_secs_f64().max(0.001);
         let mut json = Json::at(jiff::Timestamp::now());
@@ -138,13 +181,15 @@ const RESIDENT: &str = "rutter_process_resident_memory_bytes";
 
 /// Consul's name for it. Names of its gauges contain the host name. Source: Consul, "Agent telemetry".
 fn allocated() -> String {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    format!("consul.{}.runtime.alloc_bytes", host.trim_end())
+    format!("consul.{}runtime.alloc_bytes", names::host(&Default::default()))
 }
 
 impl Family<'_> {
     /// The name in Consul's style: with dots, and beginning with the product's name.
     fn consul_name(&self) -> String {
+        if self.name.contains('.') {
+            return self.name.to_owned();
+        }
         let name = self.name.strip_prefix("rutter_").unwrap_or(self.name);
         format!("consul.{}", name.replacen('_', ".", 1))
     }
@@ -170,6 +215,7 @@ impl Family<'_> {
             max: 1.0,
             mean: 1.0,
             stddev: 0.0,
+            values: Vec::new(),
             labels: labels(sample, ""),
         });
         changes.collect()
@@ -210,6 +256,8 @@ struct HistogramChange {
     /// Sums over the middles of the buckets, from which the standard deviation is estimated.
     middles: f64,
     squares: f64,
+    /// The middle and the count of each bucket that has grown.
+    values: Vec<(f64, f64)>,
 }
 
 impl HistogramChange {
@@ -221,6 +269,7 @@ impl HistogramChange {
             self.min.get_or_insert(self.edge);
             self.max = most;
             let middle = f64::midpoint(self.edge, most);
+            self.values.push((middle, within));
             self.middles += within * middle;
             self.squares += within * middle * middle;
         }
@@ -240,6 +289,11 @@ impl HistogramChange {
             max: self.max,
             mean,
             stddev: variance.sqrt(),
+            values: self
+                .values
+                .iter()
+                .map(|(value, count)| (value * mean / middle, *count))
+                .collect(),
             labels: self.labels,
         }
     }
@@ -302,6 +356,9 @@ struct SampleShape {
     max: f64,
     mean: f64,
     stddev: f64,
+    /// Estimates of the values in ascending order, each with its count; their sum is exact.
+    #[serde(skip)]
+    values: Vec<(f64, f64)>,
     labels: BTreeMap<String, String>,
 }
 

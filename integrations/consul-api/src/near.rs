@@ -27,7 +27,7 @@ pub fn sort_instances(input: &ReadInput, offers: &mut [&Offer<'_>]) -> Held<()> 
     if input.call.query.given("near") != Some("_zone") {
         return sort(input, offers, |offer| &offer.node.name);
     }
-    let agent = Node { meta: Some(context.identity.node_meta.clone()), ..Node::default() };
+    let agent = Node { meta: Some(context.node_meta()), ..Node::default() };
     // In another datacenter, a zone of the same name is not near.
     let own = agent.availability_zone().filter(|_| datacenter(input) == context.datacenters.own());
     if own.is_some() {

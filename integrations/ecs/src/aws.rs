@@ -7,7 +7,7 @@
 //! | | |
 //! |---|---|
 //! | repeated | throttling, status 500 and above, timeouts, broken connections |
-//! | attempts | [`ATTEMPTS`], after random waits of up to [`FIRST_BACKOFF`], doubled each time |
+//! | attempts | [`ATTEMPTS`], after waits of about [`FIRST_BACKOFF`], doubled each time |
 //! | response | at most [`MAX_RESPONSE`] bytes, within [`ATTEMPT_LIMIT`] |
 //! | all attempts of a call | within the deadline of its bucket |
 
@@ -106,7 +106,7 @@ impl Aws {
         let loader = loader(access).no_credentials().identity_cache(IdentityCache::no_cache());
         let config = loader.load().await;
         let Some(region) = config.region().cloned() else {
-            let detail = "set region in the block, or AWS_REGION in the environment".to_owned();
+            let detail = "set region, or AWS_REGION in the environment".to_owned();
             return Err(Diagnostic { cause: "region is unknown", detail });
         };
         let credentials = (access.login != Login::Anonymous).then(|| {

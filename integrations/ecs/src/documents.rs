@@ -198,6 +198,20 @@ pub struct Addresses {
 pub type Target = (Text, u16);
 
 impl Task {
+    /// The addresses of its own network interface.
+    pub fn own_addresses(&self) -> Addresses {
+        // The API and events have different names for the type.
+        let attachments = self.attachments.iter();
+        let attached = attachments
+            .filter(|one| matches!(one.kind.as_str(), "ElasticNetworkInterface" | "eni"))
+            .flat_map(|one| &one.details)
+            .filter(|detail| matches!(detail.name.as_str(), "privateIPv4Address" | "ipv6Address"))
+            .map(|detail| detail.value.as_str());
+        let interfaces = self.containers.iter().flat_map(|one| &one.network_interfaces);
+        let others = interfaces.flat_map(|one| [&one.private_ipv4_address, &one.ipv6_address]);
+        Addresses::among(attached.chain(others.map(|text| text.as_str())))
+    }
+
     /// The id, which is also that of its instances.
     pub fn id(&self) -> &str {
         last_segment(&self.task_arn)

@@ -25,6 +25,8 @@ mod follow;
 #[cfg(feature = "ecs")]
 mod inbox;
 mod instances;
+#[cfg(feature = "ecs")]
+mod join;
 mod known;
 mod lookups;
 mod mapping;
@@ -51,6 +53,8 @@ pub const INTEGRATION: Integration = Integration {
         "Register the ECS task that this runs in, in a service of Cloud Map",
     )],
     routes: api::ROUTES,
+    #[cfg(feature = "ecs")]
+    join_providers: &[join::PROVIDER],
     ..Integration::new("ecs")
 };
 

@@ -241,6 +241,8 @@ pub enum Login {
     Profile(String),
     /// An access key.
     Key { id: String, secret_file: PathBuf, token_file: Option<PathBuf> },
+    /// A key in an entry of `retry_join`.
+    Given { id: String, secret: model::acl::Secret, token: Option<model::acl::Secret> },
     /// Nowhere: requests are not signed.
     Anonymous,
 }

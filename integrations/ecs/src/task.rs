@@ -93,26 +93,13 @@ impl Described<'_> {
     /// The private addresses at which it is reached.
     pub fn addresses(&self, rules: &Rules) -> Addresses {
         match self.definition.network {
-            Network::Awsvpc => self.own_addresses(),
+            Network::Awsvpc => self.task.own_addresses(),
             Network::Bridge | Network::Host => {
                 let given = self.host.and_then(|host| given_addresses(self.task, host, rules));
                 given.unwrap_or(self.machine)
             }
             Network::None => Addresses::default(),
         }
-    }
-
-    fn own_addresses(&self) -> Addresses {
-        // The API and events have different names for the type.
-        let attachments = self.task.attachments.iter();
-        let attached = attachments
-            .filter(|one| matches!(one.kind.as_str(), "ElasticNetworkInterface" | "eni"))
-            .flat_map(|one| &one.details)
-            .filter(|detail| matches!(detail.name.as_str(), "privateIPv4Address" | "ipv6Address"))
-            .map(|detail| detail.value.as_str());
-        let interfaces = self.task.containers.iter().flat_map(|one| &one.network_interfaces);
-        let others = interfaces.flat_map(|one| [&one.private_ipv4_address, &one.ipv6_address]);
-        Addresses::among(attached.chain(others.map(|text| text.as_str())))
     }
 
     /// The port at its address that leads to a port of a container, or of any container if the name is empty.

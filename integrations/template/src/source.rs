@@ -171,7 +171,7 @@ impl Source {
 /// The data that a template of Go begins with.
 pub fn dot(dialect: Dialect, reading: &Reading) -> Value {
     match dialect {
-        Dialect::ConsulTemplate => Value::Nil,
+        Dialect::ConsulTemplate | Dialect::Sockaddr => Value::Nil,
         Dialect::Nixy => nixy::config(reading),
         Dialect::Bamboo => bamboo::data(reading),
     }

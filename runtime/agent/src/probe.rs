@@ -11,7 +11,7 @@ mod http;
 mod script;
 mod tail;
 mod tcp;
-mod tls;
+pub(crate) mod tls;
 mod udp;
 
 use crate::handle::Config;

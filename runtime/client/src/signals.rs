@@ -41,3 +41,14 @@ impl Reload {
         self.0.recv().await;
     }
 }
+
+/// From now on, the signals that a program in Go ignores do not end the process. Children still get their defaults.
+pub fn survive_others() -> io::Result<()> {
+    use nix::sys::signal::Signal::{
+        SIGALRM, SIGIO, SIGPWR, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ,
+    };
+    // A handler stays installed after its receiver is dropped.
+    [SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGXCPU, SIGXFSZ, SIGIO, SIGPWR]
+        .into_iter()
+        .try_for_each(|it| signal(SignalKind::from_raw(it as i32)).map(drop))
+}

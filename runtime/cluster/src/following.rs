@@ -77,7 +77,7 @@ pub(crate) async fn search(
     remembered: Vec<SocketAddr>,
 ) {
     let (mut leadership, mut members) = (this.consensus.leadership(), gossip.members());
-    let has_addresses = !(remembered.is_empty() && configured.addresses.is_empty());
+    let has_addresses = !(remembered.is_empty() && configured.is_empty());
     // At the start, the configured nodes are being joined anyway.
     let (mut pause, mut is_first) = (pauses(&configured), true);
     loop {

@@ -35,6 +35,10 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// How long a node without a cluster waits to learn those of the configured nodes.
 const CLUSTERS_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long a cloud or a program may take to list the nodes.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The most nodes of such a list that are joined; one is enough to learn of all.
+const MAX_FOUND: usize = 256;
 /// The most addresses whose problem a condition names.
 const MAX_NAMED: usize = 5;
 
@@ -80,8 +84,14 @@ impl Attempt {
 
     /// Adds all addresses of the configured nodes, and returns them.
     pub async fn add_configured(&mut self, join: &Join) -> Vec<SocketAddr> {
-        let mut addresses = Vec::new();
-        for resolved in join_all(join.addresses.iter().map(|text| resolve(text, join.port))).await {
+        let (mut texts, mut addresses) = (join.addresses.clone(), Vec::new());
+        for found in join_all(join.lookups.iter().map(look_up)).await {
+            match found {
+                Ok(found) => texts.extend(found),
+                Err(problem) => self.problems.push(problem),
+            }
+        }
+        for resolved in join_all(texts.iter().map(|text| resolve(text, join.port))).await {
             match resolved {
                 Ok(found) => addresses.extend(found),
                 Err(problem) => self.problems.push(problem),
@@ -169,7 +179,7 @@ pub(crate) fn most_common(clusters: impl Iterator<Item = u128> + Clone) -> Optio
 pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(), String> {
     let (mut attempts, mut counts_at, mut pause) =
         (0, Instant::now(), Backoff::new(FIRST_PAUSE, join.interval));
-    while !join.addresses.is_empty() {
+    while !join.is_empty() {
         let mut attempt = Attempt::default();
         attempt.add_configured(join).await;
         match pool {
@@ -178,6 +188,12 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
             Pool::Wan => expect_known(&mut attempt, gossip),
         }
         attempt.run(gossip).await;
+        if attempt.problems.is_empty() {
+            // The other nodes may not be listed yet.
+            attempt
+                .problems
+                .extend(join.lookups.iter().map(|it| format!("{}: found only this node", it.name)));
+        }
         if !attempt.joined.is_empty() || attempt.problems.is_empty() {
             info!(nodes = attempt.joined.len(), "joined the configured nodes");
             return Ok(());
@@ -207,6 +223,17 @@ pub(crate) async fn failure_of(mut failure: watch::Receiver<Option<String>>) -> 
         Ok(message) => message.unwrap_or_default(),
         Err(_) => std::future::pending().await,
     }
+}
+
+/// Lists the nodes to join.
+async fn look_up(lookup: &rutter_core::Lookup) -> Result<Vec<String>, String> {
+    let why = match timeout(LOOKUP_TIMEOUT, (lookup.find)()).await {
+        Ok(Ok(found)) if found.is_empty() => "found no node".to_owned(),
+        Ok(Ok(found)) => return Ok(found.into_iter().take(MAX_FOUND).collect()),
+        Ok(Err(why)) => why,
+        Err(_) => format!("no result within {LOOKUP_TIMEOUT:?}"),
+    };
+    Err(format!("{}: {why}", lookup.name))
 }
 
 /// All addresses of a node.

@@ -153,6 +153,7 @@ impl Runner {
                 _ = stopped.wait_for(|stop| *stop) => return,
                 changed = leadership.changed() => if changed.is_err() { return },
                 () = self.lead(), if leads => {}
+                () = self.follow_reloads(), if leads => {}
                 () = self.follow(), if !leads => {}
             }
             if leads {

@@ -6,6 +6,7 @@ use consensus::Status;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Unit;
 use std::fmt;
 
@@ -25,6 +26,13 @@ pub(crate) fn encode(
     let help = "Voters that may still fail before the majority is lost; negative if it is";
     gauge(encoder, ("quorum_margin", help, None), Some(margin))?;
 
+    let is_healthy = members.consensus.leadership().borrow().leader.is_some()
+        && all(status).all(|it| alive.contains(&it.id) && responds(it.id));
+    gauge(
+        encoder,
+        ("servers_healthy", "1 while there is a leader and all servers respond", None),
+        Some(i64::from(is_healthy)),
+    )?;
     let (free, reserve) = members.consensus.disk_space().unzip();
     let bytes = Some(&Unit::Bytes);
     let help = "Free space on the file system of the data directory; absent in memory";
@@ -44,6 +52,38 @@ pub(crate) fn encode(
         ConstGauge::new(behind).encode(lag.encode_family(&[("server", label(name))])?)?;
     }
     Ok(())
+}
+
+/// By how much the responses of the followers are late, which is sampled whenever the metrics are read.
+pub(crate) struct Overdue(consensus::Consensus, Histogram);
+
+impl Overdue {
+    /// For the followers of this server.
+    pub fn new(consensus: consensus::Consensus) -> Overdue {
+        Overdue(consensus, Histogram::new(exponential_buckets(0.001, 2.0, 16)))
+    }
+}
+
+impl fmt::Debug for Overdue {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Overdue")
+    }
+}
+
+impl prometheus_client::collector::Collector for Overdue {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for age in self.0.progress().iter().filter_map(|it| it.last_contact) {
+            self.1.observe(model::Autopilot::overdue(age).as_secs_f64());
+        }
+        let help =
+            "On the leader: silence of each server beyond the usual pause, sampled at each scrape";
+        self.1.encode(encoder.encode_descriptor(
+            "replication_overdue",
+            help,
+            Some(&Unit::Seconds),
+            MetricType::Histogram,
+        )?)
+    }
 }
 
 /// A name as the value of a label, which the encoder does not escape.

@@ -29,6 +29,10 @@ pub struct Metrics {
     pub(crate) forwarded: Counter,
     /// Leaders that were elected after the first one that this server knew.
     leader_changes: Counter,
+    /// Terms that this server has seen begin.
+    elections: Counter,
+    /// Those in which it became the leader.
+    elections_won: Counter,
 }
 
 impl Default for Metrics {
@@ -41,6 +45,8 @@ impl Default for Metrics {
             failed: Counter::default(),
             forwarded: Counter::default(),
             leader_changes: Counter::default(),
+            elections: Counter::default(),
+            elections_won: Counter::default(),
         }
     }
 }
@@ -48,9 +54,11 @@ impl Default for Metrics {
 impl Metrics {
     /// Counts the changes of the leader, until the log ends.
     pub(crate) async fn count_leaders(self, mut leadership: watch::Receiver<Leadership>) {
-        let mut last = None;
+        let (mut last, mut term, mut won) = (None, leadership.borrow().term, None);
         loop {
             let now = leadership.borrow_and_update().clone();
+            self.elections.inc_by((std::mem::replace(&mut term, now.term) < now.term).into());
+            self.elections_won.inc_by((now.is_leader && won.replace(term) != Some(term)).into());
             let elected = now.leader.map(|leader| (now.term, leader.id));
             if elected.is_some_and(|new| last.replace(new).is_some_and(|old| old != new)) {
                 self.leader_changes.inc();
@@ -97,6 +105,16 @@ impl Metrics {
             "leader_changes",
             "Leaders elected after the first one that this server knew",
             self.leader_changes.clone(),
+        );
+        registry.register(
+            "elections",
+            "Elections that this server has seen begin",
+            self.elections.clone(),
+        );
+        registry.register(
+            "elections_won",
+            "Times that this server became the leader",
+            self.elections_won.clone(),
         );
         registry.register_collector(Box::new(sizes));
     }

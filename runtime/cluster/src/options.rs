@@ -121,6 +121,8 @@ pub struct SiteOptions {
     pub idle_time: Duration,
     /// What is derived from their rows.
     pub projection: Option<SiteProjection>,
+    /// Whether their nodes and instances are shown with the addresses that are tagged `wan`.
+    pub translates: bool,
 }
 
 /// Makes the projection for the rows of the datacenter with this name.

@@ -49,6 +49,7 @@ pub struct Cluster {
     consensus: Consensus,
     access: CatalogAccess,
     duties: Arc<Duties>,
+    own_node: watch::Sender<model::Node>,
     damping: Damping,
     core: Core,
     members: Arc<Members>,
@@ -186,7 +187,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     tasks.push(tokio::spawn(core.metrics.clone().count_leaders(consensus.leadership())));
     let member_sync = MemberSync::new(server, acl_setup, &members, forgotten_after);
-    let (access, leadership) = (connected.access, consensus.leadership());
+    let (access, leadership, own_node) =
+        (connected.access, consensus.leadership(), member_sync.own_node.clone());
     let (timers, damping) = (connected.timers, Damping::new(options.damping));
     let duties = Duties::start(
         access.clone(),
@@ -198,6 +200,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     );
     let (duties, tasks) = (Arc::new(duties), Arc::new(tasks));
     Ok(Cluster {
+        own_node,
         wan,
         certificates,
         signer,
@@ -334,6 +337,11 @@ impl Cluster {
         self.members.gossip.clone()
     }
 
+    /// Replaces the metadata of this node.
+    pub fn set_node_meta(&self, meta: Option<model::TextMap>) {
+        crate::leader::own_node::set_meta(&self.own_node, meta);
+    }
+
     /// Replaces the settings of flap damping, which apply while this server is the leader.
     pub fn configure_damping(&self, settings: catalog::damping::Settings) {
         self.damping.configure(settings);
@@ -351,6 +359,7 @@ impl Cluster {
         let sizes = Sizes { published, consensus, feeds };
         self.core.metrics.register(registry, sizes);
         self.damping.register(registry);
+        registry.register_collector(Box::new(crate::margins::Overdue::new(self.consensus.clone())));
         self.certificates.register(registry, Some(Arc::clone(&self.signer)));
         registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
     }

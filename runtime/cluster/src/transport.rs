@@ -150,7 +150,7 @@ impl Transport<'_> {
         if is_open {
             members.port.open()?;
             gossip.iter().chain(&members.wan).for_each(Gossip::open);
-        } else if !network.join.addresses.is_empty() {
+        } else if !network.join.is_empty() {
             warn!("{CLOSED}");
         }
         tasks.extend(wan_join.map(|join| wan.start(join, failed.clone())).unwrap_or_default());

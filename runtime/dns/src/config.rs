@@ -47,6 +47,10 @@ pub struct Config {
     pub disable_compression: bool,
     /// Add the nodes' metadata as TXT records; default true. Responses grow with it.
     pub enable_additional_node_meta_txt: bool,
+    /// Whether the rows of other datacenters have their addresses for the WAN.
+    pub translates_wan: bool,
+    /// Whether this is such a datacenter.
+    pub is_translated: bool,
     /// How long this node may be without contact with the leader and still respond by itself; unlimited by
     /// default. Beyond it, and always with zero, the leader confirms each response, and without one queries fail.
     pub max_stale: Option<Duration>,
@@ -157,6 +161,8 @@ impl Default for Config {
             enable_truncate: false,
             disable_compression: false,
             enable_additional_node_meta_txt: true,
+            translates_wan: false,
+            is_translated: false,
             max_stale: None,
             soa: Soa::default(),
             schemes: Vec::new(),

@@ -16,7 +16,7 @@
 mod chunk;
 mod encoder;
 mod names;
-mod node;
+pub mod node;
 mod parents;
 mod ports;
 mod service;

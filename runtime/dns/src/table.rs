@@ -50,7 +50,7 @@ fn table_of(config: &Config, datacenter: &str) -> Arc<Table> {
 
 /// Only Consul's names have a datacenter.
 fn only_consul(config: &Config) -> Config {
-    Config { schemes: Vec::new(), ..config.clone() }
+    Config { is_translated: config.translates_wan, schemes: Vec::new(), ..config.clone() }
 }
 
 impl Table {

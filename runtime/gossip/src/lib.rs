@@ -38,3 +38,6 @@ pub use notice::{Notice, NoticeKind};
 pub use options::{Key, Options, Sockets, Timing};
 pub use shell::{Answered, Answerer};
 pub use vivaldi::{Coordinate, DIMENSIONS};
+
+/// The tag in which a member says how long it is to be remembered after a failure, as whole seconds and `s`.
+pub const REMEMBER_TAG: &str = "rc_tm";

@@ -99,6 +99,13 @@ pub struct Identity {
     pub data_dir: String,
 }
 
+impl Context {
+    /// The present metadata of this node.
+    pub fn node_meta(&self) -> TextMap {
+        self.lifecycle.node_meta().unwrap_or_else(|| self.identity.node_meta.clone())
+    }
+}
+
 impl Identity {
     /// What this node publishes about itself to other members, with Consul's names.
     pub fn tags(&self) -> BTreeMap<String, String> {
@@ -192,6 +199,10 @@ pub struct Settings {
     pub mesh: MeshGuards,
     /// The agent's own tokens, and what else it decides about access.
     pub access: crate::AccessSettings,
+    /// The limits of requests a second.
+    pub rates: Arc<crate::rates::Rates>,
+    /// The addresses on which DNS is served.
+    pub dns_addresses: Vec<SocketAddr>,
 }
 
 impl Settings {
@@ -231,6 +242,8 @@ impl Default for Settings {
             mesh: MeshGuards::default(),
             has_initial_management: false,
             access: crate::AccessSettings::default(),
+            rates: Arc::default(),
+            dns_addresses: Vec::new(),
         }
     }
 }

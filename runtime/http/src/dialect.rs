@@ -162,5 +162,7 @@ pub struct WebPage {
     /// The response to a request below the page's path, which is the first argument.
     pub file: fn(&str, &http::request::Parts) -> Answer,
     /// The header by which the page and the commands learn that a response may be incomplete.
-    pub report_hidden: fn(&Call) -> Option<Box<(HeaderName, HeaderValue)>>,
+    pub report_hidden: fn(&Call) -> Option<Box<Header>>,
 }
+
+type Header = (HeaderName, HeaderValue);

@@ -26,6 +26,7 @@ pub mod exposition;
 pub mod imported;
 mod metrics;
 pub mod problem;
+pub mod rates;
 pub mod read;
 mod router;
 pub mod routes;

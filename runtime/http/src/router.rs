@@ -22,8 +22,9 @@ use net::tls::Tls;
 use rutter_core::BoxFuture;
 use std::future::ready;
 use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -36,12 +37,13 @@ pub struct Server {
     server: net::http::Server,
     local: net::http::Local,
     ending: CancellationToken,
+    rates: Arc<crate::rates::Rates>,
 }
 
 /// A port, and the dialects that are served there.
 pub struct Listener {
     /// The listening socket.
-    pub socket: TcpListener,
+    pub socket: OwnedFd,
     /// A request goes to the first dialect that claims it, or to the last one if none does.
     pub dialects: Vec<Arc<dyn Dialect>>,
     /// Its TLS, if it has any.
@@ -50,8 +52,8 @@ pub struct Listener {
 
 impl Listener {
     /// A port without TLS for these dialects.
-    pub fn new(socket: TcpListener, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
-        Listener { socket, dialects, tls: None }
+    pub fn new(socket: impl Into<OwnedFd>, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
+        Listener { socket: socket.into(), dialects, tls: None }
     }
 
     /// The same port with this TLS.
@@ -104,7 +106,12 @@ pub fn serve(
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
     let local = server.local(Arc::new(router));
     shared.dialects[own].dialect.start(&shared);
-    Ok(Server { server, local, ending: shared.ending.clone() })
+    Ok(Server {
+        server,
+        rates: Arc::clone(&shared.context.settings.rates),
+        local,
+        ending: shared.ending.clone(),
+    })
 }
 
 impl Server {
@@ -120,7 +127,11 @@ impl Server {
 
     /// The same for the requests that client agents pass on.
     pub fn for_agents(&self) -> Arc<dyn rutter_core::ServerApi> {
-        Arc::new(ForAgents { local: self.local(), ending: self.ending.clone() })
+        Arc::new(ForAgents {
+            rates: Arc::clone(&self.rates),
+            local: self.local(),
+            ending: self.ending.clone(),
+        })
     }
 
     /// Stops the server. Blocking queries get a 500, and running requests have a grace period.
@@ -170,6 +181,12 @@ impl Service for Router {
                 if is_write && !self.shared.context.settings.may_write_for(&request) {
                     let answer = exchange.dialect().refuse(&Problem::Restricted);
                     return Box::pin(ready(exchange.respond_unrouted(answer)));
+                }
+                if let Err(problem) =
+                    self.shared.context.settings.rates.admit(route.class, route.endpoint.pattern)
+                {
+                    let answer = exchange.answer_or_error(Err(problem));
+                    return exchange.respond(route, answer);
                 }
                 let handler = matched.handler;
                 let mut call = exchange.call(route, request, matched);

@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod block;
 mod extension;
+pub mod join;
 pub mod sockaddr;
 
 use client::failure::Outcome;
@@ -46,6 +47,8 @@ pub struct Integration {
     pub sources: &'static [sources::SourceFactory],
     /// Its kinds of `sink` blocks.
     pub sinks: &'static [sinks::SinkFactory],
+    /// Its providers in `retry_join`.
+    pub join_providers: &'static [join::Provider],
     /// Its commands.
     pub commands: &'static [Command],
     /// The programs that it replaces.
@@ -72,6 +75,7 @@ impl Integration {
             sources: &[],
             sinks: &[],
             commands: &[],
+            join_providers: &[],
             programs: &[],
             routes: &[],
             web_page: None,

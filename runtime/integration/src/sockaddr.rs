@@ -6,7 +6,8 @@
 //! Source: the documentation of go-sockaddr's templates.
 
 use anyhow::{Context, anyhow, bail, ensure};
-use gocompat::filter::{Pattern, States, Unsupervised, Work, unquote};
+use gocompat::filter::{Pattern, States, Unsupervised, Work};
+use gocompat::template::{Arguments, Dialect, Host, Limits, Options, Shape, Template, Value};
 use std::cmp::Ordering;
 use std::net::IpAddr;
 
@@ -39,17 +40,97 @@ pub fn expand(text: &str) -> anyhow::Result<String> {
 }
 
 fn expand_among(text: &str, host: &[Address]) -> anyhow::Result<String> {
-    let (mut out, mut rest) = (String::new(), text);
-    while let Some((before, after)) = rest.split_once("{{") {
-        out.push_str(before);
-        let (stages, after) = stages(after)?;
-        let inside = &rest[before.len() + 2..rest.len() - after.len() - 2];
-        let of_template = || format!("template {{{{{}}}}}", inside.trim());
-        out.push_str(&evaluate(&stages, host).with_context(of_template)?);
-        rest = after;
-    }
-    out.push_str(rest);
+    let mut functions = Functions { host, passed: Vec::new() };
+    let all = functions.list(host.to_vec());
+    let limits = Limits { steps: MAX_STEPS, ..Limits::default() };
+    let out = Template::parse(text, &Options::of(Dialect::Sockaddr))
+        .and_then(|it| it.render(&all, &mut functions, limits));
+    let out = String::from_utf8(out.map_err(|error| anyhow!("template {text}: {}", error.what))?)?;
+    ensure!(
+        !out.contains("[{"),
+        "template {text}: it ends in interfaces; end it with `| attr \"address\"`"
+    );
     Ok(out.trim().to_owned())
+}
+
+/// The most steps of a template.
+const MAX_STEPS: usize = 100_000;
+
+/// An address in a template: the name of its interface, and its position in [`Functions::passed`].
+static INTERFACE: Shape = Shape::new("IfAddr", &["Name", "Position"]);
+
+/// Runs the functions of a template.
+struct Functions<'h> {
+    host: &'h [Address],
+    /// All addresses that the template has received.
+    passed: Vec<Address>,
+}
+
+impl Functions<'_> {
+    fn list(&mut self, addresses: Vec<Address>) -> Value {
+        Value::list(addresses.into_iter().map(|address| {
+            let (name, position) = (address.interface.clone(), self.passed.len() as i64);
+            self.passed.push(address);
+            Value::record(&INTERFACE, move |field| {
+                if field == "Name" { name.as_str().into() } else { Value::Int(position) }
+            })
+        }))
+    }
+
+    fn addresses(&self, values: &[Value]) -> Option<Vec<Address>> {
+        let address = |value: &Value| match value.field("Position")? {
+            Value::Int(position) => self.passed.get(usize::try_from(position).ok()?).cloned(),
+            _ => None,
+        };
+        values.iter().map(address).collect()
+    }
+}
+
+impl Host for Functions<'_> {
+    fn call(&mut self, name: &'static str, arguments: Arguments<'_>) -> Result<Value, String> {
+        let (mut words, mut addresses) = (vec![name.to_owned()], None);
+        for argument in arguments.0 {
+            match argument {
+                Value::Text(text) => words.push(text.to_string()),
+                Value::Int(number) => words.push(number.to_string()),
+                Value::List(list) => addresses = self.addresses(&list.items),
+                one => addresses = self.addresses(std::slice::from_ref(one)),
+            }
+        }
+        let words = Vec::from_iter(words.iter().map(String::as_str));
+        Ok(match step(&words, addresses, self.host).map_err(|error| format!("{error:#}"))? {
+            Flow::Text(text) => text.as_str().into(),
+            Flow::Addresses(all) => self.list(all),
+        })
+    }
+
+    fn now(&mut self) -> i64 {
+        std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_nanos() as i64)
+    }
+}
+
+/// Adds to an address or to the start of its network, or masks it. In a network, -1 is the last address.
+fn math(mut address: Address, operation: &str, operand: &str) -> anyhow::Result<Address> {
+    let operand: i128 = operand.parse().context("math")?;
+    let (number, width) = match address.ip {
+        IpAddr::V4(ip) => (u32::from(ip).into(), 32),
+        IpAddr::V6(ip) => (u128::from(ip), 128),
+    };
+    let hosts = |bits: u32| u128::MAX.checked_shr(128 - width + bits).unwrap_or(0);
+    let number = match (operation, u32::try_from(operand)) {
+        ("address", _) => number.wrapping_add_signed(operand),
+        ("network", _) => {
+            number & !hosts(address.bits) | operand.cast_unsigned() & hosts(address.bits)
+        }
+        ("mask", Ok(bits)) if bits <= width => {
+            address.bits = address.bits.min(bits);
+            number & !hosts(bits)
+        }
+        _ => bail!("math has no {operation} {operand}"),
+    };
+    address.ip =
+        if width == 32 { IpAddr::V4((number as u32).into()) } else { IpAddr::V6(number.into()) };
+    Ok(address)
 }
 
 /// A value that is passed from one stage of a template to the next.
@@ -58,75 +139,7 @@ enum Flow {
     Text(String),
 }
 
-fn evaluate(stages: &[Vec<String>], host: &[Address]) -> anyhow::Result<String> {
-    let mut flow = None;
-    for stage in stages {
-        let words: Vec<&str> = stage.iter().map(String::as_str).collect();
-        flow = Some(step(&words, flow, host)?);
-    }
-    match flow {
-        Some(Flow::Text(text)) => Ok(text),
-        Some(Flow::Addresses(_)) => {
-            bail!("it ends in interfaces; end it with `| attr \"address\"`")
-        }
-        None => bail!("it is empty"),
-    }
-}
-
-/// Splits a template into the words of each stage, up to `}}`, and the text after it. Texts are in double quotes, with
-/// Go's escapes, or in backticks, without any.
-fn stages(template: &str) -> anyhow::Result<(Vec<Vec<String>>, &str)> {
-    let mut rest = template.strip_prefix("- ").unwrap_or(template);
-    let (mut stages, mut stage) = (Vec::new(), Vec::new());
-    loop {
-        rest = rest.trim_start();
-        let end = rest.strip_prefix("-}}").or_else(|| rest.strip_prefix("}}"));
-        if let Some(after) = end {
-            stages.push(stage);
-            return Ok((stages, after));
-        }
-        let sign = rest.chars().next().context("a template lacks its `}}`")?;
-        match sign {
-            '|' => {
-                stages.push(std::mem::take(&mut stage));
-                rest = &rest[1..];
-            }
-            '"' | '`' => {
-                let (inner, after) =
-                    quoted(&rest[1..], sign).context("a text lacks its closing quote")?;
-                let text = unquote(&inner, sign.encode_utf8(&mut [0; 4]));
-                stage.push(text.with_context(|| format!("{inner:?} has an escape that is none"))?);
-                rest = after;
-            }
-            _ => {
-                let ends = |c: char| c.is_whitespace() || matches!(c, '|' | '"' | '`' | '}');
-                let end = rest[sign.len_utf8()..].find(ends).map(|at| at + sign.len_utf8());
-                let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
-                stage.push(word.to_owned());
-                rest = after;
-            }
-        }
-    }
-}
-
-/// The text before the closing quote, and the rest.
-fn quoted(text: &str, quote: char) -> Option<(String, &str)> {
-    let (mut inner, mut letters) = (String::new(), text.char_indices());
-    while let Some((at, letter)) = letters.next() {
-        match letter {
-            letter if letter == quote => return Some((inner, &text[at + 1..])),
-            '\\' if quote == '"' => match letters.next()?.1 {
-                // An escaped quote is written as its code, which needs no further escape.
-                '"' => inner.push_str(r"\x22"),
-                escaped => inner.extend(['\\', escaped]),
-            },
-            letter => inner.push(letter),
-        }
-    }
-    None
-}
-
-fn step(words: &[&str], flow: Option<Flow>, host: &[Address]) -> anyhow::Result<Flow> {
+fn step(words: &[&str], flow: Option<Vec<Address>>, host: &[Address]) -> anyhow::Result<Flow> {
     let texts = |all: Vec<Address>, between: &str| {
         let all: Vec<String> = all.iter().map(|address| address.ip.to_string()).collect();
         Flow::Text(all.join(between))
@@ -146,39 +159,38 @@ fn step(words: &[&str], flow: Option<Flow>, host: &[Address]) -> anyhow::Result<
         (["GetPublicIPs"], None) => texts(usable(host, is_public), " "),
         (["GetInterfaceIP", name], None) => first(of_interface(host, name)?),
         (["GetInterfaceIPs", name], None) => texts(of_interface(host, name)?, " "),
-        (["include", by, value], Some(Flow::Addresses(all))) => {
-            Flow::Addresses(filter(all, by, value, true)?)
-        }
-        (["exclude", by, value], Some(Flow::Addresses(all))) => {
-            Flow::Addresses(filter(all, by, value, false)?)
-        }
-        (["sort", by], Some(Flow::Addresses(all))) => Flow::Addresses(sorted(all, by)?),
-        (["limit", count], Some(Flow::Addresses(mut all))) => {
+        (["include", by, value], Some(all)) => Flow::Addresses(filter(all, by, value, true)?),
+        (["exclude", by, value], Some(all)) => Flow::Addresses(filter(all, by, value, false)?),
+        (["sort", by], Some(all)) => Flow::Addresses(sorted(all, by)?),
+        (["limit", count], Some(mut all)) => {
             all.truncate(count.parse().context("limit")?);
             Flow::Addresses(all)
         }
-        (["offset", count], Some(Flow::Addresses(all))) => {
+        (["offset", count], Some(all)) => {
             let count: usize = count.parse().context("offset")?;
             Flow::Addresses(all.into_iter().skip(count).collect())
         }
-        (["unique", "address"], Some(Flow::Addresses(mut all))) => {
+        (["unique", "address"], Some(mut all)) => {
             all.dedup_by(|a, b| a.ip == b.ip);
             Flow::Addresses(all)
         }
-        (["unique", "name"], Some(Flow::Addresses(mut all))) => {
+        (["unique", "name"], Some(mut all)) => {
             all.dedup_by(|a, b| a.interface == b.interface);
             Flow::Addresses(all)
         }
-        (["attr", "address"], Some(Flow::Addresses(all))) => first(all),
-        (["attr", "name"], Some(Flow::Addresses(all))) => {
+        (["attr", "address"], Some(all)) => first(all),
+        (["attr", "name"], Some(all)) => {
             Flow::Text(all.into_iter().next().map(|is| is.interface).unwrap_or_default())
         }
-        (["join", "address", between], Some(Flow::Addresses(all))) => texts(all, between),
-        (["join", "name", between], Some(Flow::Addresses(all))) => {
+        (["join", "address", between], Some(all)) => texts(all, between),
+        (["join", "name", between], Some(all)) => {
             let names: Vec<String> = all.into_iter().map(|is| is.interface).collect();
             Flow::Text(names.join(between))
         }
-        (["trimSpace"], Some(Flow::Text(text))) => Flow::Text(text.trim().to_owned()),
+        (["math", operation, operand], Some(all)) => Flow::Addresses(
+            all.into_iter().map(|it| math(it, operation, operand)).collect::<Result<_, _>>()?,
+        ),
+        (["trimSpace", text], None) => Flow::Text(text.trim().to_owned()),
         (words, _) => bail!("`{}` is not known here", words.join(" ")),
     })
 }
@@ -467,14 +479,35 @@ mod tests {
     }
 
     #[test]
+    fn templates_have_conditions_loops_and_arithmetic() {
+        check("{{ or (GetInterfaceIP `none`) (GetInterfaceIP `eth0`) }}", Ok("10.1.2.3"));
+        check(
+            "{{ range . | include `rfc` `1918` | sort `address` }}{{ attr `address` . }} {{ end }}",
+            Ok("10.1.2.3 172.17.0.1"),
+        );
+        for (math, expected) in [
+            ("`address` `+256`", "10.1.3.3"),
+            ("`network` `-2`", "10.1.2.254"),
+            ("`mask` `8`", "10.0.0.0"),
+        ] {
+            check(
+                &format!(
+                    "{{{{ . | include `network` `10.0.0.0/8` | math {math} | attr `address` }}}}"
+                ),
+                Ok(expected),
+            );
+        }
+    }
+
+    #[test]
     fn an_invalid_template_is_rejected() {
-        check("{{ GetPrivateIP", Err("lacks its `}}`"));
-        check("{{ GetInterfaceIP \"eth0 }}", Err("lacks its closing quote"));
-        check("{{ GetNothing }}", Err("`GetNothing` is not known here"));
+        check("{{ GetPrivateIP", Err("unclosed action"));
+        check("{{ GetInterfaceIP \"eth0 }}", Err("unterminated quoted string"));
+        check("{{ GetNothing }}", Err("not defined"));
         check("{{ GetAllInterfaces }}", Err("it ends in interfaces"));
-        check("{{ }}", Err("is not known here"));
+        check("{{ }}", Err("missing value"));
         check("{{ GetInterfaceIP \"(\" }}", Err("error parsing regexp: missing closing )"));
-        check("{{ GetInterfaceIP \"\\q\" }}", Err("an escape that is none"));
+        check("{{ GetInterfaceIP \"\\q\" }}", Err("invalid escape"));
         check(
             "{{ GetAllInterfaces | include \"rfc\" \"1\" | attr \"name\" }}",
             Err("RFC 1 is not"),

@@ -68,6 +68,7 @@ fn sample(pattern: &str) -> (String, &'static str) {
         }
         p if p.starts_with("/v1/acl/") && !p.ends_with('/') => return (pattern.to_owned(), "{}"),
         p if p.starts_with("/v1/acl/") => return (format!("{pattern}{SESSION}"), "{}"),
+        "/v1/rutter/import/acl/" => return (format!("{pattern}policy"), "{}"),
         "/v1/health/state/" => "any",
         "/v1/rutter/blame" => return (format!("{pattern}?node=n1"), ""),
         "/v1/rutter/diff" => return (format!("{pattern}?since=0"), ""),

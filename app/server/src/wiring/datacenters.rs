@@ -17,6 +17,7 @@ pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> SiteOptio
             .then_some(primary),
         domain: config.dns.domain.clone(),
         idle_time: own.replica_idle_time,
+        translates: config.dns.translates_wan,
         projection: Some(Arc::new(move |name| table.of_datacenter(name) as Arc<dyn Projection>)),
     }
 }
@@ -42,7 +43,7 @@ pub struct Metrics(pub Arc<dyn Wan>);
 
 impl fmt::Debug for Metrics {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Meters")
+        out.write_str("Metrics")
     }
 }
 

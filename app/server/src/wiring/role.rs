@@ -86,6 +86,9 @@ async fn start_client(
     (projections, sites): Derived,
 ) -> anyhow::Result<Role> {
     let members = &config.members;
+    let timeout = members
+        .advertised_timeout
+        .map(|it| (gossip::REMEMBER_TAG.to_owned(), format!("{}s", it.as_secs().max(1))));
     let options = ClientOptions {
         data: config.data.clone(),
         node: config.node.clone(),
@@ -96,7 +99,7 @@ async fn start_client(
             id: config.node_id.as_u128(),
             datacenter: config.datacenter.clone(),
             advertise: SocketAddr::new(config.advertise, identity.serf_lan_port),
-            tags: identity.tags(),
+            tags: identity.tags().into_iter().chain(timeout).collect(),
             keys: ports.secrets.keys,
             tls: ports.secrets.tls.ports.nodes.clone(),
             is_open: true,
@@ -212,7 +215,8 @@ impl Role {
     }
 
     /// Applies the settings of a reload.
-    pub fn reconfigure(&self, own: &Own) {
+    pub fn reconfigure(&self, config: &Config, own: &Own) {
+        either!(self, set_node_meta(config.node.meta.clone()));
         match self {
             Role::Server(server) => server.configure_damping(own.flap_damping),
             Role::Client(client) => client.pin(own.pinned()),

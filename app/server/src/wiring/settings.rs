@@ -45,6 +45,12 @@ pub(super) fn identity_of(
 }
 
 pub(super) fn http_settings(config: &Config) -> Settings {
+    let translates = config.dns.translates_wan.then(|| {
+        (
+            http::HeaderName::from_static("x-consul-translate-addresses"),
+            http::HeaderValue::from_static("true"),
+        )
+    });
     Settings {
         session_ttl_min: config.session_ttl_min,
         default_query_time: config.queries.default_time,
@@ -56,7 +62,13 @@ pub(super) fn http_settings(config: &Config) -> Settings {
         xds: config.ports.xds,
         printable_paths: config.http_api.printable_paths,
         use_cache: config.http_api.use_cache,
-        response_headers: config.http_api.response_headers.clone(),
+        response_headers: config
+            .http_api
+            .response_headers
+            .iter()
+            .cloned()
+            .chain(translates)
+            .collect(),
         block_endpoints: config.http_api.block_endpoints.clone(),
         allow_write_from: config.http_api.allow_write_from.clone(),
         ui_path: config.http_api.ui_path.clone(),

@@ -87,7 +87,7 @@ impl Flaps {
     /// Forgets the failures that no longer count, and a suppression that has ended.
     pub fn expire(&mut self, now: Timestamp, settings: &Settings) {
         self.recent.retain(|time| now < after(*time, settings.window));
-        self.suppression.take_if(|suppression| settings.end(&suppression) <= now);
+        self.suppression.take_if(|suppression| settings.end(suppression) <= now);
     }
 
     /// When nothing is left of them unless the instance changes; `None` if nothing is left now.

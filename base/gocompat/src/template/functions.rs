@@ -21,6 +21,8 @@ pub enum Dialect {
     Nixy,
     /// bamboo.
     Bamboo,
+    /// go-sockaddr, for addresses in the configuration. It is no syntax of a sink.
+    Sockaddr,
 }
 
 /// A function or method.
@@ -85,6 +87,29 @@ const ABSENT: &[(&[&str], &str)] = &[
     ),
 ];
 
+const SOCKADDR: &[Function] = &[
+    Function::of_host("GetAllInterfaces", 0, 0),
+    Function::of_host("GetDefaultInterfaces", 0, 0),
+    Function::of_host("GetPrivateInterfaces", 0, 0),
+    Function::of_host("GetPublicInterfaces", 0, 0),
+    Function::of_host("GetPrivateIP", 0, 0),
+    Function::of_host("GetPrivateIPs", 0, 0),
+    Function::of_host("GetPublicIP", 0, 0),
+    Function::of_host("GetPublicIPs", 0, 0),
+    Function::of_host("GetInterfaceIP", 1, 1),
+    Function::of_host("GetInterfaceIPs", 1, 1),
+    Function::of_host("trimSpace", 1, 1),
+    Function::of_host("attr", 2, 2),
+    Function::of_host("limit", 2, 2),
+    Function::of_host("offset", 2, 2),
+    Function::of_host("sort", 2, 2),
+    Function::of_host("unique", 2, 2),
+    Function::of_host("exclude", 3, 3),
+    Function::of_host("include", 3, 3),
+    Function::of_host("join", 3, 3),
+    Function::of_host("math", 3, 3),
+];
+
 impl Dialect {
     /// All of them.
     pub const ALL: [Dialect; 3] = [Dialect::ConsulTemplate, Dialect::Nixy, Dialect::Bamboo];
@@ -95,6 +120,7 @@ impl Dialect {
             Dialect::ConsulTemplate => "consul-template",
             Dialect::Nixy => "nixy",
             Dialect::Bamboo => "bamboo",
+            Dialect::Sockaddr => "sockaddr",
         }
     }
 
@@ -104,6 +130,7 @@ impl Dialect {
             Dialect::ConsulTemplate => [consul::FUNCTIONS, text::FUNCTIONS],
             Dialect::Nixy => [marathon::NIXY, &[]],
             Dialect::Bamboo => [marathon::BAMBOO, &[]],
+            Dialect::Sockaddr => [SOCKADDR, &[]],
         };
         tables.into_iter().flatten()
     }

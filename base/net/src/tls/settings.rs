@@ -105,6 +105,25 @@ impl Settings {
         Ok(Prepared { settings: self, server, client })
     }
 
+    /// For a client of other programs, with this identity. It trusts these authorities, and those of the system.
+    pub fn for_checks(&self, verifies: bool) -> Result<ClientConfig, String> {
+        let mut roots = super::system_authorities();
+        for listed in &self.authorities {
+            roots.add_parsable_certificates(listed.read()?);
+        }
+        let builder = super::client(if verifies {
+            super::Trust::Authorities(roots)
+        } else {
+            super::Trust::Anybody
+        });
+        Ok(match &self.identity {
+            Some(own) => {
+                builder.with_client_cert_resolver(certified(own, &aws_lc_rs::default_provider())?)
+            }
+            None => builder.with_no_client_auth(),
+        })
+    }
+
     fn versions(&self) -> &'static [&'static rustls::SupportedProtocolVersion] {
         static ALL: [&rustls::SupportedProtocolVersion; 2] = [&TLS13, &TLS12];
         if self.requires_1_3 { &ALL[..1] } else { &ALL }

@@ -87,7 +87,20 @@ pub fn of_request(body: &Value) -> Result<AuthorityChange, String> {
     }
     let mut change = match member(body, "Config") {
         None => of_config(&Map::new())?,
-        Some(config) => of_config(config.as_object().ok_or("Config must be an object")?)?,
+        Some(config) => {
+            let mut config = config.as_object().ok_or("Config must be an object")?.clone();
+            let mut change = of_config(&config)?;
+            // Terraform replaces the authority unless it reads back what it has written.
+            config.retain(|key, value| {
+                !NOT_STORED.iter().any(|name| is_named(key, name))
+                    && !value.to_string().contains("PRIVATE KEY")
+            });
+            let shown = Value::Object(config).to_string();
+            if shown.len() <= LARGEST {
+                change.settings.shown = shown.into();
+            }
+            change
+        }
     };
     change.settings.is_forced = truth(body, "ForceWithoutCrossSigning")?;
     Ok(change)

@@ -122,6 +122,16 @@ async fn load(access: &Access) -> Result<Credentials, String> {
             let key = Credentials::new(id, secret(secret_file).await?, token, None, "rutter");
             loader = loader.credentials_provider(key);
         }
+        Login::Given { id, secret, token } => {
+            let token = token.as_ref().map(|it| it.0.to_string());
+            loader = loader.credentials_provider(Credentials::new(
+                id,
+                secret.0.to_string(),
+                token,
+                None,
+                "rutter",
+            ));
+        }
         // In the default chain, the environment would count before the profile.
         Login::Profile(name) => {
             let config = ProviderConfig::without_region()

@@ -57,21 +57,42 @@ impl Aws {
         &self,
         ids: &[Text],
     ) -> Result<BTreeMap<Text, Addresses>, AwsError> {
-        const CALL: &str = "DescribeInstances";
         // With `InstanceId`, one instance that is gone would fail the call for all.
         let mut parameters = json!({ "Filter.1.Name": "instance-id" });
         for (id, number) in ids.iter().zip(1..) {
             parameters[format!("Filter.1.Value.{number}")] = json!(id);
         }
-        let url = self.ec2_endpoint.as_ref().map_or_else(|| self.endpoint(EC2), Url::to_string);
-        let body = self.call(Call::new(EC2, CALL, url, &parameters)).await?;
-        let root = xml(CALL, &body, "reservationSet")?;
+        let root = self.describe_instances(&parameters).await?;
         let machines = root.all("reservationSet/item/instancesSet/item").into_iter().map(|one| {
             let addresses =
                 Addresses::among([one.text("privateIpAddress"), one.text("ipv6Address")]);
             (one.text("instanceId").into(), addresses)
         });
         Ok(machines.collect())
+    }
+
+    /// The address at `path` of each running EC2 instance with a tag. Without `MaxResults`, EC2 returns all at once.
+    pub async fn tagged_machines(
+        &self,
+        (key, value): (&str, &str),
+        path: &str,
+    ) -> Result<Vec<String>, AwsError> {
+        let parameters = json!({
+            "Filter.1.Name": format!("tag:{key}"), "Filter.1.Value.1": value,
+            "Filter.2.Name": "instance-state-name", "Filter.2.Value.1": "running",
+        });
+        let root = self.describe_instances(&parameters).await?;
+        let addresses = root
+            .all("reservationSet/item/instancesSet/item")
+            .into_iter()
+            .map(|one| one.text(path).to_owned());
+        Ok(addresses.filter(|address| !address.is_empty()).collect())
+    }
+
+    async fn describe_instances(&self, parameters: &Value) -> Result<Element, AwsError> {
+        const CALL: &str = "DescribeInstances";
+        let url = self.ec2_endpoint.as_ref().map_or_else(|| self.endpoint(EC2), Url::to_string);
+        xml(CALL, &self.call(Call::new(EC2, CALL, url, parameters)).await?, "reservationSet")
     }
 
     /// The targets of a target group that its load balancer does not use.

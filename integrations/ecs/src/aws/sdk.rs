@@ -92,6 +92,27 @@ impl Aws {
         Ok(Descriptions { tasks, missing })
     }
 
+    /// Those of these tasks that have a tag, which need not be one that a description keeps.
+    pub async fn tasks_with_tag(
+        &self,
+        cluster: &str,
+        arns: &[Text],
+        (key, value): (&str, &str),
+    ) -> Result<Vec<crate::documents::Task>, AwsError> {
+        let request = self.ecs.describe_tasks().cluster(cluster).include(TaskField::Tags);
+        let found = self
+            .send("DescribeTasks", Bucket::Resources, request.set_tasks(strings(arns)).send())
+            .await?;
+        let is_it =
+            |tag: &types::Tag| tag.key() == Some(key) && tag.value().unwrap_or_default() == value;
+        Ok(found
+            .tasks()
+            .iter()
+            .filter(|task| task.tags().iter().any(is_it))
+            .map(convert::task)
+            .collect())
+    }
+
     /// Describes those of at most [`SERVICES_PER_CALL`] services that exist, by their names or ARNs.
     pub async fn describe_services(
         &self,

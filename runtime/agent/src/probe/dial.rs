@@ -17,8 +17,10 @@ pub async fn tcp(target: &str, deadline: Instant) -> Result<TcpStream, String> {
 
 /// The addresses of `host:port`, IPv4 first; loopback addresses if the host is empty.
 pub async fn addresses(network: &str, target: &str) -> Result<Vec<SocketAddr>, String> {
+    let lacks_brackets = !target.starts_with('[') && target.matches(':').count() > 1;
+    let why = if lacks_brackets { "too many colons" } else { "missing port" };
     let (host, port) = split(target)
-        .ok_or_else(|| format!("dial {network}: address {target}: missing port in address"))?;
+        .ok_or_else(|| format!("dial {network}: address {target}: {why} in address"))?;
     let port: u16 = port
         .parse()
         .map_err(|_| format!("dial {network}: lookup {network}/{port}: unknown port"))?;

@@ -1,13 +1,14 @@
 //! TLS connections for probes, with the server name and verification settings of the check.
 //!
 //! Certificates are verified with the system's certificate authorities (`SSL_CERT_FILE` and
-//! `SSL_CERT_DIR` override them), which are read once. The agent does not send a client
-//! certificate.
+//! `SSL_CERT_DIR` override them), which are read once. With `enable_agent_tls_for_checks`, the agent's
+//! authorities count too, and it sends its certificate.
 
 use model::CheckDefinition;
 use net::tls::Trust;
 use rustls::{ClientConfig, RootCertStore};
 use std::sync::{Arc, OnceLock};
+use std::sync::{PoisonError, RwLock};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 use tracing::warn;
@@ -23,6 +24,29 @@ pub enum Alpn {
     Http2,
 }
 
+/// The agent's own TLS, for all checks of this process.
+static OF_AGENT: RwLock<Option<Arc<OfAgent>>> = RwLock::new(None);
+
+struct OfAgent {
+    /// The name that is expected at an IP address, unless a check has its own.
+    name: String,
+    /// Without and with verification.
+    configs: [ClientConfig; 2],
+}
+
+/// Makes checks use these certificates and expect this name; without a name, the system's authorities alone.
+pub fn use_for_checks(settings: &net::tls::Settings, name: Option<String>) -> Result<(), String> {
+    let new = match name {
+        Some(name) => Some(Arc::new(OfAgent {
+            name,
+            configs: [settings.for_checks(false)?, settings.for_checks(true)?],
+        })),
+        None => None,
+    };
+    *OF_AGENT.write().unwrap_or_else(PoisonError::into_inner) = new;
+    Ok(())
+}
+
 /// Opens a TLS connection to `host` over a TCP connection.
 pub async fn open(
     definition: &CheckDefinition,
@@ -31,8 +55,18 @@ pub async fn open(
     alpn: Alpn,
 ) -> Result<TlsStream<TcpStream>, String> {
     let given = definition.tls_server_name.as_str();
-    let name = if given.is_empty() { host } else { given };
-    let config = config(!definition.tls_skip_verify, alpn);
+    let (own, verify) = (
+        OF_AGENT.read().unwrap_or_else(PoisonError::into_inner).clone(),
+        !definition.tls_skip_verify,
+    );
+    let (usual, config) = match &own {
+        Some(own) => {
+            (own.name.as_str(), Arc::new(offering(own.configs[usize::from(verify)].clone(), alpn)))
+        }
+        None => (host, config(verify, alpn)),
+    };
+    let usual = if host.parse::<std::net::IpAddr>().is_ok() { usual } else { host };
+    let name = [given, usual].into_iter().find(|name| !name.is_empty()).unwrap_or(host);
     net::tls::open(config, stream, name).await.map_err(|error| error.to_string())
 }
 
@@ -44,7 +78,10 @@ fn config(verify: bool, alpn: Alpn) -> Arc<ClientConfig> {
 }
 
 fn make(trust: Trust, alpn: Alpn) -> ClientConfig {
-    let mut config = net::tls::client(trust).with_no_client_auth();
+    offering(net::tls::client(trust).with_no_client_auth(), alpn)
+}
+
+fn offering(mut config: ClientConfig, alpn: Alpn) -> ClientConfig {
     config.alpn_protocols = match alpn {
         Alpn::None => Vec::new(),
         Alpn::Http => vec![b"h2".to_vec(), b"http/1.1".to_vec()],

@@ -120,6 +120,11 @@ impl Agents {
                     self.members.agents.refused(sender, Topic::Write, &why.text);
                 }
                 authorized?;
+                // A repeated write may have been applied, and the results of checks must arrive.
+                let is_limited = !write.is_repeated && entry.author.origin == Origin::Http;
+                if is_limited && self.members.api.get().is_some_and(|api| !api.admits_write()) {
+                    return Err(WriteError::Busy.into());
+                }
                 // An agent must not move the time of the log, at which tokens expire.
                 let latest = self.members.clock.now().max(Timestamp(view.time().0 + 1));
                 entry.first_tried = Some(entry.first_tried.unwrap_or(entry.time).min(latest));

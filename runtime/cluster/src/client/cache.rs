@@ -22,6 +22,8 @@ pub(super) struct Cache {
     pub version: u64,
     /// The interests that were added without a server, which it has yet to learn.
     pub added: Vec<Interest>,
+    /// See [`crate::SiteOptions::translates`].
+    pub translates: bool,
     acl: Acl,
     published: Arc<Published>,
     shown: Interests,
@@ -32,7 +34,17 @@ impl Cache {
     /// Publishes a view without rows.
     pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests) -> Cache {
         let (replica, cluster, version, added, shown) = Default::default();
-        let cache = Cache { replica, cluster, version, added, acl, published, shown, pinned };
+        let cache = Cache {
+            replica,
+            cluster,
+            version,
+            added,
+            acl,
+            published,
+            shown,
+            pinned,
+            translates: false,
+        };
         cache.publish(&Touched::everything());
         cache
     }
@@ -89,7 +101,10 @@ impl Cache {
     }
 
     /// Applies the changes of a server, which have the rows of `wanted`, and shows these.
-    pub fn apply(&mut self, changes: Changes, wanted: &[Interest]) {
+    pub fn apply(&mut self, mut changes: Changes, wanted: &[Interest]) {
+        if self.translates {
+            changes.use_wan_addresses();
+        }
         let touched = self.replica.apply(changes, wanted);
         self.version += u64::from(!wanted.is_empty() || !touched.is_empty());
         self.publish_with(touched, wanted);

@@ -66,6 +66,7 @@ use tracing::{info, warn};
 /// A running client agent. Cloning shares it.
 #[derive(Clone)]
 pub struct Client {
+    own_node: watch::Sender<Node>,
     access: CatalogAccess,
     backups: Arc<dyn Backups>,
     shared: Arc<Shared>,
@@ -129,11 +130,12 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         Replicator::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
     let (this, of_node, configured) = (Arc::clone(&shared), access.clone(), options.join.clone());
     let gossip = members.gossip.clone();
+    let (own_node, wanted) = watch::channel(shared.node.clone());
     let mut tasks = vec![
         tokio::spawn(replicator.run()),
         tokio::spawn(crate::pool::follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
         tokio::spawn(Arc::clone(&wan).run()),
-        tokio::spawn(async move { own_node::follow(&of_node, &this.node, &this.own).await }),
+        tokio::spawn(async move { own_node::follow(&of_node, wanted, &this.own).await }),
         tokio::spawn(Arc::clone(&members).follow(changed)),
         tokio::spawn(Arc::clone(&members).search(options.join, remembered)),
         tokio::spawn(async move {
@@ -154,6 +156,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     });
     let certificates = Local::new(Arc::clone(&access.reader), remote, shared.node.name.to_string());
     Ok(Client {
+        own_node,
         wan,
         certificates,
         access,
@@ -252,6 +255,11 @@ impl Client {
             shared.cache.lock().await.pin(&interests);
             shared.link.wake();
         });
+    }
+
+    /// Replaces the metadata of this node.
+    pub fn set_node_meta(&self, meta: Option<model::TextMap>) {
+        own_node::set_meta(&self.own_node, meta);
     }
 
     /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.

@@ -99,7 +99,8 @@ impl Followed {
         // Its leader's settings of ACLs apply, which are among its rows.
         let projections = options.projection.iter().map(|make| make(name)).collect();
         let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
-        let cache = Cache::new(Acl::Off, Arc::clone(&published), Interests::default());
+        let mut cache = Cache::new(Acl::Off, Arc::clone(&published), Interests::default());
+        cache.translates = options.translates;
         let shared = Shared::new(
             node.clone(),
             published,

@@ -47,7 +47,7 @@ pub(super) async fn run(
             reached
                 .extend(attempt.joined.iter().copied().chain(members.iter().map(|it| it.address)));
         }
-        let has_work = !(attempt.targets.is_empty() && configured.addresses.is_empty());
+        let has_work = !(attempt.targets.is_empty() && configured.is_empty());
         let loses_more = async {
             changes.wait_for(|now| of_lost_datacenters(now).len() > lost.len()).await.is_ok()
         };

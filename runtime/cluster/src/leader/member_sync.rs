@@ -36,6 +36,8 @@ const UNKNOWN_FOR: Duration = Duration::from_secs(30);
 pub(crate) struct MemberSync {
     /// This server.
     pub own: ServerRow,
+    /// Its node with the metadata of the last reload.
+    pub own_node: watch::Sender<Node>,
     /// What it needs to set up access control.
     pub acl: super::acl::AclSetup,
     /// All members, with this server; empty if it is alone.
@@ -88,6 +90,11 @@ impl Unknown {
 }
 
 impl MemberSync {
+    /// This server as it is configured now.
+    pub fn own_row(&self) -> ServerRow {
+        ServerRow { node: self.own_node.borrow().clone(), ..self.own.clone() }
+    }
+
     /// The roster of a running server.
     pub fn new(
         own: ServerRow,
@@ -96,6 +103,7 @@ impl MemberSync {
         forgotten_after: Duration,
     ) -> MemberSync {
         MemberSync {
+            own_node: watch::Sender::new(own.node.clone()),
             own,
             acl,
             members: members.watch(),
@@ -112,6 +120,7 @@ impl MemberSync {
         let members = watch::channel(Arc::default()).1;
         let forgotten_after = gossip::Timing::default().remember;
         MemberSync {
+            own_node: watch::Sender::new(own.node.clone()),
             own,
             acl: Default::default(),
             members,
@@ -131,7 +140,7 @@ impl MemberSync {
     pub fn expected(&self, view: &View, unknown: &mut Unknown, now: Instant) -> Held<Expected> {
         let members = self.now();
         let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
-        let mut expected = compare(&self.own, &members, cluster, view)?;
+        let mut expected = compare(&self.own_row(), &members, cluster, view)?;
         let own = self.own.node.name.fold();
         let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
         add_unknown(&mut expected, &known.collect(), view, unknown, (now, self.forgotten_after))?;

@@ -19,12 +19,17 @@ pub(crate) struct OwnNode {
 }
 
 /// Keeps the row complete and publishes its state, for ever.
-pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Sender<OwnNode>) {
-    let key = NodeKey::new(Tenant::DEFAULT, &own.name);
+pub(crate) async fn follow(
+    access: &CatalogAccess,
+    mut wanted: watch::Receiver<Node>,
+    state: &watch::Sender<OwnNode>,
+) {
+    let key = NodeKey::new(Tenant::DEFAULT, &wanted.borrow().name);
     let subscription = access.reader.subscribe(&[Watch::Node(key.clone())]);
     // Without the permission, the row stays as the leader has written it, and services are registered on that.
     let mut is_denied = false;
     loop {
+        let own = &wanted.borrow_and_update().clone();
         let view = access.reader.view();
         let liveness = view.check(&key.check(&CheckId::from(LIVENESS))).ok().flatten();
         let liveness = liveness.map(|row| (row.created, row.status == Status::Passing));
@@ -50,9 +55,16 @@ pub(crate) async fn follow(access: &CatalogAccess, own: &Node, state: &watch::Se
                 // Without a leader, it is written later.
                 written => written.unwrap_or(is_denied),
             };
-        // An error means that the time is over.
-        let _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()).await;
+        tokio::select! {
+            _ = timeout(if is_done { PERIOD } else { RETRY }, subscription.changed()) => {}
+            Ok(()) = wanted.changed() => {}
+        }
     }
+}
+
+/// Changes the metadata of the wanted row.
+pub(crate) fn set_meta(wanted: &watch::Sender<Node>, meta: Option<model::TextMap>) {
+    wanted.send_if_modified(|node| std::mem::replace(&mut node.meta, meta) != node.meta);
 }
 
 /// Writes the node through the leader; returns whether that succeeded.

@@ -121,6 +121,19 @@ impl Runner {
             let _ = own.wait_for(|own| own.registered.is_some()).await;
             self.ready.send_replace(true);
         };
-        tokio::join!(own_node::follow(&self.access, &self.member_sync.own.node, &state), ready);
+        tokio::join!(
+            own_node::follow(&self.access, self.member_sync.own_node.subscribe(), &state),
+            ready
+        );
+    }
+
+    /// On the leader, for ever: writes its own row when a reload changes it.
+    pub(super) async fn follow_reloads(&self) {
+        let mut own = self.member_sync.own_node.subscribe();
+        while own.changed().await.is_ok() {
+            while self.register(&self.member_sync.own_row()).await.is_err() {
+                tokio::time::sleep(super::RETRY).await;
+            }
+        }
     }
 }

@@ -106,6 +106,7 @@ async fn start(
         timing: timing(),
         expect,
         join: Join {
+            lookups: Vec::new(),
             addresses: join.map(|address| address.to_string()).into_iter().collect(),
             interval: Duration::from_millis(500),
             ..Join::default()

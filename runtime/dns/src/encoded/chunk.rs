@@ -441,7 +441,7 @@ mod tests {
 
     fn node(name: &str) -> Arc<NodeFacts> {
         let node = Node { name: name.into(), address: "10.0.0.1".into(), ..Node::default() };
-        Arc::new(NodeFacts::new(&NodeKey::new(Tenant::DEFAULT, &node.name), &node, "dc1", 8))
+        Arc::new(NodeFacts::new(&NodeKey::new(Tenant::DEFAULT, &node.name), &node, "dc1", 8, false))
     }
 
     /// A row of one of several kinds.

@@ -118,7 +118,8 @@ impl Encoder {
         let consul: Arc<dyn Scheme> = Arc::new(Consul::new(config, datacenter));
         let schemes = std::iter::once(consul).chain(config.schemes.iter().cloned());
         let node = Node::default();
-        let no_node = NodeFacts::new(&NodeKey::new(TENANT, &node.name), &node, datacenter, 0);
+        let no_node =
+            NodeFacts::new(&NodeKey::new(TENANT, &node.name), &node, datacenter, 0, false);
         let mut encoder = Encoder {
             config: config.clone(),
             terms: Terms::dns(config.only_passing),
@@ -163,7 +164,7 @@ impl Encoder {
     fn facts(&self, node: &Node) -> Arc<NodeFacts> {
         let (key, domain) =
             (NodeKey::new(TENANT, &node.name), consul::longest_domain(&self.config));
-        Arc::new(NodeFacts::new(&key, node, &self.datacenter, domain))
+        Arc::new(NodeFacts::new(&key, node, &self.datacenter, domain, self.config.is_translated))
     }
 
     /// The facts of a node, which the encoded view may have already.

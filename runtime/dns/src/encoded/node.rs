@@ -98,13 +98,32 @@ pub(crate) struct NodeFacts {
     pub text_count: usize,
 }
 
+/// The tagged addresses for IPv4 and IPv6: those for the WAN if the row is translated and has any.
+pub fn by_family<'r>(
+    is_translated: bool,
+    tagged: impl Fn(&str) -> Option<&'r str>,
+) -> [Option<&'r str>; 2] {
+    match is_translated
+        && ["wan", "wan_ipv4", "wan_ipv6"].into_iter().any(|tag| tagged(tag).is_some())
+    {
+        true => ["wan_ipv4", "wan_ipv6"].map(tagged),
+        false => ["lan_ipv4", "lan_ipv6"].map(tagged),
+    }
+}
+
 impl NodeFacts {
     /// Encodes a node of `datacenter`. `domain` is the length of the domain in wire form.
-    pub fn new(key: &NodeKey, node: &Node, datacenter: &str, domain: usize) -> NodeFacts {
-        let lan = |tag| node.tagged_addresses.as_ref().and_then(|tagged| tagged.get(tag));
-        let (lan_ipv4, lan_ipv6) = (lan("lan_ipv4"), lan("lan_ipv6"));
-        let addresses =
-            Addresses::new(&node.address, lan_ipv4.map(Text::as_str), lan_ipv6.map(Text::as_str));
+    pub fn new(
+        key: &NodeKey,
+        node: &Node,
+        datacenter: &str,
+        domain: usize,
+        is_translated: bool,
+    ) -> NodeFacts {
+        let [v4, v6] = by_family(is_translated, |tag| {
+            node.tagged_addresses.as_ref()?.get(tag).map(Text::as_str)
+        });
+        let addresses = Addresses::new(&node.address, v4, v6);
         let target = labels(&[node.name.as_str(), "node", datacenter], domain);
         let is_own = addresses.any.is_some() && addresses.any == node.address.parse().ok();
         let name = node.name.as_str();
@@ -205,7 +224,7 @@ mod tests {
                 .into();
         let node = Node { name: "n".into(), meta: Some(meta), ..Node::default() };
         let key = NodeKey::new(model::Tenant::DEFAULT, &node.name);
-        let facts = NodeFacts::new(&key, &node, "dc1", 8);
+        let facts = NodeFacts::new(&key, &node, "dc1", 8, false);
         let texts: Vec<&[u8]> = facts.texts().collect();
         assert_eq!(texts.iter().map(|text| text.len()).collect::<Vec<_>>(), [304, 1]);
         assert_eq!((texts[0][0], texts[0][256], texts[1][0]), (255, 47, 0));

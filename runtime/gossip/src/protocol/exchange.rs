@@ -81,7 +81,7 @@ impl Protocol {
         records.extend(members.filter_map(|member| {
             let peer = self.peers.get(&member.id().id)?;
             let left = peer.forgotten.saturating_sub(self.clock.now());
-            let down = self.timing.remember.saturating_sub(left);
+            let down = peer.remembered_for(self.timing.remember).saturating_sub(left);
             let down_s = if peer.is_up { 0 } else { down.as_secs().try_into().unwrap_or(u32::MAX) };
             Some(Record::Member { member: member.clone(), down_s })
         }));

@@ -13,6 +13,22 @@ const UNCONFIRMED_TIME: Duration = Duration::from_secs(60);
 /// For how many periods of gossip a member that has returned from a failure may still repeat news from that time.
 const RETURN_PERIODS: u32 = 100;
 
+impl Peer {
+    /// How long it is remembered while it is down: the time that it advertises, otherwise the usual one.
+    pub(super) fn remembered_for(&self, usual: Duration) -> Duration {
+        let advertised = || {
+            self.profile
+                .as_ref()?
+                .tags
+                .get(crate::REMEMBER_TAG)?
+                .strip_suffix('s')?
+                .parse::<u32>()
+                .ok()
+        };
+        advertised().map_or(usual, |seconds| Duration::from_secs(seconds.into()))
+    }
+}
+
 impl Protocol {
     /// What is known about a node, which may be nothing yet; `None` if too many are known.
     pub(super) fn peer(&mut self, id: u128) -> Option<&mut Peer> {
@@ -129,7 +145,8 @@ impl Protocol {
             self.send(run, &[], vec![contested.encode()]);
             self.learn_suspicion(run.id, run.generation, member.incarnation(), sender.id);
         } else if peer.run.is_none_or(|known| known.generation < run.generation) {
-            let left = remember.saturating_sub(Duration::from_secs(down_s.into()));
+            let left =
+                peer.remembered_for(remember).saturating_sub(Duration::from_secs(down_s.into()));
             if left.is_zero() {
                 return;
             }
@@ -160,7 +177,7 @@ impl Protocol {
         self.suspicions.remove(&run.id);
         let Some(peer) = self.peer(run.id) else { return };
         (peer.run, peer.is_up, peer.changed) = (Some(run), false, now);
-        peer.forgotten = now + remember;
+        peer.forgotten = now + peer.remembered_for(remember);
         let has_left = peer.departed >= Some(run.generation);
         let leaves = peer.leaves.take();
         self.has_changed = true;

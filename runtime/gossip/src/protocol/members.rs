@@ -91,11 +91,11 @@ impl Protocol {
 
     /// Shows a member of the last run as failed, until there is news about it. Other nodes do not learn this.
     pub(crate) fn recall(&mut self, Member { name, id, address, tags, .. }: Member) {
-        let forgotten = self.clock.now() + self.timing.remember;
+        let (now, remember) = (self.clock.now(), self.timing.remember);
         let Some(peer) = self.peer(id).filter(|peer| peer.run.is_none()) else { return };
         peer.run = Some(Identity { id, generation: RECALLED, address });
         peer.profile.get_or_insert(Profile { id, version: RECALLED, name, tags });
-        peer.forgotten = forgotten;
+        peer.forgotten = now + peer.remembered_for(remember);
         self.has_changed = true;
         self.settle();
     }

@@ -157,9 +157,14 @@ fn answer(ApiResponse { status, headers, body }: ApiResponse) -> Answer {
 pub(crate) struct ForAgents {
     pub local: net::http::Local,
     pub ending: CancellationToken,
+    pub rates: std::sync::Arc<crate::rates::Rates>,
 }
 
 impl ServerApi for ForAgents {
+    fn admits_write(&self) -> bool {
+        self.rates.admit(crate::admission::Class::Write, "of an agent").is_ok()
+    }
+
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
         Box::pin(async move {
             let ApiRequest { method, target, headers, body, client, agent } = request;

@@ -178,13 +178,11 @@ fn an_unknown_command_exits_with_127_and_help_with_0() -> Result<()> {
 
 #[test]
 fn commands_of_absent_features_are_unknown() -> Result<()> {
-    let absent = ["exec", "debug", "intention", "peering"];
+    let absent = ["exec", "peering"];
     for command in absent {
         let ran = Cli::new().run(&[command, "-h"])?;
         ensure!(ran.code == 127 && ran.out.is_empty(), "{command}: {ran:?}");
     }
-    let ran = Cli::new().run(&["operator", "usage"])?;
-    ensure!(ran.code == 1 && ran.out.is_empty(), "operator usage: {ran:?}");
     Ok(())
 }
 

@@ -141,12 +141,13 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    fn start(directory: &Path, server: SocketAddr) -> Result<Prometheus> {
+    fn start(directory: &Path, server: SocketAddr, path: &str) -> Result<Prometheus> {
         let at = TcpListener::bind((own_loopback(), 0))?.local_addr()?;
         let config = directory.join("prometheus.yml");
         let text = format!(
-            "global: {{scrape_interval: 500ms, scrape_timeout: 500ms}}\nscrape_configs:\n- \
-             {{job_name: rutter, static_configs: [{{targets: ['{server}']}}]}}\n"
+            "global: {{scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}}\n\
+             rule_files: ['*.rules']\nscrape_configs:\n- \
+             {{job_name: rutter, metrics_path: {path}, static_configs: [{{targets: ['{server}']}}]}}\n"
         );
         std::fs::write(&config, text)?;
         let log = std::fs::File::create(directory.join("prometheus.log"))?;
@@ -186,7 +187,7 @@ fn prometheus_has_data_for_every_panel() -> Result<()> {
     require(&tools);
     let server = super::metrics::busy()?;
     let directory = tempfile::tempdir()?;
-    let prometheus = Prometheus::start(directory.path(), server.http)?;
+    let prometheus = Prometheus::start(directory.path(), server.http, "/metrics")?;
     let mut left = queries()?;
     until("data for every query", EVALUATED, || {
         disturb(&server)?;
@@ -203,4 +204,32 @@ fn prometheus_has_data_for_every_panel() -> Result<()> {
         ensure!(left.is_empty(), "no data yet:\n{left_queries}");
         Ok(())
     })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn alerts_on_the_names_of_consul_fire_when_a_server_is_killed() -> Result<()> {
+    require(&["prometheus"]);
+    let [leader, one, _other] = blackbox::cluster::three_on_loopback()?;
+    let directory = tempfile::tempdir()?;
+    let rules = [
+        ("Unhealthy", "consul_autopilot_healthy == 0"),
+        ("NoTolerance", "consul_autopilot_failure_tolerance < 1"),
+        ("Election", "increase(consul_raft_state_candidate[10s]) > 0"),
+    ];
+    let listed = rules.map(|(name, rule)| serde_json::json!({ "alert": name, "expr": rule }));
+    std::fs::write(
+        directory.path().join("consul.rules"),
+        serde_json::json!({ "groups": [{ "name": "consul", "rules": listed }] }).to_string(),
+    )?;
+    let prometheus = Prometheus::start(directory.path(), one.http, "/v1/agent/metrics")?;
+    let holds = |query: &str| {
+        until(query, EVALUATED, || {
+            ensure!(!prometheus.query(query)?.is_empty());
+            Ok(())
+        })
+    };
+    holds("consul_autopilot_failure_tolerance == 1 unless on() count_over_time(ALERTS[10s])")?;
+    leader.kill()?;
+    holds("count(count_over_time(ALERTS{alertstate='firing'}[10s])) == 3")
 }

@@ -188,13 +188,6 @@ fn a_log_file_that_cannot_be_written_prevents_the_start() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn syslog_is_accepted_with_a_warning() -> Result<()> {
-    let launch = Launch::dev().args(&["-syslog"]).config(&json!({"enable_syslog": true}));
-    let server = launch.start()?;
-    server.process.wait_for_output(&["-syslog is accepted", "enable_syslog is accepted"]).map(drop)
-}
-
 /// Row K3 of the tutorial's claims.
 #[test]
 fn named_consul_it_logs_the_messages_that_scripts_wait_for() -> Result<()> {

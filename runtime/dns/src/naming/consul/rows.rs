@@ -3,6 +3,7 @@
 
 use super::address_label;
 use crate::config::Config;
+use crate::encoded::node::by_family;
 use crate::encoded::{Addresses, NodeFacts, RecordKinds, Target, labels};
 use crate::naming::{Entry, Lookup, RowInput, Rows, Scheme, Served, Subject, Ttl};
 use crate::zone::{Apex, BadDomain};
@@ -115,7 +116,7 @@ impl Consul {
             let tagged = instance.tagged_addresses.as_ref()?.get(tag)?;
             Some(tagged.address.as_str())
         };
-        let (v4, v6) = (tagged("lan_ipv4"), tagged("lan_ipv6"));
+        let [v4, v6] = by_family(self.config.is_translated, tagged);
         if instance.address.is_empty() {
             return (Addresses::new("", v4, v6), false);
         }

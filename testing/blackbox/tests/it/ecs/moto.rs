@@ -162,3 +162,48 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
     ensure!(health.contains("\"HEALTHY\"") && health.contains("\"UNHEALTHY\""), "{output}");
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn nodes_join_the_machines_that_have_a_tag() -> Result<()> {
+    let (_moto, at) = moto(&installed("aws"))?;
+    let aws = Clients::of(at);
+    let ports = [(); 2].map(|()| testkit::reserve_port());
+    let node = |launch: Launch, ip: &str| {
+        launch
+            .args(&["-bind", ip])
+            .config(&json!({ "ports": { "serf_lan": ports[0], "serf_wan": ports[1] } }))
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+    };
+    let region =
+        text(&aws.aws("ec2 describe-availability-zones --query AvailabilityZones[0].RegionName")?)?;
+    let entry = format!(
+        "provider=aws region={region} endpoint=http://{at} tag_key=role tag_value=server \
+         access_key_id=a secret_access_key=s3cret"
+    );
+    let server = node(Launch::durable(), "127.48.0.10").start()?;
+    let client = node(Launch::client(), "127.48.0.11")
+        .args(&["-node=c", "-retry-interval=1s", "-retry-join", &entry])
+        .spawn()?;
+    client.wait_for_output(&["provider=aws: found no node"])?;
+
+    let vpc = text(&aws.aws("ec2 create-vpc --cidr-block 127.48.0.0/16 --query Vpc.VpcId")?)?;
+    let subnet = text(&aws.aws(&format!(
+        "ec2 create-subnet --vpc-id {vpc} --cidr-block 127.48.0.0/24 --query Subnet.SubnetId"
+    ))?)?;
+    aws.aws(&format!(
+        "ec2 run-instances --image-id ami-12c6146b --subnet-id {subnet} --private-ip-address 127.48.0.10 \
+         --tag-specifications ResourceType=instance,Tags=[{{Key=role,Value=server}}]"))?;
+    let far = node(Launch::durable(), "127.48.0.12")
+        .args(&["-datacenter=dc2", "-retry-join-wan", &entry])
+        .spawn()?;
+    for (process, members) in [(client, "/v1/agent/members"), (far, "/v1/agent/members?wan=1")] {
+        wait(members, || {
+            ensure!(server.client().get_json(members)?[1].is_object(), "{}", process.output());
+            Ok(())
+        })?;
+        ensure!(!process.output().contains("s3cret"));
+    }
+
+    Ok(())
+}

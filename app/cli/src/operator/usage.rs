@@ -1,0 +1,117 @@
+//! `rutter operator usage`.
+//!
+//! Source: Consul, "Consul Operator Usage".
+
+use clap::{Args, Subcommand};
+use client::failure::Outcome;
+use client::flags::ConnectionFlags;
+use client::output::{self, cell, items, text};
+use client::{Client, ClientError, Query};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Counts what is registered.
+#[derive(Args)]
+pub struct Usage {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Count services and their instances
+    #[command(after_help = "Examples:\n  $ rutter operator usage instances")]
+    Instances(Instances),
+}
+
+#[derive(Args)]
+struct Instances {
+    /// Show only the instances of applications, which Consul calls billable
+    #[arg(long)]
+    billable: bool,
+    /// Show only proxies, gateways and other instances of a mesh
+    #[arg(long)]
+    connect: bool,
+    /// Count in all datacenters
+    #[arg(long)]
+    all_datacenters: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+impl Usage {
+    /// Prints the tables.
+    pub async fn run(self) -> Outcome {
+        let Command::Instances(flags) = self.command;
+        if flags.billable && flags.connect {
+            return Err("Cannot specify both -billable and -connect flags".into());
+        }
+        let usage = flags
+            .read(&flags.connection.client()?)
+            .await
+            .map_err(|error| format!("Error fetching usage information: {error}"))?;
+        if !flags.connect {
+            let rows = Vec::from_iter(usage.iter().map(|(name, it)| {
+                [name.clone(), cell(&it["Services"]), cell(&it["BillableServiceInstances"])]
+            }));
+            output::print(&format!("Billable Service Instances Total: {}", total(&rows, 2)));
+            rows.iter().for_each(|[name, _, count]| {
+                output::print(&format!("{name} Billable Service Instances: {count}"))
+            });
+            output::print(&format!("\nBillable Services\n{}\n", flags.table("Services", rows)));
+        }
+        if !flags.billable {
+            let rows = usage.iter().flat_map(|(name, it)| {
+                it["ConnectServiceInstances"]
+                    .as_object()
+                    .into_iter()
+                    .flatten()
+                    .map(|(kind, count)| [name.clone(), kind.clone(), cell(count)])
+            });
+            output::print(&format!("Connect Services\n{}", flags.table("Type", rows.collect())));
+        }
+        Ok(())
+    }
+}
+
+impl Instances {
+    async fn read(&self, client: &Client) -> Result<BTreeMap<String, Value>, ClientError> {
+        let (mut queries, mut usage) = (vec![self.connection.query()], BTreeMap::new());
+        if self.all_datacenters {
+            let names = client.get_json("/v1/catalog/datacenters", &Query::new()).await?;
+            queries = items(&names)
+                .iter()
+                .map(|name| {
+                    Query::new().with("dc", text(name)).with_flag("stale", self.connection.stale)
+                })
+                .collect();
+        }
+        for query in queries {
+            usage.extend(
+                client.get_json("/v1/operator/usage", &query).await?["Usage"]
+                    .as_object()
+                    .cloned()
+                    .unwrap_or_default(),
+            );
+        }
+        Ok(usage)
+    }
+
+    fn table(&self, title: &str, mut rows: Vec<[String; 3]>) -> String {
+        if self.all_datacenters {
+            rows.push(["Total".to_owned(), total(&rows, 1), total(&rows, 2)]);
+        }
+        rows.insert(0, ["Datacenter", title, "Service instances"].map(str::to_owned));
+        output::columns(&Vec::from_iter(
+            rows.iter().map(|row| row[usize::from(!self.all_datacenters)..].to_vec()),
+        ))
+    }
+}
+
+/// The sum of a column; empty if it has other text.
+fn total(rows: &[[String; 3]], column: usize) -> String {
+    rows.iter()
+        .map(|row| row[column].parse::<u64>())
+        .sum::<Result<u64, _>>()
+        .map_or(String::new(), |sum| sum.to_string())
+}

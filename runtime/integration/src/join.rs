@@ -1,0 +1,147 @@
+//! Entries of `retry_join` that are no addresses: `provider=NAME KEY=VALUE …` and `exec=COMMAND`.
+//!
+//! No message contains a value other than the name of the provider or the program, because it may be a secret.
+//!
+//! Source: the documentation of go-discover and go-netaddrs.
+
+use rutter_core::{Finding, Lookup};
+use std::collections::BTreeMap;
+use std::process::Stdio;
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+/// The most bytes that are read of each output of a program.
+const MAX_OUTPUT: u64 = 1 << 20;
+/// The most characters of its error output that are shown.
+const MAX_SHOWN: usize = 400;
+
+/// The keys of an entry that are not empty.
+pub type Arguments = BTreeMap<String, String>;
+
+/// A cloud that knows the addresses of nodes.
+pub struct Provider {
+    /// The value of `provider`.
+    pub name: &'static str,
+    /// Says what is wrong with an entry, without a request.
+    pub check: fn(&Arguments) -> Result<(), String>,
+    /// Lists the addresses.
+    pub find: fn(Arguments) -> Finding,
+}
+
+/// The lookup for an entry, or why it cannot be used; `None` for an address.
+pub fn lookup(entry: &str) -> Option<Result<Lookup, String>> {
+    match entry.trim_start().strip_prefix("exec=") {
+        Some(command) => Some(of_program(command)),
+        None => entry.contains("provider=").then(|| of_provider(entry)),
+    }
+}
+
+fn of_provider(entry: &str) -> Result<Lookup, String> {
+    let arguments = pairs(entry).ok_or("an entry with provider= must consist of KEY=VALUE; put values with spaces in double quotes")?;
+    let wanted = arguments.get("provider").map_or("", String::as_str);
+    let name = format!("provider={wanted}");
+    let Some(provider) = crate::each(|it| it.join_providers).find(|it| it.name == wanted) else {
+        return Err(format!(
+            "{name} has no effect in this version; list addresses or DNS names, or use exec=COMMAND"
+        ));
+    };
+    (provider.check)(&arguments).map_err(|why| format!("{name}: {why}"))?;
+    Ok(Lookup { name, find: Arc::new(move || (provider.find)(arguments.clone())) })
+}
+
+fn pairs(entry: &str) -> Option<Arguments> {
+    let (mut all, mut rest) = (Arguments::new(), entry.trim_start());
+    while !rest.is_empty() {
+        let (key, after) = word(rest, |sign| sign == '=' || sign.is_whitespace())?;
+        let (value, after) = word(after.strip_prefix('=')?, char::is_whitespace)?;
+        all.extend((!value.is_empty()).then_some((key, value)));
+        rest = after.trim_start();
+    }
+    Some(all)
+}
+
+/// The first word, which may be in double quotes, and the rest.
+fn word(text: &str, ends: fn(char) -> bool) -> Option<(String, &str)> {
+    let Some(quoted) = text.strip_prefix('"') else {
+        let (word, rest) = text.split_at(text.find(ends).unwrap_or(text.len()));
+        return Some((word.to_owned(), rest));
+    };
+    let (mut word, mut signs) = (String::new(), quoted.chars());
+    loop {
+        match signs.next()? {
+            '"' => return Some((word, signs.as_str())),
+            '\\' => word.push(signs.next()?),
+            sign => word.push(sign),
+        }
+    }
+}
+
+fn of_program(command: &str) -> Result<Lookup, String> {
+    let (mut words, mut rest) = (Vec::new(), command.trim_start());
+    while !rest.is_empty() {
+        let (next, after) = word(rest, char::is_whitespace).ok_or("exec= lacks a closing quote")?;
+        words.push(next);
+        rest = after.trim_start();
+    }
+    let name = format!("exec={}", words.first().ok_or("exec= needs a command")?);
+    let find = move || -> Finding {
+        let words = words.clone();
+        Box::pin(async move { run(&words).await.map_err(|error| error.to_string()) })
+    };
+    Ok(Lookup { name, find: Arc::new(find) })
+}
+
+/// The words that a program prints.
+async fn run(words: &[String]) -> anyhow::Result<Vec<String>> {
+    let mut command = tokio::process::Command::new(&words[0]);
+    command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut program = os::child::Unguarded::start(&mut command)?;
+    let child = program.child();
+    let (printed, errors) = tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()))?;
+    let status = child.wait().await?;
+    anyhow::ensure!(
+        status.success(),
+        "{status}: {}",
+        String::from_iter(errors.trim().chars().take(MAX_SHOWN))
+    );
+    Ok(printed.split_whitespace().map(|it| it.trim_matches('"').to_owned()).collect())
+}
+
+async fn read(output: Option<impl AsyncRead + Unpin>) -> std::io::Result<String> {
+    let mut bytes = Vec::new();
+    output.expect("it is piped").take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_may_be_quoted() {
+        let read = pairs(r#" provider=x  a="b \"c\" \\" empty= "k y"=z== "#).unwrap();
+        assert_eq!(Vec::from_iter(read.values()), [r#"b "c" \"#, "z==", "x"]);
+    }
+
+    #[test]
+    fn errors_have_no_secrets() {
+        for entry in [
+            "provider=x key=s3cret",
+            "provider=x s3cret",
+            "provider=x key=\"s3cret",
+            "exec=a \"s3cret",
+        ] {
+            assert!(!lookup(entry).unwrap().unwrap_err().contains("s3cret"), "{entry}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_program_lists_addresses_on_standard_output() {
+        let find = |entry| (lookup(entry).unwrap().unwrap().find)();
+        assert_eq!(find(r#"exec=sh -c "echo a b:1; echo note >&2""#).await.unwrap(), ["a", "b:1"]);
+        assert_eq!(
+            find(r#"exec=sh -c "echo a; echo why >&2; exit 3""#).await.unwrap_err(),
+            "exit status: 3: why"
+        );
+    }
+}

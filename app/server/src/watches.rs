@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-/// The time before a failed query is repeated; it doubles up to [`MAX_PAUSE`].
+/// The time before a failed query is repeated; it doubles with each failure.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
 
 /// How much of a handler's output is logged, in bytes; as in Consul.

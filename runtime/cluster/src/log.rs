@@ -102,7 +102,7 @@ impl Log for Consensus {
     }
 }
 
-/// All servers of the log, in the order of [`Members::list`].
+/// All servers of the log, in the order of `Members::list`.
 pub(crate) fn all(status: &consensus::Status) -> impl Iterator<Item = &consensus::Server> {
     status.voters.iter().chain(&status.learners)
 }

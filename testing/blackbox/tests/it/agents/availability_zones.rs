@@ -97,9 +97,9 @@ fn each_agent_prefers_its_own_zone_until_it_has_too_few_instances() -> Result<()
     resolves(&agent, "web", &all)?;
     let found = targets(&agent, "web.service")?;
     ensure!(found[0] == "1 m3" && found.iter().all(|it| it.starts_with('1')), "{found:?}");
-    // The node keeps its metadata until a restart, and so its zone.
+    // A reload changes the node's metadata, and so its zone.
     reload(config("a", "availability_zone", 1))?.expect_status(200)?;
-    resolves(&agent, "web", &all[2..])?;
+    resolves(&agent, "web", &all[..2])?;
     let rejected = reload(config("b", "rack", 1))?.expect_status(500)?.text();
     ensure!(rejected.contains("dns_config.prefer \"rack\" is neither"), "{rejected}");
     reload(config("b", "none", 1))?.expect_status(200)?;

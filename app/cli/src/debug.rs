@@ -107,7 +107,7 @@ impl DebugFlags {
                         .map(|error| format!("log: {error}")),
                 )
             };
-            tokio::join!(log, self.follow_metrics(&client, &mut metrics));
+            tokio::join!(log, self.follow_metrics(&client, &mut redaction, &mut metrics));
         };
         tokio::select! {
             _ = tokio::time::timeout(self.duration, following) => {}
@@ -139,13 +139,12 @@ impl DebugFlags {
             || self.capture.iter().any(|it| it == target || it == "cluster" && target == "members")
     }
 
-    async fn follow_metrics(&self, client: &Client, lines: &mut String) {
+    async fn follow_metrics(&self, client: &Client, redaction: &mut Redaction, lines: &mut String) {
         while self.captures("metrics") && lines.len() < MAX_BYTES {
             let read = read(client, "/v1/agent/metrics").await;
             *lines += &format!(
                 "{}\n",
-                Redaction::new()
-                    .json(read.unwrap_or_else(|error| json!({ "Error": error.to_string() })))
+                redaction.json(read.unwrap_or_else(|error| json!({ "Error": error.to_string() })))
             );
             tokio::time::sleep(self.interval).await;
         }
@@ -156,12 +155,7 @@ impl DebugFlags {
             return Ok(());
         }
         let query = Query::new().with("loglevel", "debug");
-        let mut response = client
-            .begin(http::Method::GET, "/v1/agent/monitor", &query, bytes::Bytes::new())
-            .await?;
-        if !response.status.is_success() {
-            return Err(response.read_all().await?.status_error());
-        }
+        let mut response = client.get_stream("/v1/agent/monitor", &query).await?;
         while log.len() < MAX_BYTES
             && let Some(chunk) = response.next_without_timeout().await?
         {

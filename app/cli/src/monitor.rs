@@ -4,10 +4,8 @@ use super::child;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output;
-use bytes::Bytes;
 use clap::Args;
 use client::{Client, ClientError, Query};
-use http::Method;
 
 /// Prints the log of an agent.
 #[derive(Args)]
@@ -42,13 +40,8 @@ impl Monitor {
         let query = Query::new().with_some("loglevel", Some(&self.log_level));
         let query = query.with_some("logjson", self.log_json.then_some("true"));
         let not_started = |error: ClientError| format!("Error starting monitor: {error}");
-        let begun = client.begin(Method::GET, "/v1/agent/monitor", &query, Bytes::new()).await;
-        let mut response = begun.map_err(not_started)?;
-        if !response.status.is_success() {
-            let error =
-                response.read_all().await.map_or_else(|error| error, |all| all.status_error());
-            return Err(not_started(error).into());
-        }
+        let mut response =
+            client.get_stream("/v1/agent/monitor", &query).await.map_err(not_started)?;
         let mut unprinted = Vec::new();
         while let Ok(Some(chunk)) = response.next_without_timeout().await {
             unprinted.extend_from_slice(&chunk);

@@ -3,11 +3,9 @@
 use super::failure::{Failure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output::{self, Format, items};
-use bytes::Bytes;
 use clap::{Args, Subcommand};
 use client::{Client, ClientError, Query};
 use cluster::Archive;
-use http::Method;
 use serde_json::{Value, json};
 use server::snapshots::{Unverified, inspect};
 use std::io::Write;
@@ -108,11 +106,7 @@ impl Save {
         };
         let mut file = Unverified::beside(&path).map_err(unwritten)?;
         let query = self.connection.query().with_timeout(TIMEOUT);
-        let mut response =
-            client.begin(Method::GET, PATH, &query, Bytes::new()).await.map_err(failed)?;
-        if !response.status.is_success() {
-            return Err(failed(response.read_all().await.map_err(failed)?.status_error()).into());
-        }
+        let mut response = client.get_stream(PATH, &query).await.map_err(failed)?;
         while let Some(piece) = response.next().await.map_err(failed)? {
             file.write_all(&piece).map_err(unwritten)?;
         }

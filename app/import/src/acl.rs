@@ -64,12 +64,13 @@ pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
     body["ExpirationTime"] =
         end.filter(|it| it.as_second() > 0).map(|it| format!("{it:.3}")).into();
     let created = text(&body["CreateTime"]).to_owned();
-    let derived =
-        ["Type", "Legacy", "Syntax", "CreateTime", "ExpirationTTL", "AuthMethodNamespace"];
-    Some((
-        Id::Acl(kind, id),
-        Row::new(pruned(body), created, &derived[usize::from(kind == METHOD)..]),
-    ))
+    let mut derived =
+        vec!["Legacy", "Syntax", "CreateTime", "ExpirationTTL", "AuthMethodNamespace"];
+    // Only the type of an auth method is a setting.
+    if kind != METHOD {
+        derived.push("Type");
+    }
+    Some((Id::Acl(kind, id), Row::new(pruned(body), created, &derived)))
 }
 
 fn each<'v>(body: &'v mut Value, list: &str) -> impl Iterator<Item = &'v mut Value> + use<'v> {

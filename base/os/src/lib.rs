@@ -7,6 +7,7 @@ pub mod child;
 pub mod files;
 mod memory;
 mod program_pages;
+pub mod users;
 
 pub use memory::Allocator;
 pub use program_pages::release_program_pages;

@@ -99,7 +99,7 @@ pub fn route(
 /// another way can be removed.
 fn is_removal(method: &Method, path: &str) -> bool {
     let of_agent = ["/v1/agent/service/deregister/", "/v1/agent/check/deregister/"];
-    *method == Method::DELETE || of_agent.iter().any(|door| path.starts_with(door))
+    *method == Method::DELETE || of_agent.iter().any(|prefix| path.starts_with(prefix))
 }
 
 /// The decoded path, without a copy if nothing is encoded.

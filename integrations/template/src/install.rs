@@ -11,7 +11,6 @@
 
 use super::command;
 use super::settings::Options;
-use nix::unistd::{Group, User};
 use os::files::Draft;
 use rutter_core::Diagnostic;
 use std::fs::{self, File, Permissions};
@@ -178,13 +177,12 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 fn owner(options: &Options) -> io::Result<(Option<u32>, Option<u32>)> {
-    let find = |name: &str, by_name: fn(&str) -> Option<u32>| {
-        let found = || name.parse().ok().or_else(|| by_name(name));
+    let find = |name: &str, id_of: fn(&str) -> Option<u32>| {
         let unknown = || io::Error::other(format!("there is no user or group {name:?}"));
-        (!name.is_empty()).then(|| found().ok_or_else(unknown)).transpose()
+        (!name.is_empty()).then(|| id_of(name).ok_or_else(unknown)).transpose()
     };
-    let user = find(&options.user, |name| Some(User::from_name(name).ok()??.uid.as_raw()))?;
-    Ok((user, find(&options.group, |name| Some(Group::from_name(name).ok()??.gid.as_raw()))?))
+    let user = find(&options.user, os::users::user_id)?;
+    Ok((user, find(&options.group, os::users::group_id)?))
 }
 
 fn write(new: &Path, file: &Path, options: &Options, text: &[u8]) -> io::Result<()> {

@@ -147,6 +147,19 @@ impl Client {
         self.get(path, query).await?.json()
     }
 
+    /// Like [`Client::get`], for a body that is read while it arrives.
+    pub async fn get_stream(
+        &self,
+        path: &str,
+        query: &Query,
+    ) -> Result<ResponseStream, ClientError> {
+        let response = self.begin(Method::GET, path, query, Bytes::new()).await?;
+        if !response.status.is_success() {
+            return Err(response.read_all().await?.status_error());
+        }
+        Ok(response)
+    }
+
     /// Sends a GET request; `None` for 404.
     pub async fn find(&self, path: &str, query: &Query) -> Result<Option<Response>, ClientError> {
         let response = self.send(Method::GET, path, query, Bytes::new()).await?;

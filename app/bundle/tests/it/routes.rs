@@ -63,8 +63,8 @@ fn heartbeats_have_priority_over_lists() {
 #[test]
 fn only_searches_always_need_a_permit() {
     let searches = |route: &&Route| {
-        let is = |door: &Handler| matches!(door, Handler::Read(read) if read.searches);
-        route.handlers.iter().any(|(_, door)| is(door))
+        let is = |handler: &Handler| matches!(handler, Handler::Read(read) if read.searches);
+        route.handlers.iter().any(|(_, handler)| is(handler))
     };
     let patterns: Vec<_> =
         API.routes().iter().filter(searches).map(|route| route.pattern).collect();

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, ensure};
 use config::SocketAccess;
-use nix::unistd::{Group, User};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -12,10 +11,8 @@ use std::path::Path;
 
 /// Listens at a path, in place of the socket of an earlier run. Nobody can connect before the permissions are set.
 pub fn listen(path: &Path, access: &SocketAccess) -> anyhow::Result<OwnedFd> {
-    let user = number(&access.user, |name| Some(User::from_name(name).ok()??.uid.as_raw()))
-        .context("unix_sockets.user")?;
-    let group = number(&access.group, |name| Some(Group::from_name(name).ok()??.gid.as_raw()))
-        .context("unix_sockets.group")?;
+    let user = number(&access.user, os::users::user_id).context("unix_sockets.user")?;
+    let group = number(&access.group, os::users::group_id).context("unix_sockets.group")?;
     if let Ok(old) = fs::symlink_metadata(path) {
         ensure!(
             old.file_type().is_socket() || old.len() == 0,
@@ -38,9 +35,5 @@ pub fn listen(path: &Path, access: &SocketAccess) -> anyhow::Result<OwnedFd> {
 }
 
 fn number(name: &Option<String>, find: fn(&str) -> Option<u32>) -> anyhow::Result<Option<u32>> {
-    name.as_deref()
-        .map(|name| {
-            name.parse().ok().or_else(|| find(name)).with_context(|| format!("{name} is unknown"))
-        })
-        .transpose()
+    name.as_deref().map(|name| find(name).with_context(|| format!("{name} is unknown"))).transpose()
 }

@@ -107,15 +107,16 @@ impl Settings {
 
     /// For a client of other programs, with this identity. It trusts these authorities, and those of the system.
     pub fn for_checks(&self, verifies: bool) -> Result<ClientConfig, String> {
-        let mut roots = super::system_authorities();
-        for listed in &self.authorities {
-            roots.add_parsable_certificates(listed.read()?);
-        }
-        let builder = super::client(if verifies {
+        let trust = if verifies {
+            let mut roots = super::system_authorities();
+            for listed in &self.authorities {
+                roots.add_parsable_certificates(listed.read()?);
+            }
             super::Trust::Authorities(roots)
         } else {
             super::Trust::Anybody
-        });
+        };
+        let builder = super::client(trust);
         Ok(match &self.identity {
             Some(own) => {
                 builder.with_client_cert_resolver(certified(own, &aws_lc_rs::default_provider())?)

@@ -38,8 +38,7 @@ fn object(scope: &Scope, kind: &str, json: &Json) -> Result<(Object, Option<Secr
                 return Err(Problem::invalid("built-in policies cannot be imported").into());
             }
             scope.check_name(&Kind::Policy.key(id), Kind::Policy, &policy.name, true)?;
-            let invalid = |error| Problem::Invalid(format!("Failed to parse ACL rules: {error}"));
-            catalog::acl::Rules::parse(&policy.rules).map_err(invalid)?;
+            policy::parse_rules(&policy.rules)?;
             Object::Policy(Policy { id, ..policy })
         }
         "role" => {

@@ -85,8 +85,7 @@ fn plan(scope: &Scope, mut policy: Policy, id: &str) -> Result<Change, Stop> {
             return Err(refused("Rules for the builtin").into());
         }
     }
-    let invalid = |error| Problem::Invalid(format!("Failed to parse ACL rules: {error}"));
-    let rules = Rules::parse(&policy.rules).map_err(invalid)?;
+    let rules = parse_rules(&policy.rules)?;
     if !rules.ignored().is_empty() {
         let (policy, keys) = (policy.name.as_str(), rules.ignored().join(", "));
         tracing::warn!(policy, keys, "policy has keys that are no rules and have no effect");
@@ -109,4 +108,10 @@ pub(super) fn check_name(name: &str) -> Result<(), String> {
         "Only alphanumeric characters, a single '/', '-' and '_' are allowed".to_owned()
     };
     Err(format!("invalid Name. {why}"))
+}
+
+/// Parses rules, with Consul's error.
+pub(super) fn parse_rules(text: &str) -> Result<Rules, Problem> {
+    Rules::parse(text)
+        .map_err(|error| Problem::Invalid(format!("Failed to parse ACL rules: {error}")))
 }

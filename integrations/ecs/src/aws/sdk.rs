@@ -13,6 +13,7 @@ use aws_config::SdkConfig;
 use aws_sdk_ecs::config::interceptors::BeforeDeserializationInterceptorContextMut;
 use aws_sdk_ecs::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_sdk_ecs::error::{BoxError, ProvideErrorMetadata, SdkError};
+use aws_sdk_ecs::operation::describe_tasks::DescribeTasksOutput;
 use aws_sdk_ecs::types::{self, DesiredStatus, TaskField};
 use aws_smithy_types::body::SdkBody;
 use http_body_util::Limited;
@@ -26,6 +27,7 @@ pub const SERVICES_PER_CALL: usize = 10;
 const PAGE: i32 = 100;
 /// The most pages of a list.
 const MAX_PAGES: usize = MAX_TASKS / PAGE as usize;
+const DESCRIBE_TASKS: &str = "DescribeTasks";
 
 /// The ARNs of a page, and the token for the next one.
 type Page = (Option<Vec<String>>, Option<String>);
@@ -83,12 +85,10 @@ impl Aws {
         cluster: &str,
         arns: &[Text],
     ) -> Result<Descriptions, AwsError> {
-        const CALL: &str = "DescribeTasks";
-        let request = self.ecs.describe_tasks().cluster(cluster).include(TaskField::Tags);
-        let found =
-            self.send(CALL, Bucket::Resources, request.set_tasks(strings(arns)).send()).await?;
+        let found = self.tasks_as_sent(cluster, arns).await?;
         let tasks: Vec<_> = found.tasks().iter().map(convert::task).collect();
-        let missing = missing(CALL, arns, tasks.iter().map(|task| task.id()), found.failures())?;
+        let missing =
+            missing(DESCRIBE_TASKS, arns, tasks.iter().map(|task| task.id()), found.failures())?;
         Ok(Descriptions { tasks, missing })
     }
 
@@ -99,10 +99,7 @@ impl Aws {
         arns: &[Text],
         (key, value): (&str, &str),
     ) -> Result<Vec<crate::documents::Task>, AwsError> {
-        let request = self.ecs.describe_tasks().cluster(cluster).include(TaskField::Tags);
-        let found = self
-            .send("DescribeTasks", Bucket::Resources, request.set_tasks(strings(arns)).send())
-            .await?;
+        let found = self.tasks_as_sent(cluster, arns).await?;
         let is_it =
             |tag: &types::Tag| tag.key() == Some(key) && tag.value().unwrap_or_default() == value;
         Ok(found
@@ -111,6 +108,15 @@ impl Aws {
             .filter(|task| task.tags().iter().any(is_it))
             .map(convert::task)
             .collect())
+    }
+
+    async fn tasks_as_sent(
+        &self,
+        cluster: &str,
+        arns: &[Text],
+    ) -> Result<DescribeTasksOutput, AwsError> {
+        let request = self.ecs.describe_tasks().cluster(cluster).include(TaskField::Tags);
+        self.send(DESCRIBE_TASKS, Bucket::Resources, request.set_tasks(strings(arns)).send()).await
     }
 
     /// Describes those of at most [`SERVICES_PER_CALL`] services that exist, by their names or ARNs.

@@ -1,7 +1,5 @@
 //! The user as which HAProxy's workers run.
 
-use nix::unistd::{Group, User};
-
 /// The name of HAProxy's own user and group, which its packages create.
 pub const NAME: &str = "haproxy";
 
@@ -11,8 +9,8 @@ const CHANGES_USER: u64 = 1 << 6 | 1 << 7;
 /// Whether workers that this process starts can have the user.
 pub fn is_possible(pid: i32) -> bool {
     let read = |name: &str| std::fs::read_to_string(format!("/proc/{pid}/{name}"));
-    let user = User::from_name(NAME).ok().flatten().map(|user| user.uid.as_raw());
-    let group = Group::from_name(NAME).ok().flatten().map(|group| group.gid.as_raw());
+    let user = os::users::user_id(NAME);
+    let group = os::users::group_id(NAME);
     let has = |ids: &str, id: u32| read(ids).is_ok_and(|ids| contains(&ids, id));
     read("status").is_ok_and(|status| is_root(&status))
         && user.is_some_and(|user| has("uid_map", user))

@@ -29,6 +29,7 @@ use std::sync::Arc;
 pub use client::{Obstacle, Peers};
 pub use frames::MAX_MESSAGE_BYTES;
 pub use identity::{Identity, Target};
+pub use link::REST;
 pub use server::{Server, serve};
 
 /// A boxed future that can move between threads.

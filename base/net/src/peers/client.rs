@@ -3,7 +3,7 @@
 use super::dial::{self, Proven};
 use super::frames::{Frame, MAX_MESSAGE_BYTES, PIECE_BYTES};
 use super::handshake::Rejection;
-use super::link::{Event, Link, PING_PERIOD};
+use super::link::{Event, Link, PING_PERIOD, REST};
 use super::{BUDGET, BoxFuture, Secrets, Target, cost};
 use bytes::Bytes;
 use std::collections::HashMap;
@@ -60,11 +60,24 @@ struct Peer {
 
 #[derive(Debug)]
 enum Command {
-    Send { request: u64, kind: u8, body: Bytes, response: ResponseSender },
+    Send { request: u64, kind: u8, body: Bytes, caller: Caller },
     Cancel(u64),
 }
 
-type ResponseSender = oneshot::Sender<io::Result<Bytes>>;
+/// Who waits for a response.
+#[derive(Debug)]
+struct Caller {
+    response: oneshot::Sender<io::Result<Bytes>>,
+    /// Whether its request waits at the server for a change.
+    is_patient: bool,
+}
+
+impl Caller {
+    fn send(self, response: io::Result<Bytes>) {
+        // It may have given up.
+        let _ = self.response.send(response);
+    }
+}
 
 /// Cancels a request when it is dropped.
 struct Waiting<'a> {
@@ -114,6 +127,26 @@ impl Peers {
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
+        self.send(to, (kind, request), false)
+    }
+
+    /// The same for a request that waits at the server for a change. While a client agent has only such requests, it
+    /// notices a silent server up to [`REST`] later.
+    pub fn call_patiently(
+        &self,
+        to: Target,
+        kind: u8,
+        request: Bytes,
+    ) -> BoxFuture<'static, io::Result<Bytes>> {
+        self.send(to, (kind, request), true)
+    }
+
+    fn send(
+        &self,
+        to: Target,
+        (kind, request): (u8, Bytes),
+        is_patient: bool,
+    ) -> BoxFuture<'static, io::Result<Bytes>> {
         let shared = Arc::clone(&self.0);
         Box::pin(async move {
             let address = to.address.parse().map_err(|_| {
@@ -124,7 +157,8 @@ impl Peers {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, "the request is too long"));
             }
             let peer = shared.peer(to, address);
-            peer.call(shared.next_request.fetch_add(1, Ordering::Relaxed), kind, request).await
+            let number = shared.next_request.fetch_add(1, Ordering::Relaxed);
+            peer.call(number, (kind, request), is_patient).await
         })
     }
 }
@@ -150,13 +184,19 @@ impl Shared {
 }
 
 impl Peer {
-    async fn call(&self, request: u64, kind: u8, body: Bytes) -> io::Result<Bytes> {
+    async fn call(
+        &self,
+        request: u64,
+        (kind, body): (u8, Bytes),
+        is_patient: bool,
+    ) -> io::Result<Bytes> {
         let gone = || io::Error::new(io::ErrorKind::ConnectionAborted, "connection closed");
         let budget = if body.len() > PIECE_BYTES { &self.long } else { &self.short };
         // At most `MAX_MESSAGE_BYTES`. Released after `waiting` is dropped, so after the cancellation is sent.
         let _permit = budget.acquire_many(cost(body.len()) as u32).await.map_err(|_| gone())?;
         let (response, received) = oneshot::channel();
-        let command = Command::Send { request, kind, body, response };
+        let command =
+            Command::Send { request, kind, body, caller: Caller { response, is_patient } };
         self.commands.send(command).map_err(|_| gone())?;
         let mut waiting = Waiting { request, commands: &self.commands, is_answered: false };
         let received = received.await;
@@ -211,7 +251,7 @@ impl From<Rejection> for NotConnected {
 }
 
 /// The requests that wait for a response.
-type Requests = HashMap<u64, ResponseSender>;
+type Requests = HashMap<u64, Caller>;
 
 /// Why a connection that has not failed gets no further requests.
 enum Ended {
@@ -248,12 +288,11 @@ impl Task {
                     };
                     debug!(peer = %self.address, %error, "connection to a server ended");
                     let unsent = link.outgoing.unsent();
-                    for (request, response) in requests {
+                    for (request, caller) in requests {
                         let is_unsent = unsent.contains(&request);
                         let kind =
                             if is_unsent { io::ErrorKind::NotConnected } else { error.kind() };
-                        // The caller may have given up.
-                        let _ = response.send(Err(io::Error::new(kind, error.to_string())));
+                        caller.send(Err(io::Error::new(kind, error.to_string())));
                     }
                 }
                 Err(failure) => self.reject_waiting(first, &failure),
@@ -266,9 +305,8 @@ impl Task {
     fn reject_waiting(&mut self, first: Option<Command>, reason: &NotConnected) {
         let mut next = first.or_else(|| self.commands.try_recv().ok());
         while let Some(command) = next {
-            if let Command::Send { response, .. } = command {
-                let _ =
-                    response.send(Err(io::Error::new(io::ErrorKind::NotConnected, reason.clone())));
+            if let Command::Send { caller, .. } = command {
+                caller.send(Err(io::Error::new(io::ErrorKind::NotConnected, reason.clone())));
             }
             next = self.commands.try_recv().ok();
         }
@@ -365,6 +403,7 @@ impl Task {
                     Event::Frame(frame) => receive(frame, requests)?,
                     Event::Period if is_outdated() => return Ok(Ended::Outdated(None)),
                     Event::Period => {
+                        link.end_rest();
                         link.outgoing.push(Frame::Ping);
                         idle_periods = if requests.is_empty() { idle_periods + 1 } else { 0 };
                         if PING_PERIOD * idle_periods >= IDLE_LIMIT {
@@ -373,13 +412,19 @@ impl Task {
                     }
                 },
             }
+            let is_patient = !requests.is_empty() && requests.values().all(|it| it.is_patient);
+            match link.may_rest && is_patient && link.has_heard() {
+                true => link.begin_periods(REST),
+                false => link.end_rest(),
+            }
         }
     }
 }
 
 /// Receives the responses that are still to come.
 async fn drain(mut link: Link, mut requests: Requests) -> io::Result<()> {
-    while requests.values().any(|waiting| !waiting.is_closed()) {
+    link.end_rest();
+    while requests.values().any(|caller| !caller.response.is_closed()) {
         match link.next(BUDGET).await? {
             Event::Frame(frame) => receive(frame, &mut requests)?,
             Event::Period => link.outgoing.push(Frame::Ping),
@@ -390,8 +435,8 @@ async fn drain(mut link: Link, mut requests: Requests) -> io::Result<()> {
 
 fn begin(link: &mut Link, command: Command, requests: &mut Requests) {
     match command {
-        Command::Send { request, kind, body, response } => {
-            requests.insert(request, response);
+        Command::Send { request, kind, body, caller } => {
+            requests.insert(request, caller);
             link.outgoing.push(Frame::Message { request, kind, body });
         }
         Command::Cancel(request) => {
@@ -412,8 +457,8 @@ fn receive(frame: Frame, requests: &mut Requests) -> io::Result<()> {
         }
     };
     // Without an entry, the request was cancelled.
-    if let Some(waiting) = requests.remove(&request) {
-        let _ = waiting.send(response);
+    if let Some(caller) = requests.remove(&request) {
+        caller.send(response);
     }
     Ok(())
 }

@@ -17,10 +17,13 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 /// The version of the frames and of this greeting.
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 
 /// From this version on, the identities follow the greeting.
 const FIRST_WITH_IDENTITIES: u8 = 2;
+
+/// From this version on, the connection of a client agent may rest (`link`).
+const FIRST_WITH_RESTS: u8 = 3;
 
 const MAGIC: &[u8; 6] = b"rutter";
 const START_BYTES: usize = 8;
@@ -94,10 +97,16 @@ pub(super) struct Greeted {
     pub secret: Option<Secret>,
     /// Whether the other end states its identity next.
     pub has_identity: bool,
+    /// Whether it knows that connections may rest.
+    pub knows_rests: bool,
 }
 
 fn greeted(theirs: &Greeting, secret: Option<&Secret>) -> Greeted {
-    Greeted { secret: secret.cloned(), has_identity: theirs[6] >= FIRST_WITH_IDENTITIES }
+    Greeted {
+        secret: secret.cloned(),
+        has_identity: theirs[6] >= FIRST_WITH_IDENTITIES,
+        knows_rests: theirs[6] >= FIRST_WITH_RESTS,
+    }
 }
 
 /// Greets a server to which this one has connected.

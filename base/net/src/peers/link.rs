@@ -1,22 +1,31 @@
 //! An established connection: reads and writes at the same time, and detects that the other end is silent.
+//!
+//! Signs of life twice a second from thousands of client agents would keep a server busy. So the connection of an agent
+//! rests while all its requests wait for a change: it sends nothing, and expects nothing, for up to [`REST`].
 
 use super::frames::{Frame, Incoming, Outgoing};
 use crate::tls::Connection;
 use std::io;
+use std::pin::Pin;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, Sleep, sleep};
 
 /// How often the client requests a sign of life, and after how many periods without any bytes an end closes the
 /// connection. A machine that lost power closes nothing itself.
 pub(super) const PING_PERIOD: Duration = Duration::from_millis(500);
 const MAX_SILENT_PERIODS: u32 = 3;
 
+/// The longest time without a request for a sign of life on a connection that may rest.
+pub const REST: Duration = Duration::from_millis(4500);
+
 /// The most bytes that the kernel holds unsent. More would delay short messages, which cannot pass them there.
 const UNSENT_BYTES: u32 = 128 << 10;
 
-const READ_BYTES: usize = 64 << 10;
+/// The room for a read, and for the one after a read that filled it.
+const READ_BYTES: usize = 2 << 10;
+const LONG_READ_BYTES: usize = 64 << 10;
 
 /// An established connection.
 pub(super) struct Link {
@@ -26,14 +35,18 @@ pub(super) struct Link {
     needs_flush: bool,
     incoming: Incoming,
     pub(super) outgoing: Outgoing,
-    periods: Interval,
+    read_bytes: usize,
+    /// Whether both ends know that it may rest.
+    pub(super) may_rest: bool,
+    period: Duration,
+    period_end: Pin<Box<Sleep>>,
     silent_periods: u32,
 }
 
 /// What happened on a connection.
 pub(super) enum Event {
     Frame(Frame),
-    /// Another [`PING_PERIOD`] has passed.
+    /// Another period has passed.
     Period,
 }
 
@@ -44,20 +57,38 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
 }
 
 impl Link {
-    pub(super) fn new(stream: Connection) -> Link {
+    pub(super) fn new(stream: Connection, may_rest: bool) -> Link {
         let (reader, writer) = tokio::io::split(stream);
-        let mut periods = interval_at(Instant::now() + PING_PERIOD, PING_PERIOD);
-        // If this process was stopped for a minute, that counts as one period: the bytes of the other end wait.
-        periods.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Link {
             reader,
             writer,
             needs_flush: false,
             incoming: Incoming::default(),
             outgoing: Outgoing::default(),
-            periods,
+            read_bytes: READ_BYTES,
+            may_rest,
+            period: PING_PERIOD,
+            period_end: Box::pin(sleep(PING_PERIOD)),
             silent_periods: 0,
         }
+    }
+
+    /// Begins periods of this length now.
+    pub(super) fn begin_periods(&mut self, period: Duration) {
+        self.period = period;
+        self.period_end.as_mut().reset(Instant::now() + period);
+    }
+
+    /// Makes the periods those of [`PING_PERIOD`], unless they are already.
+    pub(super) fn end_rest(&mut self) {
+        if self.period != PING_PERIOD {
+            self.begin_periods(PING_PERIOD);
+        }
+    }
+
+    /// Whether any bytes have arrived in this period.
+    pub(super) fn has_heard(&self) -> bool {
+        self.silent_periods == 0
     }
 
     /// Sends and receives until something has happened. `budget` is the most bytes of incomplete messages.
@@ -68,7 +99,7 @@ impl Link {
             if let Some(frame) = self.incoming.next(budget).map_err(invalid)? {
                 return Ok(Event::Frame(frame));
             }
-            self.incoming.bytes.reserve(READ_BYTES);
+            self.incoming.bytes.reserve(self.read_bytes);
             let unsent = self.outgoing.next_bytes();
             let has_unsent = !unsent.is_empty();
             let send = async {
@@ -82,16 +113,20 @@ impl Link {
             };
             tokio::select! {
                 read = self.reader.read_buf(&mut self.incoming.bytes) => {
-                    if read? == 0 {
+                    let read = read?;
+                    if read == 0 {
                         return Err(io::Error::new(io::ErrorKind::ConnectionReset, "connection closed"));
                     }
+                    self.read_bytes = if read < READ_BYTES { READ_BYTES } else { LONG_READ_BYTES };
                     self.silent_periods = 0;
                 }
                 sent = send, if has_unsent || self.needs_flush => {
                     sent?;
                     self.needs_flush = has_unsent;
                 }
-                _ = self.periods.tick() => {
+                () = &mut self.period_end => {
+                    // If this process was stopped for a minute, that is one period: the bytes of the other end wait.
+                    self.begin_periods(self.period);
                     self.silent_periods += 1;
                     if self.silent_periods > MAX_SILENT_PERIODS {
                         return Err(io::Error::new(io::ErrorKind::TimedOut, "no sign of life"));

@@ -3,7 +3,7 @@
 use super::dial::HANDSHAKE_TIMEOUT;
 use super::frames::{Frame, MAX_MESSAGE_BYTES};
 use super::handshake::{self, Rejection};
-use super::link::{Event, Link, prepare};
+use super::link::{Event, Link, PING_PERIOD, REST, prepare};
 use super::{Answer, BUDGET, BoxFuture, Peer, Secrets, cost, identity};
 use crate::connections::{Connections, Permit};
 use crate::tls::Presented;
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
@@ -139,7 +139,9 @@ impl Shared {
                         true => Some(identity::as_server(&mut stream, &own, admit).await?),
                         false => None,
                     };
-                    Ok((stream, (greeted.secret, node), presented, role))
+                    let may_rest =
+                        greeted.knows_rests && node.as_ref().is_some_and(|it| it.log.is_none());
+                    Ok((Link::new(stream, may_rest), (greeted.secret, node), presented, role))
                 }
                 Err(refusal) => {
                     handshake::refuse(&mut stream, &refusal).await.and(Err(refusal.into()))
@@ -147,7 +149,7 @@ impl Shared {
             }
         };
         let greeted = timeout(HANDSHAKE_TIMEOUT, greeting).await;
-        let (stream, (secret, node), presented, role) = match greeted {
+        let (link, (secret, node), presented, role) = match greeted {
             Ok(Ok(greeted)) => greeted,
             Ok(Err(Rejection::Tls(refusal))) => return tls.refuse(client, &refusal),
             Ok(Err(Rejection::Io(error))) => return debug!(%client, %error, "no greeting"),
@@ -170,7 +172,7 @@ impl Shared {
             if let Presented::Node(it) = &presented { Some(it.clone()) } else { None };
         let peer =
             Arc::new(Peer { role, address: client.ip(), identity: node.clone(), certificate });
-        let Err(error) = answer_all(Link::new(stream), (&self.answer, &peer), is_removed).await;
+        let Err(error) = answer_all(link, (&self.answer, &peer), is_removed).await;
         debug!(%client, %error, "connection of a server ended");
     }
 
@@ -251,8 +253,37 @@ impl Handlers {
     }
 }
 
-/// For how many periods a connection stays open after its key or its lack of TLS is no longer accepted, so that requests in progress can end.
-const REMOVED_PERIODS: u32 = 4;
+/// How long a connection stays open after its key or its lack of TLS is no longer accepted, so that requests in progress can end.
+const REMOVED_TIME: Duration = Duration::from_millis(1500);
+
+/// The period at the server's end of a connection that may rest. A client that lives ends it before its time.
+const RESTING_PERIOD: Duration = REST.saturating_mul(2);
+
+/// Whether a client is still accepted, and since when it is not.
+struct Acceptance<F> {
+    is_removed: F,
+    checked: Instant,
+    removed: Option<Instant>,
+}
+
+impl<F: Fn() -> bool> Acceptance<F> {
+    /// Looks again if that is due, and sets the periods of the connection.
+    fn check(&mut self, link: &mut Link) -> io::Result<()> {
+        let now = Instant::now();
+        if now >= self.checked + PING_PERIOD {
+            self.checked = now;
+            self.removed = (self.is_removed)().then(|| self.removed.unwrap_or(now));
+            match link.may_rest && self.removed.is_none() {
+                true => link.begin_periods(RESTING_PERIOD),
+                false => link.end_rest(),
+            }
+        }
+        match self.removed.is_some_and(|since| now >= since + REMOVED_TIME) {
+            true => Err(io::Error::other("the client is no longer accepted")),
+            false => Ok(()),
+        }
+    }
+}
 
 /// Answers requests until the connection fails, or is no longer accepted.
 async fn answer_all(
@@ -260,8 +291,10 @@ async fn answer_all(
     answer: (&Arc<dyn Answer>, &Arc<Peer>),
     is_removed: impl Fn() -> bool,
 ) -> Result<std::convert::Infallible, io::Error> {
-    let (mut handlers, mut removed_periods) = (Handlers::default(), 0);
+    let mut handlers = Handlers::default();
+    let mut acceptance = Acceptance { is_removed, checked: Instant::now(), removed: None };
     loop {
+        acceptance.check(&mut link)?;
         tokio::select! {
             event = link.next(BUDGET - handlers.cost) => match event? {
                 Event::Frame(Frame::Message { request, kind, body }) => {
@@ -272,12 +305,7 @@ async fn answer_all(
                 Event::Frame(Frame::Pong | Frame::Refuse(_)) => {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, "a response from a client"));
                 }
-                Event::Period => {
-                    removed_periods = if is_removed() { removed_periods + 1 } else { 0 };
-                    if removed_periods >= REMOVED_PERIODS {
-                        return Err(io::Error::other("the client is no longer accepted"));
-                    }
-                }
+                Event::Period => {}
             },
             Some(ended) = handlers.tasks.join_next() => {
                 // The writes of one batch end together, and their responses share a packet.

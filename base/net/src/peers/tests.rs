@@ -275,3 +275,44 @@ async fn a_request_is_not_sent_to_another_cluster_at_the_address() {
         server.shutdown().await;
     }
 }
+
+/// Makes a patient request to a server that reads all and sends one sign of life, and after a second possibly an urgent
+/// one. Returns after how long the server is given up, and how many bytes it has read.
+async fn rest(has_urgent: bool) -> (Duration, usize) {
+    let listener = TcpListener::bind(any()).await.unwrap();
+    let (peers, to) = (Peers::new(Secrets::default()), at(listener.local_addr().unwrap()));
+    let call = tokio::spawn(peers.call_patiently(to.clone(), WAIT, Bytes::new()));
+    let (mut stream, _) = listener.accept().await.unwrap();
+    handshake::as_server(&mut stream, &Secrets::default()).await.unwrap();
+    identity::as_server(&mut stream, &Identity::default(), |_| Ok(())).await.unwrap();
+    // The request and the first ping. The response to a further request shows that the client has read the pong.
+    stream.read_exact(&mut [0; 36]).await.unwrap();
+    let echo = tokio::spawn(peers.call(to.clone(), ECHO, Bytes::new()));
+    let mut request = [0; 18];
+    while request[0] != 1 {
+        stream.read_exact(&mut request).await.unwrap();
+    }
+    stream.write_all(&request).await.unwrap();
+    echo.await.unwrap().unwrap();
+    tokio::time::pause();
+    let began = tokio::time::Instant::now();
+    if has_urgent {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        tokio::spawn(peers.call(to, ECHO, Bytes::new()));
+    }
+    assert_eq!(call.await.unwrap().unwrap_err().kind(), ErrorKind::TimedOut);
+    (began.elapsed(), stream.read_to_end(&mut Vec::new()).await.unwrap())
+}
+
+#[tokio::test]
+async fn a_connection_with_only_patient_requests_rests_and_then_gives_up_a_silent_server() {
+    let (time, bytes) = rest(false).await;
+    assert!((REST..REST + Duration::from_millis(1600)).contains(&time), "{time:?}");
+    assert!(bytes <= 4 * 18, "only the pings after the rest: {bytes}");
+}
+
+#[tokio::test]
+async fn an_urgent_request_ends_the_rest() {
+    let (time, _) = rest(true).await;
+    assert!(time < Duration::from_millis(3100), "{time:?}");
+}

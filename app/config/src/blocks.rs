@@ -22,6 +22,8 @@ pub struct Own {
     pub is_full_replica: bool,
     /// After how long a client agent releases rows that nobody requests.
     pub replica_idle_time: Duration,
+    /// The most bytes of the requested rows that it holds.
+    pub replica_max_bytes: u64,
     /// The sources defined by `source` blocks.
     pub sources: Vec<sources::Configured>,
     /// The sinks defined by `sink` blocks.
@@ -139,6 +141,7 @@ pub fn resolve(typed: &[Typed]) -> (Own, Vec<String>) {
     own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
     own.is_full_replica = is_full_replica(&settings, typed, &mut complaints);
     own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
+    own.replica_max_bytes = settings.whole(&own::REPLICA_MAX_BYTES).unsigned_abs();
     own.flap_damping = damping.unwrap_or_default();
     own.format = format(&settings, typed, &mut complaints);
     (own, complaints)

@@ -30,6 +30,15 @@ pub const REPLICA_IDLE_TIME: Key = Key::duration(
     Duration::from_secs(365 * 24 * 3600),
 );
 
+/// How much a client agent holds.
+pub const REPLICA_MAX_BYTES: Key = Key::whole(
+    "replica_max_bytes",
+    "the estimated memory, in bytes, of the rows that a client agent holds because they were requested, and as much for each other datacenter; with less, servers answer more reads, and these fail in an outage",
+    512 << 20,
+    4 << 20,
+    i64::MAX,
+);
+
 /// The newest format that a server reads.
 pub const MAX_FORMAT: Key = Key::whole(
     "max_format",
@@ -43,7 +52,8 @@ pub const MAX_FORMAT: Key = Key::whole(
 pub const LOWEST_MAX_FORMAT: u32 = 6;
 
 /// All keys outside of blocks.
-pub const KEYS: &[Key] = &[DISK_RESERVE_BYTES, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME];
+pub const KEYS: &[Key] =
+    &[DISK_RESERVE_BYTES, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME, REPLICA_MAX_BYTES];
 
 /// The block that defines a source: `source "KIND" "NAME" { … }`.
 pub const SOURCE: &str = "source";

@@ -19,6 +19,8 @@ pub enum Interest {
     Node(NodeKey),
     /// The instances of all services, and all nodes.
     Services(Tenant),
+    /// The names of all services with their tags, without the instances.
+    ServiceNames(Tenant),
     /// The instances of a service, with their nodes and checks.
     Service(ServiceKey),
     /// All checks.
@@ -106,6 +108,7 @@ impl Interest {
         let own = match self {
             Interest::Node(key) => Watch::Node(key.clone()),
             Interest::Service(key) => Watch::Service(key.clone()),
+            Interest::ServiceNames(tenant) => Watch::Services(*tenant),
             Interest::Key(key) => Watch::Kv(key.clone()),
             Interest::Kv(prefix) => Watch::KvPrefix(prefix.clone()),
             Interest::Session(tenant, _) => Watch::Sessions(*tenant),
@@ -134,7 +137,7 @@ impl Interest {
     }
 
     /// The tenant of an interest in whole tables.
-    fn tenant(&self) -> Tenant {
+    pub(crate) fn tenant(&self) -> Tenant {
         use Interest::*;
         match *self {
             Nodes(it) | Services(it) | Checks(it) | Registry(it) | CloudMap(it) => it,
@@ -151,6 +154,7 @@ impl fmt::Display for Interest {
             Interest::Nodes(_) => write!(out, "the nodes"),
             Interest::Node(key) => write!(out, "node {:?}", key.node.as_str()),
             Interest::Services(_) => write!(out, "the services"),
+            Interest::ServiceNames(_) => write!(out, "the names of the services"),
             Interest::Service(key) => write!(out, "service {:?}", key.service.as_str()),
             Interest::Checks(_) => write!(out, "the checks"),
             Interest::Registry(_) => write!(out, "the nodes, services and checks"),
@@ -212,9 +216,10 @@ impl Interests {
         }
         let registry = |tenant| self.have_instances(tenant) && self.have_checks(tenant);
         match interest {
-            Interest::Nodes(tenant) | Interest::Services(tenant) | Interest::Address(tenant, _) => {
-                self.have_instances(*tenant)
-            }
+            Interest::Nodes(tenant)
+            | Interest::Services(tenant)
+            | Interest::ServiceNames(tenant)
+            | Interest::Address(tenant, _) => self.have_instances(*tenant),
             Interest::Checks(tenant) => self.have_checks(*tenant),
             Interest::Node(NodeKey { tenant, .. })
             | Interest::Service(ServiceKey { tenant, .. })
@@ -233,6 +238,14 @@ impl Interests {
                 Interest::Query(_, name) => Some(name.as_str()),
                 _ => None,
             }
+        })
+    }
+
+    /// The tenants whose names of services are among them.
+    pub(crate) fn service_names(&self) -> impl Iterator<Item = Tenant> {
+        self.0.range(Interest::ServiceNames(Tenant(0))..).map_while(|interest| match interest {
+            Interest::ServiceNames(tenant) => Some(*tenant),
+            _ => None,
         })
     }
 

@@ -7,7 +7,8 @@
 //! | to find | look in |
 //! |---|---|
 //! | which rows belong to interests | `needs` |
-//! | what a server sends | `collect` |
+//! | which agents a change concerns | `topics` |
+//! | what a server sends; how large that is | `collect`; `size` |
 //! | which rows an agent may receive, and how the others are left out | `visibility`, `readable`; `filter`, `omitted` |
 //! | what the agent does with it | `follow` |
 //!
@@ -19,9 +20,12 @@ mod follow;
 mod needs;
 mod omitted;
 mod readable;
+mod size;
+mod topics;
 mod visibility;
 
-use crate::keys::KvRowKey;
+use crate::keys::{KvRowKey, ServiceKey};
+use crate::service_names::Listing;
 use crate::state::{State, TableIndexes};
 use crate::tables::Before;
 use crate::tables::history::HistoryEntry;
@@ -33,6 +37,7 @@ pub(crate) use follow::Writing;
 pub(crate) use needs::{Gets, Needs};
 pub(crate) use omitted::Omitted;
 pub(crate) use readable::Readable;
+pub use topics::Topic;
 pub use visibility::{Exposure, Visibility};
 
 /// The state of the catalog that an agent's rows show.
@@ -59,6 +64,9 @@ pub struct Changes {
     pub(crate) has_all_coordinates: bool,
     /// New and changed rows, and the keys of removed ones.
     pub(crate) rows: Vec<Before>,
+    /// The changed names of services, or with `has_all_names` all.
+    pub(crate) names: Vec<(ServiceKey, Listing)>,
+    pub(crate) has_all_names: bool,
     /// Prefixes without keys near which a key has changed; see [`View::kv_nearest`](crate::View::kv_nearest).
     pub(crate) near: Vec<KvRowKey>,
     /// The entries of the history that the agent lacks, if it holds the history.
@@ -109,12 +117,32 @@ impl Changes {
 
     /// The number of rows.
     pub fn rows(&self) -> usize {
-        self.rows.len()
+        self.rows.len() + self.names.len()
+    }
+
+    /// Whether both have the same rows, names and entries of the history.
+    pub fn has_items_of(&self, other: &Changes) -> bool {
+        self.rows == other.rows && self.names == other.names && self.history == other.history
+    }
+
+    /// A number that is equal for such changes, and mostly differs for others.
+    pub fn items_hash(&self) -> u64 {
+        let rows = self.rows.iter().filter_map(|row| match row {
+            Before::Service(key, _) => Some(key.service.as_str().as_bytes()),
+            Before::Node(key, _) => Some(key.node.as_str().as_bytes()),
+            Before::Check(key, _) => Some(key.node.as_str().as_bytes()),
+            Before::Instance(key, _) => Some(key.id.as_str().as_bytes()),
+            Before::Kv(key, _) => Some(key.key.as_bytes()),
+            _ => None,
+        });
+        let names = self.names.iter().map(|(key, _)| key.service.as_str().as_bytes());
+        rows.chain(names).fold((self.rows() + self.history.len()) as u64, algorithms::hash::fnv1a)
     }
 
     /// Whether the agent learns nothing but the position.
     pub fn is_empty(&self) -> bool {
-        !(self.is_whole || self.has_all_coordinates)
+        !(self.is_whole || self.has_all_coordinates || self.has_all_names)
+            && self.names.is_empty()
             && self.rows.is_empty()
             && self.near.is_empty()
             && self
@@ -125,7 +153,27 @@ impl Changes {
     }
 }
 
+impl crate::View {
+    /// The position of an agent that has all of this view.
+    pub fn position(&self) -> Position {
+        self.state().position_at(self.index())
+    }
+
+    /// Whether the history has all that has changed since an earlier view.
+    pub(crate) fn follows(&self, earlier: &crate::View) -> bool {
+        self.tables().restored == earlier.tables().restored && self.continues(earlier.position())
+    }
+}
+
 impl State {
+    /// The entries of the history after an index.
+    pub(crate) fn entries_after(
+        &self,
+        index: Index,
+    ) -> impl Iterator<Item = (&Index, &Arc<HistoryEntry>)> {
+        self.history.entries.range(Index(index.0 + 1)..)
+    }
+
     /// The position of an agent that has everything up to this index, which the history must reach.
     fn position_at(&self, index: Index) -> Position {
         let (changed, changed_at) = match self.history.entries.get_prev(&index) {

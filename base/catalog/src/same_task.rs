@@ -44,6 +44,15 @@ impl State {
         if is_task(instance) { self.same_task(tenant, instance, SERVED, WITHHELD) } else { None }
     }
 
+    /// The other row of the same task, whichever is served.
+    pub(crate) fn other_row(
+        &self,
+        tenant: Tenant,
+        instance: &Instance,
+    ) -> Option<&Arc<Row<Instance>>> {
+        self.withheld_for(tenant, instance).or_else(|| self.served_instead(tenant, instance))
+    }
+
     /// The row of the task with the other prefix.
     fn same_task(
         &self,
@@ -61,9 +70,7 @@ impl State {
 impl Tx<'_> {
     /// Touches the other row of a task, because this one was added or removed.
     pub(crate) fn touch_same_task(&mut self, instance: &Instance) {
-        let withheld = self.state.withheld_for(self.tenant, instance);
-        let other = withheld.or_else(|| self.state.served_instead(self.tenant, instance)).cloned();
-        if let Some(other) = other {
+        if let Some(other) = self.state.other_row(self.tenant, instance).cloned() {
             self.touch_row(other, true);
         }
     }

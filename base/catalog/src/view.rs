@@ -29,6 +29,8 @@ pub struct View {
     holdings: Holdings,
     /// On a client agent, what its server has left out.
     pub(crate) omitted: Option<Arc<Omitted>>,
+    /// The names of the services, on a node that keeps them apart from the instances.
+    pub(crate) service_names: Option<crate::service_names::Table>,
     /// In a past view, the keys whose values history has not kept.
     lost_values: Option<Arc<BTreeMap<KvRowKey, ValueDigest>>>,
 }
@@ -113,7 +115,7 @@ impl View {
     /// A view of another state with the same access control and holdings.
     pub fn replaced_by(&self, state: State) -> View {
         let (holdings, omitted) = (self.holdings.clone(), self.omitted.clone());
-        View { state, acl: self.acl, holdings, omitted, lost_values: None }
+        View { state, acl: self.acl, holdings, omitted, service_names: None, lost_values: None }
     }
 
     pub(crate) fn without_values(self, digests: BTreeMap<KvRowKey, ValueDigest>) -> View {

@@ -25,6 +25,11 @@ pub enum ReadError {
     /// This agent does not hold the requested rows, and no server sent them in time. Retry.
     #[error("this agent does not hold {0}, and no server responded in time")]
     NotHeld(Interest),
+    /// The rows are more than this agent may hold, or than [`Reader::hold_small`] fetches.
+    #[error(
+        "this agent has no room for {0}; send the request to a server, or raise replica_max_bytes"
+    )]
+    TooLarge(Interest),
     /// This process is shutting down. Send the request to another node.
     #[error("shutting down")]
     Stopped,
@@ -111,12 +116,21 @@ pub trait Reader: Send + Sync {
     /// Those who follow the catalog, with how far each has applied it.
     fn consumers(&self) -> &Consumers;
 
-    /// Fetches rows that this node does not hold; the returned view holds them.
+    /// Fetches rows that this node does not hold; the returned view holds them. The limit does not count while they arrive.
     fn hold(
         &self,
         interest: Interest,
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>>;
+
+    /// The same if the rows are few, for a reader that can otherwise request its result from a server.
+    fn hold_small(
+        &self,
+        interest: Interest,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
+        self.hold(interest, limit)
+    }
 
     /// On a client agent: has its server send the token of a client, and the rows that this may read.
     fn present(&self, _token: &Token) {}

@@ -1,8 +1,9 @@
 //! Requests of the HTTP API that a client agent passes to its server, because it does not have their rows.
 
-use crate::{BoxFuture, WriteError};
+use crate::{BackupError, BoxFuture, WriteError};
 use bytes::Bytes;
 use std::net::SocketAddr;
+use tokio::sync::mpsc::Receiver;
 
 /// Names and values of headers.
 pub type Headers = Vec<(String, Vec<u8>)>;
@@ -30,8 +31,10 @@ pub struct ApiResponse {
     pub status: u16,
     /// The headers that the client needs.
     pub headers: Headers,
-    /// The body, not compressed.
+    /// The body, not compressed; of a long one only the beginning.
     pub body: Bytes,
+    /// The rest of a long body. After an error it is incomplete.
+    pub rest: Option<Receiver<Result<Bytes, BackupError>>>,
 }
 
 /// The HTTP API of a server.

@@ -19,7 +19,7 @@ mod traffic;
 mod writer;
 
 pub use body::BodyError;
-pub use local::Local;
+pub use local::{Local, LocalBody};
 pub use pieces::{Body, NextPiece, PIECE, PieceSource};
 pub use traffic::{Limit, Traffic};
 

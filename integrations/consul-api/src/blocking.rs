@@ -46,6 +46,15 @@ impl ReadFormat for ReadKind {
         call.requested_datacenter()
     }
 
+    fn is_remote(&self, call: &Call) -> bool {
+        let has = |name| call.query.has(name);
+        match self {
+            // A client that accepts stale values wants them in an outage too.
+            ReadKind::Kv => has("keys") || has("recurse") && !has("stale"),
+            _ => call.endpoint.pattern == "/v1/catalog/services",
+        }
+    }
+
     fn ignored(&self) -> &'static [&'static str] {
         IGNORED_PARAMETERS
     }

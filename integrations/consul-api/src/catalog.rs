@@ -8,7 +8,7 @@ use super::types::{NodeService, NodeShape, ServiceNode};
 use super::{near, params};
 use bytes::Bytes;
 use catalog::why::Terms;
-use catalog::{NodeKey, Offer, ServiceKey, Watch};
+use catalog::{NodeKey, Offer, ServiceKey, ServiceTags, Watch};
 use model::{Folded, Index, Instance, Node, NodeId, NodeName, Row, ServiceName, Text, TextMap};
 use rutter_http::answer::{Answer, append, json};
 use rutter_http::call::Call;
@@ -69,52 +69,39 @@ pub fn services_index(input: &ReadInput) -> Result<Index, Stop> {
 /// occurrence.
 pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let search = filter::of(input.call, &filter::INSTANCE_ON_NODE)?;
-    let found = input.view.services(input.tenant())?;
     let mut watches = vec![Watch::Services(input.tenant())];
     let nodes = matching_nodes(input, &mut watches)?;
-    let on = search.as_ref().map(|_| nodes_by_name(input, &mut watches));
-    let on = on.transpose()?.unwrap_or_default();
-    let mut names: BTreeMap<&str, Tags> = BTreeMap::new();
-    let mut filtered = false;
-    for row in found.value {
-        if nodes.as_ref().is_some_and(|nodes| !nodes.contains(&row.node.fold())) {
-            continue;
-        }
-        if input.view.served_instead(input.tenant(), row).is_some() {
-            continue;
-        }
-        if !input.auth.service_read(row.service.as_str()) {
-            filtered = true;
-            continue;
-        }
-        if let Some(search) = &search {
-            let Some(node) = on.get(&row.node.fold()) else { continue };
-            let node = NodeShape(node, datacenter(input));
-            if !search.keeps(&InstanceOnNode { node, instance: InstanceRow::new(row) })? {
+    let may_read = |name: &str| input.auth.service_read(name);
+    let (mut names, index) = if search.is_none() && nodes.is_none() {
+        let found = input.view.service_names(input.tenant())?;
+        (found.value, found.index)
+    } else {
+        let found = input.view.services(input.tenant())?;
+        let on = search.as_ref().map(|_| nodes_by_name(input, &mut watches));
+        let (on, mut kept) = (on.transpose()?.unwrap_or_default(), Vec::new());
+        for row in found.value {
+            if nodes.as_ref().is_some_and(|nodes| !nodes.contains(&row.node.fold()))
+                || input.view.served_instead(input.tenant(), row).is_some()
+            {
                 continue;
             }
-        }
-        names.entry(row.service.as_str()).or_default().add(&row.tags);
-    }
-    let names: BTreeMap<_, _> = names.iter().map(|(name, tags)| (name, &tags.in_order)).collect();
-    Ok(ReadOutput { body: Body::Json(json(&names)), index: found.index, watches, filtered })
-}
-
-/// The distinct tags of a service.
-#[derive(Default)]
-struct Tags<'v> {
-    known: BTreeSet<&'v str>,
-    in_order: Vec<&'v str>,
-}
-
-impl<'v> Tags<'v> {
-    fn add(&mut self, tags: &'v [Text]) {
-        for tag in tags {
-            if self.known.insert(tag.as_str()) {
-                self.in_order.push(tag.as_str());
+            // A hidden row is removed below, whether or not the filter matches it.
+            if let Some(search) = search.as_ref().filter(|_| may_read(row.service.as_str())) {
+                let Some(node) = on.get(&row.node.fold()) else { continue };
+                let node = NodeShape(node, datacenter(input));
+                if !search.keeps(&InstanceOnNode { node, instance: InstanceRow::new(row) })? {
+                    continue;
+                }
             }
+            kept.push(&row.claim);
         }
-    }
+        (ServiceTags::of(kept.into_iter()), found.index)
+    };
+    let filtered = names.extract_if(.., |it| !may_read(&it.name)).count() > 0;
+    let names =
+        names.iter().map(|it| (it.name.as_str(), Vec::from_iter(it.tags.iter().map(Text::as_str))));
+    let names: BTreeMap<_, _> = names.collect();
+    Ok(ReadOutput { body: Body::Json(json(&names)), index, watches, filtered })
 }
 
 /// All nodes, for filters that use their fields. The result then depends on them, so they are watched.

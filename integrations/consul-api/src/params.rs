@@ -112,7 +112,7 @@ pub fn read_options(call: &Call) -> Result<ReadOptions, Problem> {
         (false, false) => Some(Consistency::Default),
     };
     let wait = limit_wait(call, wait);
-    Ok(ReadOptions { consistency, most_behind, index, wait, cached, at: at(call)? })
+    Ok(ReadOptions { consistency, most_behind, index, wait, cached, age: None, at: at(call)? })
 }
 
 /// `at`, for the endpoints that read only rows of which history is kept.

@@ -6,12 +6,10 @@ mod exposure;
 
 use super::blocking::with_meta;
 use super::params;
-use bytes::Bytes;
 use exposure::Exposure;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use net::http::{NextPiece, PieceSource};
-use rutter_core::{Backup, BackupError, Backups, Consistency, RestoreRequest};
+use rutter_core::{BackupError, Backups, Consistency, RestoreRequest};
 use rutter_http::answer::{Answer, Content, Stream};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -30,7 +28,7 @@ pub async fn save(call: Call) -> Result<Answer, Problem> {
     // Until the first piece, an error can still be the response.
     let first = backup.pieces.recv().await.transpose()?;
     let (index, contact) = (backup.index, options.contact(&*call.here().reader));
-    let stream = Stream::new(Sending { backup, first, has_failed: false });
+    let stream = Stream::received(first, backup.pieces);
     let answer = Answer::new(StatusCode::OK, Content::Stream(stream));
     let answer = answer.with(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     Ok(with_meta(answer, index, contact, false))
@@ -82,31 +80,4 @@ fn backups(call: &Call) -> Result<Arc<dyn Backups>, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
     let theirs = call.site.as_ref().map(|site| &site.backups);
     theirs.or(call.context.backups.as_ref()).cloned().ok_or(Problem::Disabled("Snapshot"))
-}
-
-/// An archive on its way to the client.
-struct Sending {
-    backup: Backup,
-    first: Option<Bytes>,
-    has_failed: bool,
-}
-
-impl PieceSource for Sending {
-    fn next(mut self: Box<Self>) -> NextPiece {
-        Box::pin(async move {
-            let piece = match self.first.take() {
-                Some(first) => first,
-                None => self.backup.pieces.recv().await?.unwrap_or_else(|error| {
-                    warn!(%error, "snapshot not sent completely");
-                    self.has_failed = true;
-                    Bytes::new()
-                }),
-            };
-            Some((piece, self as Box<dyn PieceSource>))
-        })
-    }
-
-    fn has_failed(&self) -> bool {
-        self.has_failed
-    }
 }

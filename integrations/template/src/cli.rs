@@ -125,6 +125,12 @@ async fn fetch(client: &Client, need: &Need, rows: &[Interest]) -> Result<Known,
 
 /// A view with these rows.
 async fn view(client: &Client, datacenter: &str, wanted: &[Interest]) -> Result<View, String> {
+    // Every version of the agent returns the instances, which have the names.
+    let as_rows = |interest: &Interest| match interest {
+        Interest::ServiceNames(tenant) => Interest::Services(*tenant),
+        other => other.clone(),
+    };
+    let wanted = &Vec::from_iter(wanted.iter().map(as_rows));
     let query = wanted.iter().fold(Query::new().with("dc", datacenter), |query, interest| {
         let digits: String =
             encode_interest(interest).iter().map(|byte| format!("{byte:02x}")).collect();

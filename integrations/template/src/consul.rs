@@ -7,7 +7,6 @@ use catalog::{Interest, KvRowKey, NodeKey, Offer, ServiceKey, View};
 use gocompat::template::{Arguments, Shape, Value};
 use model::{Check, Instance, KvEntry, Node, NodeName, Row, Status, Tenant, Text, TextMap};
 use sinks::mutex::lock;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const TENANT: Tenant = Tenant::DEFAULT;
@@ -255,15 +254,9 @@ fn check(row: Arc<Row<Check>>) -> Value {
 }
 
 fn services(reading: &Reading) -> Value {
-    reading.holds(Interest::Services(TENANT));
-    let mut all: BTreeMap<&Text, BTreeSet<&Text>> = BTreeMap::new();
-    for row in reading.view.services(TENANT).into_iter().flat_map(|found| found.value) {
-        if reading.view.served_instead(TENANT, row).is_none() {
-            all.entry(row.service.text()).or_default().extend(row.tags.iter());
-        }
-    }
-    Value::appended(all.into_iter().map(|(name, tags)| {
-        let (name, tags): (Text, Vec<Text>) = (name.clone(), tags.into_iter().cloned().collect());
+    reading.holds(Interest::ServiceNames(TENANT));
+    let all = reading.view.service_names(TENANT).map(|found| found.value).unwrap_or_default();
+    Value::appended(all.into_iter().map(|catalog::ServiceTags { name, tags }| {
         Value::record(
             &SNIPPET,
             move |field| if field == "Name" { name.as_str().into() } else { sorted(&tags) },

@@ -60,6 +60,8 @@ pub struct ClientOptions {
     pub pinned: Interests,
     /// Other rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
+    /// The most bytes of these rows.
+    pub max_bytes: u64,
     /// How it follows other datacenters.
     pub sites: SiteOptions,
 }
@@ -119,6 +121,8 @@ pub struct SiteOptions {
     pub domain: String,
     /// Rows are released when nobody has requested them for this time, or for up to twice as long.
     pub idle_time: Duration,
+    /// The most bytes of the rows of each.
+    pub max_bytes: u64,
     /// What is derived from their rows.
     pub projection: Option<SiteProjection>,
     /// Whether their nodes and instances are shown with the addresses that are tagged `wan`.

@@ -183,6 +183,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     tasks.extend(comparison.map(|it| tokio::spawn(it.run())));
     tasks.push(tokio::spawn(Arc::clone(&feeds).forget_idle()));
+    tasks.push(tokio::spawn(Arc::clone(&feeds).dispatch()));
     tasks.push(tokio::spawn(Arc::clone(&signer).maintain()));
     tasks.push(tokio::spawn(end_recovery(Arc::clone(&members), Arc::clone(&core.published))));
     tasks.push(tokio::spawn(core.metrics.clone().count_leaders(consensus.leadership())));

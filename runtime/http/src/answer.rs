@@ -8,10 +8,13 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
+use net::http::NextPiece;
 use net::http::{Body, PieceSource, Response};
+use rutter_core::BackupError;
 use serde::Serialize;
 use std::io::Write;
 use std::sync::{Arc, Mutex};
+use tokio::sync::mpsc::Receiver;
 
 /// Smaller responses are not compressed, as in Consul.
 const SMALLEST_COMPRESSED: usize = 1400;
@@ -53,10 +56,41 @@ pub enum Content {
 #[derive(Clone)]
 pub struct Stream(Arc<Mutex<Option<Body>>>);
 
+struct Received {
+    first: Option<Bytes>,
+    rest: Receiver<Result<Bytes, BackupError>>,
+    has_failed: bool,
+}
+
+impl PieceSource for Received {
+    fn next(mut self: Box<Self>) -> NextPiece {
+        Box::pin(async move {
+            let piece = match self.first.take() {
+                Some(first) => first,
+                None => self.rest.recv().await?.unwrap_or_else(|error| {
+                    tracing::warn!(%error, "response not sent completely");
+                    self.has_failed = true;
+                    Bytes::new()
+                }),
+            };
+            Some((piece, self as Box<dyn PieceSource>))
+        })
+    }
+
+    fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+}
+
 impl Stream {
     /// The text that this source makes.
     pub fn new(source: impl PieceSource + 'static) -> Stream {
         Stream(Arc::new(Mutex::new(Some(Body::pieces(source)))))
+    }
+
+    /// The bytes that another task sends, after a first piece. After an error the client sees an incomplete response.
+    pub fn received(first: Option<Bytes>, rest: Receiver<Result<Bytes, BackupError>>) -> Stream {
+        Stream::new(Received { first, rest, has_failed: false })
     }
 
     fn take(&self) -> Body {

@@ -1,11 +1,13 @@
 //! Reads: functions of one view, whose results are cached until a key that they depend on changes.
 //!
 //! `blocking` waits for a result to change, `follow` does so repeatedly for a stream, and `past` reads an earlier state.
+//! `remote` has the server of a client agent evaluate a read.
 
 mod blocking;
 mod follow;
 mod options;
 mod past;
+mod remote;
 
 pub use blocking::jitter;
 pub use follow::Watcher;
@@ -19,10 +21,10 @@ use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
 use crate::streaming::LongList;
 use bytes::Bytes;
-use catalog::{Authorizer, View, Watch};
+use catalog::{Authorizer, NotHeld, View, Watch};
 use http::StatusCode;
 use model::{Index, Tenant};
-use rutter_core::{CatalogAccess, Consistency, KeyVersions, Reader};
+use rutter_core::{CatalogAccess, Consistency, KeyVersions, ReadError, Reader};
 use std::sync::Arc;
 
 /// The input of a read.
@@ -119,6 +121,12 @@ pub trait ReadFormat: Send + Sync {
         None
     }
 
+    /// Whether the result may be much smaller than its rows, or is often read only once. A client agent then has its server
+    /// evaluate it, unless the rows are few.
+    fn is_remote(&self, _call: &Call) -> bool {
+        false
+    }
+
     /// Parameters that do not change the result.
     fn ignored(&self) -> &'static [&'static str] {
         &[]
@@ -162,7 +170,14 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
         // Boxed, so that the futures of blocking queries stay small.
         return Box::pin(request.answer_at(at, &*access.reader)).await;
     }
+    request.holds_only_small = request.prefers_server();
     match request.wait(&*access.reader).await {
+        Err(problem @ Problem::Read(ReadError::TooLarge(_) | ReadError::NotHeld(_)))
+            if request.call.may_forward() =>
+        {
+            let answered = Box::pin(request.answer_remotely(problem, &*access.reader)).await;
+            answered.unwrap_or_else(|problem| request.failed(&problem))
+        }
         Ok(found) => {
             let better = match read.format.elsewhere(&request.call) {
                 Some(elsewhere) => elsewhere.await,
@@ -185,6 +200,9 @@ pub fn answer_at_once(call: Box<Call>, read: &Read) -> Result<Answer, Box<Call>>
     request.answer_at_once().ok_or(request.call)
 }
 
+/// The most sets of rows that a read needs if a server may evaluate it instead.
+const SMALL_FETCHES: usize = 3;
+
 /// Responses of at least this size are shared by concurrent requests for them.
 const LARGE: usize = 64 << 10;
 
@@ -206,11 +224,19 @@ struct ReadRequest<'d> {
     /// What happens if there is no permit. A request that has waited for a change is not rejected because of a
     /// full queue.
     on_overload: OnOverload,
+    /// Whether a client agent fetches rows for it only if they are few.
+    holds_only_small: bool,
 }
 
 impl<'d> ReadRequest<'d> {
     fn new(call: Box<Call>, read: &'d Read, options: ReadOptions) -> ReadRequest<'d> {
-        ReadRequest { call, read, options, on_overload: OnOverload::Reject }
+        ReadRequest {
+            call,
+            read,
+            options,
+            on_overload: OnOverload::Reject,
+            holds_only_small: false,
+        }
     }
 
     fn answer_at_once(&self) -> Option<Answer> {
@@ -247,7 +273,7 @@ impl<'d> ReadRequest<'d> {
     /// `since` is the number of views that had been published before `view` was loaded.
     async fn evaluate_at(
         &self,
-        view: Arc<View>,
+        mut view: Arc<View>,
         since: u64,
         reader: &dyn Reader,
     ) -> Result<(ReadOutput, Index), Problem> {
@@ -266,6 +292,12 @@ impl<'d> ReadRequest<'d> {
                 scheduler.evaluate(self.work(&auth), self.on_overload, find_made, make);
             Stop::held(evaluation.await.map(|found| (found, view.index())))
         };
+        for _ in 0..if self.holds_only_small { SMALL_FETCHES } else { 0 } {
+            match attempt(view).await {
+                Ok(result) => return result,
+                Err(NotHeld(rows)) => view = reader.hold_small(rows, limit).await?,
+            }
+        }
         rutter_core::evaluate_async(reader, view, (limit, 0), attempt).await?
     }
 

@@ -17,6 +17,7 @@ pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> SiteOptio
             .then_some(primary),
         domain: config.dns.domain.clone(),
         idle_time: own.replica_idle_time,
+        max_bytes: own.replica_max_bytes,
         translates: config.dns.translates_wan,
         projection: Some(Arc::new(move |name| table.of_datacenter(name) as Arc<dyn Projection>)),
     }

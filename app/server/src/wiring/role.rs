@@ -112,6 +112,7 @@ async fn start_client(
         tokens: ports.tokens,
         pinned: own.pinned(),
         idle_time: own.replica_idle_time,
+        max_bytes: own.replica_max_bytes,
         sites,
     };
     Ok(Role::Client(cluster::start_client(options).await?))

@@ -30,7 +30,9 @@ pub use backup::{Contents, TableSize, inspect_snapshot};
 pub use claims::{decode_check, decode_instance, encode_check, encode_instance};
 pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 pub use error::{FormatError, SnapshotError};
-pub use replica::{decode_changes, decode_interest, encode_changes, encode_interest};
+pub use replica::{
+    decode_changes, decode_interest, encode_changes, encode_head, encode_interest, encode_items,
+};
 pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
 pub use wire::authority::{decode_authority_settings, encode_authority_settings};
 pub use wire::autopilot::{decode_autopilot, encode_autopilot};

@@ -10,6 +10,7 @@ use super::wire;
 use crate::interest::Interest;
 use crate::keys::{KvRowKey, NodeKey, ServiceKey};
 use crate::replica::{Changes, Omitted, Position};
+use crate::service_names::{Listing, ServiceTags};
 use crate::tables::history::HistoryEntry;
 use model::{Folded, Index, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
@@ -42,6 +43,8 @@ struct Head {
     visibility: u64,
     #[prost(message, optional, tag = "12")]
     omitted: Option<Omissions>,
+    #[prost(bool, tag = "13")]
+    has_all_names: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -54,7 +57,25 @@ struct Omissions {
     complete: Vec<Vec<u8>>,
 }
 
-/// A row of a table, or an entry of the history with its rows.
+/// The names of a service.
+#[derive(Clone, PartialEq, Message)]
+struct Names {
+    /// As the interest in it.
+    #[prost(bytes = "vec", tag = "1")]
+    service: Vec<u8>,
+    #[prost(message, repeated, tag = "2")]
+    spellings: Vec<Spelling>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Spelling {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(string, repeated, tag = "2")]
+    tags: Vec<String>,
+}
+
+/// A row of a table, an entry of the history with its rows, or the names of a service.
 #[derive(Clone, PartialEq, Message)]
 struct Item {
     #[prost(uint32, tag = "1")]
@@ -65,10 +86,17 @@ struct Item {
     entry: Option<wire::HistoryEntry>,
     #[prost(message, repeated, tag = "4")]
     past: Vec<wire::PastRow>,
+    #[prost(message, optional, tag = "5")]
+    names: Option<Names>,
 }
 
 /// Encodes changes.
 pub fn encode_changes(changes: &Changes) -> Vec<u8> {
+    encode_items(changes, encode_head(changes))
+}
+
+/// The beginning of encoded changes, which differs between agents.
+pub fn encode_head(changes: &Changes) -> Vec<u8> {
     let Position { index, changed, changed_at } = changes.position;
     let head = Head {
         index: index.0,
@@ -78,6 +106,7 @@ pub fn encode_changes(changes: &Changes) -> Vec<u8> {
         tables: Some((&changes.tables).into()),
         is_whole: changes.is_whole,
         has_all_coordinates: changes.has_all_coordinates,
+        has_all_names: changes.has_all_names,
         near: changes.near.iter().map(|key| encode_interest(&Interest::Kv(key.clone()))).collect(),
         dropped: changes.dropped.0,
         visibility: changes.visibility,
@@ -86,8 +115,13 @@ pub fn encode_changes(changes: &Changes) -> Vec<u8> {
             incomplete: it.incomplete.iter().map(encode_interest).collect(),
             complete: it.complete.iter().map(encode_interest).collect(),
         }),
-        items: (changes.rows.len() + changes.history.len()) as u64,
+        items: (changes.rows() + changes.history.len()) as u64,
     };
+    head.encode_length_delimited_to_vec()
+}
+
+/// Appends the rest, which is the same for changes of which [`Changes::has_items_of`] is true.
+pub fn encode_items(changes: &Changes, mut bytes: Vec<u8>) -> Vec<u8> {
     let rows = changes.rows.iter().map(record_of).map(|(table, record)| Item {
         table: table.0.into(),
         record: Some(record),
@@ -98,8 +132,16 @@ pub fn encode_changes(changes: &Changes) -> Vec<u8> {
         past: entry.rows.iter().map(past_record_of).collect(),
         ..Item::default()
     });
-    let mut bytes = head.encode_length_delimited_to_vec();
-    for item in rows.chain(history) {
+    let spelling = |it: &ServiceTags| Spelling {
+        name: it.name.to_string(),
+        tags: it.tags.iter().map(ToString::to_string).collect(),
+    };
+    let names = changes.names.iter().map(|(key, listing)| {
+        let service = encode_interest(&Interest::Service(key.clone()));
+        let names = Names { service, spellings: listing.iter().map(spelling).collect() };
+        Item { names: Some(names), ..Item::default() }
+    });
+    for item in rows.chain(history).chain(names) {
         item.encode_length_delimited(&mut bytes).expect("a vector grows");
     }
     bytes
@@ -123,6 +165,7 @@ fn read_changes(mut bytes: &[u8]) -> Result<Changes, Fault> {
         tables: head.tables.unwrap_or_default().into(),
         is_whole: head.is_whole,
         has_all_coordinates: head.has_all_coordinates,
+        has_all_names: head.has_all_names,
         near: near.collect(),
         dropped: Index(head.dropped),
         visibility: head.visibility,
@@ -140,6 +183,7 @@ fn read_changes(mut bytes: &[u8]) -> Result<Changes, Fault> {
         if let (Some(table), Some(record)) = (known(item.table), item.record) {
             changes.rows.push(row_of(table, record, &mut owners)?);
         }
+        changes.names.extend(item.names.and_then(listing_of));
         let Some(entry) = item.entry else { continue };
         let past = item.past.into_iter().filter(|row| known(row.table).is_some());
         let rows = past.map(|row| past_row_of(row, &mut owners)).collect::<Result<_, _>>()?;
@@ -148,6 +192,15 @@ fn read_changes(mut bytes: &[u8]) -> Result<Changes, Fault> {
         changes.history.push((index, Arc::new(entry)));
     }
     Ok(changes)
+}
+
+fn listing_of(names: Names) -> Option<(ServiceKey, Listing)> {
+    let Interest::Service(key) = decode_interest(&names.service)? else { return None };
+    let read = |it: Spelling| ServiceTags {
+        name: it.name.into(),
+        tags: it.tags.into_iter().map(Into::into).collect(),
+    };
+    Some((key, names.spellings.into_iter().map(read).collect()))
 }
 
 /// Encodes an interest: its kind, the tenant in four bytes, and a name.
@@ -178,6 +231,7 @@ pub fn encode_interest(interest: &Interest) -> Vec<u8> {
         Interest::Coordinates(tenant) => bytes(18, *tenant, b""),
         Interest::Authority => bytes(20, Tenant::DEFAULT, b""),
         Interest::Secrets(tenant) => bytes(19, *tenant, b""),
+        Interest::ServiceNames(tenant) => bytes(21, *tenant, b""),
     }
 }
 
@@ -208,6 +262,7 @@ pub fn decode_interest(bytes: &[u8]) -> Option<Interest> {
         18 => Interest::Coordinates(tenant),
         19 => Interest::Secrets(tenant),
         20 => Interest::Authority,
+        21 => Interest::ServiceNames(tenant),
         _ => return None,
     })
 }

@@ -5,11 +5,12 @@ use super::{Changes, Position};
 use crate::interest::{Interest, Interests};
 use crate::keys::{KvRowKey, NodeKey};
 use crate::same_task::is_task;
+use crate::service_names::Listing;
 use crate::state::State;
-use crate::tables::history::{HistoryEntry, PastRow};
+use crate::tables::history::PastRow;
 use crate::tables::{Before, Listed, RowKey};
 use crate::tables::{acl, coordinates, leases, nodes};
-use crate::{View, Watch};
+use crate::{ServiceKey, View};
 use imbl::ordmap::DiffItem;
 use model::acl::Kind;
 use model::{Index, Instance, Row, Tenant};
@@ -55,8 +56,15 @@ impl View {
             held.iter().for_each(|interest| rows.interest(interest));
         }
         wanted.iter().for_each(|interest| rows.interest(interest));
+        let has_all_names = all
+            .service_names()
+            .any(|tenant| is_whole || !held.contains(&Interest::ServiceNames(tenant)));
+        let names = match has_all_names {
+            true => self.all_names(&all),
+            false => self.names_since(from.index, sent, held),
+        };
         let had_history = !is_whole && held.cover(&Interest::History);
-        let history = entries_after(state, if had_history { from.index } else { Index(0) });
+        let history = state.entries_after(if had_history { from.index } else { Index(0) });
         let history = all.cover(&Interest::History).then_some(history).into_iter().flatten();
         Changes {
             position: state.position_at(state.index),
@@ -65,6 +73,8 @@ impl View {
             is_whole,
             has_all_coordinates,
             rows: rows.rows.into_values().collect(),
+            names,
+            has_all_names,
             near,
             history: history.map(|(index, entry)| (*index, Arc::clone(entry))).collect(),
             dropped: state.history.dropped,
@@ -73,14 +83,34 @@ impl View {
         }
     }
 
+    pub(super) fn all_names(&self, interests: &Interests) -> Vec<(ServiceKey, Listing)> {
+        interests.service_names().flat_map(|tenant| self.listings(tenant)).collect()
+    }
+
+    fn names_since(
+        &self,
+        index: Index,
+        sent: Option<&View>,
+        held: &Interests,
+    ) -> Vec<(ServiceKey, Listing)> {
+        if held.service_names().next().is_none() {
+            return Vec::new();
+        }
+        let sent = sent.filter(|view| view.index() == index);
+        let keys = self.state().relisted_since(index).into_iter();
+        let keys = keys.filter(|key| held.contains(&Interest::ServiceNames(key.tenant)));
+        let names = keys.map(|key| (self.listing(&key), key)).map(|(listing, key)| (key, listing));
+        names.filter(|(key, now)| sent.is_none_or(|then| then.listing(key) != *now)).collect()
+    }
+
     /// Whether the changes since a position are known, so that [`View::changes`] need not send all rows.
     pub fn continues(&self, from: Position) -> bool {
         self.state().continues(from)
     }
 
-    /// The keys to watch for an agent besides those of its interests: those near its prefixes without keys.
-    pub fn near_watches(&self, held: &Interests) -> Vec<Watch> {
-        empty_prefixes(self.state(), held).map(|(_, near)| Watch::KvPrefix(near)).collect()
+    /// The prefixes whose keys concern an agent besides those of its interests: those near its prefixes without keys.
+    pub fn near_prefixes(&self, held: &Interests) -> Vec<KvRowKey> {
+        empty_prefixes(self.state(), held).map(|(_, near)| near).collect()
     }
 }
 
@@ -93,13 +123,6 @@ pub(super) fn rows_of<'i>(
     let mut rows = Collector { needs: Needs { interests, state }, rows: BTreeMap::new() };
     of.for_each(|interest| rows.interest(interest));
     rows.rows.into_values()
-}
-
-fn entries_after(
-    state: &State,
-    index: Index,
-) -> impl Iterator<Item = (&Index, &Arc<HistoryEntry>)> {
-    state.history.entries.range(Index(index.0 + 1)..)
 }
 
 /// The held prefixes without keys, each with the longest prefix that it has in common with a key.
@@ -130,7 +153,7 @@ impl Collector<'_> {
         let mut keys = Vec::new();
         // The agent may have rows on these nodes that no interest needed for a while, and that it needs again now.
         let mut nodes = BTreeSet::new();
-        for (_, entry) in entries_after(state, index) {
+        for (_, entry) in state.entries_after(index) {
             keys.extend(entry.rows.iter().filter_map(|row| match row {
                 PastRow::Kv(key, _) => Some(key),
                 PastRow::Row(_) => None,
@@ -268,7 +291,7 @@ impl Collector<'_> {
     fn instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
         let (state, node) = (self.needs.state, NodeKey::new(tenant, &row.node));
         self.add(state.row_now(&Before::Node(node.clone(), None)));
-        let other = state.withheld_for(tenant, row).or_else(|| state.served_instead(tenant, row));
+        let other = state.other_row(tenant, row);
         let mut ids = vec![""];
         for row in std::iter::once(row).chain(other) {
             self.add(Before::Instance(node.instance(&row.id), Some(Arc::clone(row))));
@@ -306,7 +329,7 @@ impl Collector<'_> {
 }
 
 /// The node of a row that is on one.
-fn node_of(row: &PastRow) -> Option<NodeKey> {
+pub(super) fn node_of(row: &PastRow) -> Option<NodeKey> {
     match row {
         PastRow::Row(Before::Node(key, _) | Before::NodeMark(key, _)) => Some(key.clone()),
         PastRow::Row(Before::Instance(key, _) | Before::Hold(key, _)) => Some(key.node_key()),

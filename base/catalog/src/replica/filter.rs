@@ -11,6 +11,7 @@ use super::collect::rows_of;
 use super::needs::Needs;
 use super::readable::Readable;
 use super::{Changes, Omitted, Position, Visibility};
+use crate::acl::{Access, Resource};
 use crate::same_task::is_task;
 use crate::state::State;
 use crate::tables::history::{HistoryEntry, PastRow};
@@ -39,7 +40,7 @@ impl View {
         wanted.iter().for_each(|interest| _ = all.insert(interest.clone()));
         let readable = Readable { to: now, state: self.state(), interests: &all };
         if now.is_filtered() {
-            let concerned = match before {
+            let mut concerned = match before {
                 Some(to) => filter_changed(
                     &mut changes,
                     readable,
@@ -51,6 +52,7 @@ impl View {
                     held.iter().cloned().collect()
                 }
             };
+            concerned.extend(self.filter_names(&mut changes, readable, before));
             let (incomplete, complete): (Vec<_>, _) = concerned
                 .into_iter()
                 .chain(wanted.iter().cloned())
@@ -75,6 +77,22 @@ impl View {
             }));
         }
         Changes { visibility: now.fingerprint(), ..changes }
+    }
+
+    /// Leaves out the names that the agent may not receive. Returns the interests that may lack other names now.
+    fn filter_names(
+        &self,
+        changes: &mut Changes,
+        now: Readable,
+        before: Option<&Visibility>,
+    ) -> Vec<Interest> {
+        let mut interests = now.interests.service_names().map(Interest::ServiceNames).peekable();
+        if interests.peek().is_some() && before.is_some_and(|before| !now.to.shows_as(before)) {
+            (changes.names, changes.has_all_names) = (self.all_names(now.interests), true);
+        }
+        let has_changed = changes.has_all_names || !changes.names.is_empty();
+        changes.names.retain(|(key, _)| now.service(key));
+        interests.filter(|_| has_changed).collect()
     }
 }
 
@@ -156,7 +174,7 @@ fn filter_changed(
 
 /// The instances that have changed after an index, as they are now.
 fn instances_since(state: &State, index: Index) -> Vec<Before> {
-    let past = state.history.entries.range(Index(index.0 + 1)..).flat_map(|(_, entry)| &entry.rows);
+    let past = state.entries_after(index).flat_map(|(_, entry)| &entry.rows);
     past.filter_map(|past| match past {
         PastRow::Row(row @ Before::Instance(..)) => Some(state.row_now(row)),
         _ => None,
@@ -257,6 +275,10 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
         | Interest::CloudMap(_) => {
             !readable.to.readers.iter().any(|rights| rights.reads_registry())
                 && (in_table::<nodes::Nodes>(readable) || in_table::<services::Instances>(readable))
+        }
+        Interest::ServiceNames(_) => {
+            !readable.in_registry(|rights| rights.allows_all(Resource::Service, "", Access::Read))
+                && state.services.keys().any(|key| !readable.service(key))
         }
         Interest::Kv(prefix) => {
             let mut below =

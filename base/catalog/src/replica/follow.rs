@@ -5,6 +5,7 @@ use super::{Changes, Omitted, Position};
 use crate::acl::Acl;
 use crate::interest::{Holdings, Interest, Interests};
 use crate::keys::{NodeKey, ServiceKey};
+use crate::service_names::{self, Listing};
 use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Before, RowKey};
@@ -22,6 +23,9 @@ pub struct Replica {
     position: Position,
     visibility: u64,
     omitted: Option<Arc<Omitted>>,
+    service_names: service_names::Table,
+    /// The sum of the sizes of its rows.
+    bytes: u64,
 }
 
 impl Replica {
@@ -37,10 +41,18 @@ impl Replica {
 
     /// A view in which lookups succeed for `shown`, which its interests must cover.
     pub fn view(&self, acl: Acl, shown: Interests) -> View {
-        View::new(acl)
+        let mut view = View::new(acl)
             .restricted(Holdings::Only(shown))
             .replaced_by(self.state.clone())
-            .omitting(self.omitted.clone())
+            .omitting(self.omitted.clone());
+        view.service_names =
+            self.interests.service_names().next().map(|_| self.service_names.clone());
+        view
+    }
+
+    /// The estimated memory of its rows, without the history and the names of services.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// The fingerprint of what the server has allowed it to receive.
@@ -65,7 +77,11 @@ impl Replica {
 
     /// Adds an interest if the others cover it, so that it needs no rows. Returns whether they do.
     pub fn add_covered(&mut self, interest: &Interest) -> bool {
-        let is_covered = Omitted::cover(self.omitted.as_deref(), &self.interests, interest);
+        let is_covered = match interest {
+            // They can be read from the instances, but are kept apart only if a server sends them.
+            Interest::ServiceNames(_) => self.interests.contains(interest),
+            _ => Omitted::cover(self.omitted.as_deref(), &self.interests, interest),
+        };
         if is_covered {
             self.interests.insert(interest.clone());
         }
@@ -82,7 +98,9 @@ impl Replica {
         let known = self.omitted.take().filter(|_| !is_whole);
         self.omitted = changes.omitted.map(|news| Arc::new(news.after(known.as_deref())));
         self.visibility = changes.visibility;
-        let mut writing = Writing::new(&mut self.state);
+        let renamed = self.apply_names(changes.names, is_whole || changes.has_all_names);
+        let mut writing = Writing::new(&mut self.state, &mut self.bytes);
+        renamed.into_iter().for_each(|tenant| writing.touch(Watch::Services(tenant)));
         let sent = || rows.iter().map(Before::key).collect::<BTreeSet<RowKey>>();
         if is_whole {
             let sent = sent();
@@ -113,6 +131,17 @@ impl Replica {
         touched
     }
 
+    /// Returns the tenants whose names have changed.
+    fn apply_names(&mut self, names: Vec<(ServiceKey, Listing)>, has_all: bool) -> Vec<Tenant> {
+        let before = has_all.then(|| std::mem::take(&mut self.service_names));
+        let is_sent = !names.is_empty();
+        for (key, listing) in names {
+            service_names::put(&mut self.service_names, key, listing);
+        }
+        let has_changed = before.map_or(is_sent, |before| before != self.service_names);
+        self.interests.service_names().filter(|_| has_changed).collect()
+    }
+
     /// Removes interests, and the rows that only they needed.
     pub fn release(&mut self, released: &[Interest]) {
         released.iter().for_each(|interest| self.interests.remove(interest));
@@ -127,7 +156,10 @@ impl Replica {
         }
         let interests = &self.interests;
         let is_unneeded = |state: &State, row: &Before| !Needs { interests, state }.row(row);
-        Writing::new(&mut self.state).remove_where(is_unneeded);
+        Writing::new(&mut self.state, &mut self.bytes).remove_where(is_unneeded);
+        if interests.service_names().next().is_none() {
+            self.service_names.clear();
+        }
         if !interests.cover(&Interest::History) {
             self.state.history = History { dropped: self.state.index, ..History::default() };
         }
@@ -143,6 +175,8 @@ impl Replica {
             is_whole: true,
             has_all_coordinates: false,
             rows: state.rows().collect(),
+            names: self.service_names.clone().into_iter().collect(),
+            has_all_names: false,
             near: Vec::new(),
             history: state.history.entries.iter().map(|(at, it)| (*at, Arc::clone(it))).collect(),
             dropped: state.history.dropped,
@@ -155,14 +189,15 @@ impl Replica {
 /// Writes rows, and records what `apply` would have touched for them.
 pub(crate) struct Writing<'w> {
     pub state: &'w mut State,
+    bytes: &'w mut u64,
     pub changes: EntryChanges,
     /// The nodes on which an instance was replaced or removed, so that other rows may no longer be needed.
     pub nodes: BTreeSet<NodeKey>,
 }
 
 impl<'w> Writing<'w> {
-    fn new(state: &'w mut State) -> Writing<'w> {
-        Writing { state, changes: EntryChanges::default(), nodes: BTreeSet::new() }
+    fn new(state: &'w mut State, bytes: &'w mut u64) -> Writing<'w> {
+        Writing { state, bytes, changes: EntryChanges::default(), nodes: BTreeSet::new() }
     }
 
     fn touched(self) -> Touched {
@@ -200,6 +235,7 @@ impl<'w> Writing<'w> {
         if old == row {
             return;
         }
+        *self.bytes = (*self.bytes + row.size()).saturating_sub(old.size());
         self.share(&mut row);
         old.touch(&row, self);
         self.state.restore(row);
@@ -236,7 +272,7 @@ impl<'w> Writing<'w> {
     pub fn touch_service_of(&mut self, tenant: Tenant, row: &Instance) {
         self.changes.touch(Watch::Service(ServiceKey::new(tenant, &row.service)));
         let state = &*self.state;
-        if let Some(other) = state.withheld_for(tenant, row).or(state.served_instead(tenant, row)) {
+        if let Some(other) = state.other_row(tenant, row) {
             let key = NodeKey::new(tenant, &other.node).instance(&other.id);
             self.changes.touch_instance(&key, Some(Arc::clone(other)));
         }

@@ -73,6 +73,8 @@ impl View {
             }
             Watch::Services(tenant) => {
                 lacks(Interest::Services(*tenant)) && !rights.reads_registry()
+                    || omitted.incomplete.contains(&Interest::ServiceNames(*tenant))
+                        && !all(Resource::Service)
             }
             Watch::Checks(tenant) => lacks(Interest::Checks(*tenant)) && !rights.reads_registry(),
             Watch::Node(key) => {

@@ -8,7 +8,7 @@ use crate::acl::{Access, Resource};
 use crate::cloud_map::Directory;
 use crate::state::State;
 use crate::tables::Before;
-use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, mesh};
+use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, ServiceKey, mesh};
 use model::{Check, Folded, Instance, Tenant};
 
 /// A visibility in a state.
@@ -61,6 +61,10 @@ impl Readable<'_> {
             || row.cloud_map.is_some()
                 && self.cloud_map_service(tenant, row.node.as_str()) == Some(true)
             || self.state.served_instead(tenant, row).is_some_and(|served| is_read(served))
+    }
+
+    pub fn service(self, key: &ServiceKey) -> bool {
+        self.in_registry(|it| it.service_read(key.service.as_str()))
     }
 
     pub fn instance_at(self, key: &InstanceKey) -> bool {

@@ -44,8 +44,8 @@ pub struct Visibility {
     /// The objects that it gets besides those of its exposure.
     pub(super) objects: OrdMap<ObjectKey, Stored>,
     /// The tokens, roles and policies that this depends on, whether or not they exist.
-    digests: OrdSet<SecretDigest>,
-    linked: OrdSet<Key>,
+    pub(super) digests: OrdSet<SecretDigest>,
+    pub(super) linked: OrdSet<Key>,
     lists_all_keys: bool,
     fingerprint: u64,
 }
@@ -75,6 +75,13 @@ impl Visibility {
     /// Is equal on all servers for the same rights; 0 if nothing is left out or added.
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint
+    }
+
+    /// Whether both are known to depend on the same objects, without comparing these.
+    pub fn is_clone_of(&self, other: &Visibility) -> bool {
+        self.exposure == other.exposure
+            && self.digests.ptr_eq(&other.digests)
+            && self.linked.ptr_eq(&other.linked)
     }
 
     /// Whether tokens decide what the agent receives.

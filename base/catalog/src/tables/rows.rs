@@ -200,6 +200,13 @@ macro_rules! define {
                 }
             }
 
+            /// The narrowest interest that has its whole table.
+            pub fn table_interest(&self) -> Interest {
+                match self {
+                    $(Before::$name(key, _) => <$table>::INTEREST(key.tenant()),)*
+                }
+            }
+
             /// See [`Rows::IN_HISTORY`].
             pub fn is_in_history(&self) -> bool {
                 match self {

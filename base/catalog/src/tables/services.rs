@@ -85,8 +85,7 @@ impl Rows for Services {
         needs.has(Interest::Services(key.tenant)) || needs.has(Interest::Service(key.clone()))
     };
     const TOUCH: Touch<Self> = |to, key, _, _| to.touch(Watch::Service(key.clone()));
-    const VISIBLE: Visible<Self> =
-        |by, key, _| by.in_registry(|it| it.service_read(key.service.as_str()));
+    const VISIBLE: Visible<Self> = |by, key, _| by.service(key);
 }
 
 impl Tx<'_> {

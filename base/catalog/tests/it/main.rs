@@ -23,6 +23,7 @@ mod samples;
 mod shared_apps;
 mod sources;
 mod time;
+mod topics;
 mod vips;
 mod visibility;
 

@@ -38,6 +38,7 @@ pub fn interest(dice: &mut Dice, view: &View) -> Interest {
         16 | 17 => [Interest::Queries, Interest::ConfigEntries, Interest::Coordinates]
             [dice.below(3)](TENANT),
         13..=15 => Interest::Node(NodeKey::new(TENANT, &dice.pick(&NODES).into())),
+        18 => Interest::ServiceNames(TENANT),
         _ => Interest::Service(ServiceKey::new(TENANT, &dice.pick(&SERVICES).into())),
     }
 }
@@ -58,6 +59,7 @@ fn answer(view: &View, interest: &Interest) -> String {
             format!("{:?}", (node.value, mark, view.instances_on(key), checks.value))
         }
         Interest::Services(_) => format!("{:?}", view.services(TENANT).expect(HELD).value),
+        Interest::ServiceNames(_) => format!("{:?}", view.service_names(TENANT).expect(HELD).value),
         Interest::Service(key) => {
             let offers = view.service(key).expect(HELD).into_iter().map(|offer| {
                 let checks: Vec<_> = view.checks_for(TENANT, offer.instance).map(unowned).collect();
@@ -149,6 +151,10 @@ fn an_agent_answers_as_its_server_and_holds_no_other_rows() {
             }
             let expected = view_of(&fresh(server, replica.interests()));
             assert!(view.counts().eq(expected.counts()), "seed {seed}: {:?}", replica.interests());
+            let mut loaded = Replica::default();
+            loaded
+                .apply(replica.as_changes(), &Vec::from_iter(replica.interests().iter().cloned()));
+            assert_eq!(replica.bytes(), loaded.bytes(), "seed {seed}");
         }
     }
     assert!(

@@ -6,8 +6,8 @@ use crate::replicas::{interest, view_of};
 use catalog::acl::Change;
 use catalog::format::{decode_changes, encode_changes};
 use catalog::{
-    Authorizer, Command, Exposure, Interest, KvRowKey, Replica, ServiceKey, Token, View,
-    Visibility, query,
+    Authorizer, Command, Exposure, Interest, KvRowKey, Replica, ServiceKey, ServiceTags, Token,
+    View, Visibility, query,
 };
 use model::acl::{AuthMethod, Enabled, Object, Settings};
 use model::{Folded, PreparedQuery, ServiceQuery, Tenant};
@@ -19,7 +19,7 @@ const HELD: &str = "the view holds it";
 /// The secret of the token of the query `q`.
 const OF_QUERY: &str = "s200";
 
-fn rules(dice: &mut Dice) -> String {
+pub fn rules(dice: &mut Dice) -> String {
     let rule = |_| {
         let (kind, names) =
             [("node", &NODES[..]), ("service", &SERVICES), ("key", &KEYS), ("session", &NODES)]
@@ -39,7 +39,7 @@ fn acl(change: Change) -> Command {
 }
 
 /// A log that begins with four tokens, a query with the last one, and an auth method.
-fn protected(seed: u64, dice: &mut Dice) -> Writer {
+pub fn protected(seed: u64, dice: &mut Dice) -> Writer {
     let settings = Settings { default_allows: false, checks_key_lists: seed % 3 == 2 };
     let method = AuthMethod {
         name: "k".into(),
@@ -75,7 +75,7 @@ fn protected(seed: u64, dice: &mut Dice) -> Writer {
     writer
 }
 
-fn visibility(view: &View, tokens: &[Token], executes: bool) -> Visibility {
+pub fn visibility(view: &View, tokens: &[Token], executes: bool) -> Visibility {
     let mut visibility = Visibility::new(view, Exposure::OwnNode, Some(Folded::new("n2")));
     tokens.iter().for_each(|token| visibility.add_token(view, token));
     if executes {
@@ -165,6 +165,10 @@ fn answer(view: &View, token: &Token, interest: &Interest) -> String {
         Interest::Registry(_) | Interest::Everything => {
             SERVICES.map(|it| of_service(&ServiceKey::new(TENANT, &it.into()))).concat()
         }
+        Interest::ServiceNames(_) => {
+            let all = view.service_names(TENANT).expect(HELD).value.into_iter();
+            format!("{:?}", Vec::from_iter(all.filter(|it| rights.service_read(&it.name))))
+        }
         Interest::Key(key) if rights.key_read(&key.key.to_string()) => {
             format!("{:?}", view.kv(key).expect(HELD).value)
         }
@@ -247,6 +251,11 @@ fn check(seed: u64) -> usize {
             Vec::from_iter(view_of(&fresh).counts()),
             "seed {seed}, step {step}"
         );
+        if replica.interests().contains(&Interest::ServiceNames(TENANT)) {
+            let mut names = view.service_names(TENANT).expect(HELD).value.into_iter();
+            let is_hidden = |it: &ServiceTags| !rights.iter().any(|one| one.service_read(&it.name));
+            assert_eq!(names.find(is_hidden), None, "seed {seed}, step {step}");
+        }
         for (token, interest) in
             tokens.iter().flat_map(|it| replica.interests().iter().map(move |of| (it, of)))
         {

@@ -5,7 +5,7 @@
 use super::body::BodySpace;
 use super::dispatcher::WaitFlag;
 use super::{Request, Service, Shared, counted};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -28,16 +28,18 @@ impl Local {
 
     /// Sends a request without a body, and returns the whole response. It fails if the server has no room for that.
     pub async fn send(&self, request: http::Request<()>) -> std::io::Result<http::Response<Bytes>> {
-        self.send_from(request.map(|()| Bytes::new()), PEER, None).await
+        let (head, mut body) =
+            self.send_from(request.map(|()| Bytes::new()), PEER, None).await.into_parts();
+        Ok(http::Response::from_parts(head, body.read(usize::MAX).await?))
     }
 
-    /// The same with a body, for a request that `peer` may have passed on for a client.
+    /// Sends a request with a body, which `peer` may have passed on for a client.
     pub async fn send_from(
         &self,
         request: http::Request<Bytes>,
         peer: SocketAddr,
         client: Option<SocketAddr>,
-    ) -> std::io::Result<http::Response<Bytes>> {
+    ) -> http::Response<LocalBody> {
         let (head, body) = request.into_parts();
         let request = Request {
             head,
@@ -51,12 +53,26 @@ impl Local {
             received_at: Instant::now(),
         };
         let response = self.service.call(request).await;
-        let (head, mut body) = counted(response, peer.ip(), &self.shared).into_parts();
+        counted(response, peer.ip(), &self.shared)
+            .map(|body| LocalBody { body, unread: BytesMut::new() })
+    }
+}
+
+/// The body of a response to such a request.
+pub struct LocalBody {
+    body: super::Body,
+    unread: BytesMut,
+}
+
+impl LocalBody {
+    /// Reads this many bytes; less only at the end.
+    pub async fn read(&mut self, length: usize) -> std::io::Result<Bytes> {
         // Each piece is copied, which returns its room to the server.
-        let mut whole = Vec::new();
-        while let Some(frame) = body.frame().await {
-            whole.extend_from_slice(frame?.data_ref().map_or(&[], |piece| piece));
+        while self.unread.len() < length
+            && let Some(frame) = self.body.frame().await
+        {
+            self.unread.extend_from_slice(frame?.data_ref().map_or(&[], |piece| piece));
         }
-        Ok(http::Response::from_parts(head, whole.into()))
+        Ok(self.unread.split_to(length.min(self.unread.len())).freeze())
     }
 }

@@ -1,6 +1,5 @@
 //! Executes the request of an agent that `permissions` has let pass.
 
-use super::feeds::PAGE_BYTES;
 use super::findings::Topic;
 use super::sender::Sender;
 use super::{Agents, enrolment, relay, writes};
@@ -15,8 +14,8 @@ use model::acl::Kind;
 use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
 use rutter_core::{
-    Backup, Backups, Committed, Consistency, Credential, Membership, Proposal, ServerRef,
-    WriteError,
+    ApiResponse, Backup, Backups, Committed, Consistency, Credential, Membership, Proposal,
+    ServerRef, WriteError,
 };
 use std::sync::atomic::Ordering::Relaxed;
 use uuid::Uuid;
@@ -164,16 +163,13 @@ impl Agents {
             .get()
             .ok_or_else(|| Failure::new(Cause::Unavailable, "the server is starting"))?;
         let id = request.id;
-        let mut response = api.send(request.read(sender.peer.address)).await?;
-        let (index, body) = (self.access.reader.view().index(), &mut response.body);
-        let bytes = body.split_to(body.len().min(PAGE_BYTES));
-        if !body.is_empty() {
-            let (rest, pieces) = tokio::sync::mpsc::channel(body.len().div_ceil(PAGE_BYTES));
-            body.chunks(PAGE_BYTES).for_each(|page| _ = rest.try_send(Ok(body.slice_ref(page))));
+        let ApiResponse { status, headers, body: bytes, rest } =
+            api.send(request.read(sender.peer.address)).await?;
+        let (index, has_more) = (self.access.reader.view().index(), rest.is_some());
+        if let Some(pieces) = rest {
             self.backups.pages.keep(id, Backup { index, pieces });
         }
-        let (has_more, status, headers) =
-            (!body.is_empty(), response.status.into(), Header::all(response.headers));
+        let (status, headers) = (status.into(), Header::all(headers));
         Ok(Response { index: index.0, bytes, has_more, status, headers, ..Response::default() })
     }
 

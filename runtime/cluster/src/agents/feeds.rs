@@ -1,21 +1,22 @@
 //! Sends each client agent the changes of the rows that it holds.
 //!
 //! An agent has one request at a time, with its position. The server responds when a row of its interests has changed,
-//! or after [`HEARTBEAT`]. A feed only saves the agent from sending all its interests each time: a server that does not
-//! have it says so.
+//! or after [`HEARTBEAT`].
 
-use super::presented::{Presented, Sent};
+use super::dispatch::Dispatcher;
+use super::encoded::{Encoded, Parts};
+use super::feed::{Feed, Step, no_feed};
+use super::pace::Pace;
 use super::sender::Sender;
-use crate::protocol::agents::HEARTBEAT;
 use crate::protocol::agents::{
-    Cause, Failure, Follow, Relayed, Response, Server, decode_interests, millis,
+    Cause, Failure, Follow, HEARTBEAT, LARGE_BYTES, Relayed, Response, Server, decode_interests,
+    encode_interests, millis,
 };
 use bytes::Bytes;
-use catalog::Token;
-use catalog::{Changes, Interest, Interests, Position, Visibility, format};
+use catalog::{Interest, Interests, Position, Token, format};
 use consensus::Consensus;
-use model::{Index, Tenant};
-use rutter_core::{Consistency, Reader, Subscription};
+use model::Index;
+use rutter_core::{Consistency, Reader};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -26,86 +27,65 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// requests wait meanwhile.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 
-/// A feed is forgotten when it was not used for this long, or for up to twice as long.
+/// The heartbeat of older agents, and of those with rows whose changes do not wake them.
+const SHORT_HEARTBEAT: Duration = Duration::from_secs(2);
+
+/// Heartbeats end early at a multiple of this time, so that the server wakes once for many agents.
+const HEARTBEAT_GRID_MS: u64 = 500;
+
+/// A feed is forgotten when it was not used for this long, or for up to twice as long. A page may take longer to arrive.
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
+const PAGE_LIMIT: Duration = Duration::from_secs(40);
 
-/// The most agents of one server. Further ones are sent to the other servers.
-const MAX_AGENTS: usize = 8192;
+/// The most agents of one server, which is the most members of a datacenter.
+const MAX_AGENTS: usize = 100_000;
 
-/// The most interests of one agent: twice as many as it keeps.
-const MAX_INTERESTS: usize = 4 * crate::protocol::agents::MAX_SHOWN;
-
-/// The most bytes of changes in one response.
-pub(super) const PAGE_BYTES: usize = 4 << 20;
-
-/// How many agents get the rows of new interests at a time: by their keys, and from whole tables. The latter keep their
-/// permits until they have all pages.
+/// How many agents get all rows of interests at a time: small ones, and large ones. The latter keep their permits until
+/// they have all pages.
 const FETCHES: usize = 2;
-const TABLE_FETCHES: usize = 4;
+const LARGE_FETCHES: usize = 4;
 
 /// The feeds of a server.
 pub(crate) struct Feeds {
     reader: Arc<dyn Reader>,
     consensus: Consensus,
+    dispatcher: Arc<Dispatcher>,
+    encoded: Encoded,
+    pace: Pace,
+    started: Instant,
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
     /// The same agents for operators, because a feed is locked while it waits.
     subscribers: Mutex<HashMap<u64, Subscriber>>,
     fetches: Arc<Semaphore>,
-    table_fetches: Arc<Semaphore>,
+    large_fetches: Arc<Semaphore>,
 }
 
-/// What a server remembers of an agent.
-struct Feed {
-    /// That of the last request.
-    sequence: u64,
-    interests: Interests,
-    subscription: Subscription,
-    presented: Presented,
-    /// The changes that the agent has yet to request.
-    unsent: Bytes,
-    permit: Option<OwnedSemaphorePermit>,
-    is_used: bool,
-}
-
-/// The rows that an agent has.
-struct Held {
-    from: Position,
-    applied: Option<Sent>,
-    /// That of their visibility, by which it continues at another server.
-    fingerprint: u64,
-}
-
-impl Held {
-    /// Their visibility, if it is known.
-    fn before<'v>(&'v self, now: &'v Visibility) -> Option<&'v Visibility> {
-        self.applied
-            .as_ref()
-            .map(|(_, it)| it)
-            .or(Some(now).filter(|it| it.fingerprint() == self.fingerprint))
-    }
-
-    fn changes(&self, (view, now): &Sent, interests: (&Interests, &[Interest])) -> Changes {
-        let sent = self.applied.as_ref().map(|(view, _)| &**view);
-        view.visible_changes(self.from, sent, interests, (self.before(now), now))
-    }
-
-    /// Whether the history has all that the agent lacks.
-    fn continues(&self, (view, now): &Sent) -> bool {
-        view.continues(self.from) && self.before(now).is_some_and(|before| now.shows_as(before))
-    }
+/// A request for all rows of some interests.
+struct Fetch {
+    step: Step,
+    held: Interests,
+    wanted: Vec<Interest>,
+    /// Those that were wanted, and are above the agent's limit.
+    refused: Vec<Interest>,
 }
 
 impl Feeds {
     pub fn new(reader: Arc<dyn Reader>, consensus: Consensus) -> Feeds {
-        let [fetches, table_fetches] =
-            [FETCHES, TABLE_FETCHES].map(|n| Arc::new(Semaphore::new(n)));
+        let [fetches, large_fetches] =
+            [FETCHES, LARGE_FETCHES].map(|n| Arc::new(Semaphore::new(n)));
+        let (dispatcher, started) = (Dispatcher::new(Arc::clone(&reader)), Instant::now());
+        let (encoded, pace, feeds, subscribers) = Default::default();
         Feeds {
             reader,
             consensus,
-            feeds: Mutex::default(),
-            subscribers: Mutex::default(),
+            dispatcher,
+            encoded,
+            pace,
+            started,
+            feeds,
+            subscribers,
             fetches,
-            table_fetches,
+            large_fetches,
         }
     }
 
@@ -119,16 +99,28 @@ impl Feeds {
         self.subscribers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Forgets the feeds of agents that have gone, for ever.
+    /// For ever: wakes the agents that changes concern.
+    pub async fn dispatch(self: Arc<Self>) {
+        self.dispatcher.run(self.consensus.leadership()).await;
+    }
+
+    /// For ever: forgets the feeds of agents that have gone.
     pub async fn forget_idle(self: Arc<Self>) {
         loop {
             sleep(IDLE_LIMIT).await;
-            self.lock().retain(|_, feed| match feed.try_lock() {
-                Ok(mut feed) => std::mem::take(&mut feed.is_used),
-                Err(_in_use) => true,
-            });
-            let feeds = self.lock();
-            self.subscribers().retain(|agent, _| feeds.contains_key(agent));
+            self.encoded.age();
+            let is_idle = |feed: &Feed| {
+                feed.used.elapsed() > if feed.has_unsent() { PAGE_LIMIT } else { IDLE_LIMIT }
+            };
+            let idle: Vec<_> = self
+                .lock()
+                .extract_if(|_, feed| feed.try_lock().is_ok_and(|it| is_idle(&it)))
+                .collect();
+            for (agent, feed) in idle {
+                self.subscribers().remove(&agent);
+                drop(feed);
+                tokio::task::consume_budget().await;
+            }
         }
     }
 
@@ -142,24 +134,32 @@ impl Feeds {
         let cluster = self.consensus.status().cluster_id.filter(|_| self.reader.is_complete());
         let cluster = cluster.ok_or_else(|| unavailable("the server has no cluster yet"))?;
         let cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
-        let feed = self.feed(request.agent, request.is_first)?;
+        // A client waits for the others.
+        if request.is_first && !request.confirms && request.at_least == 0 {
+            let turn = self.pace.turn(Instant::now());
+            let turn = turn.ok_or_else(|| unavailable("too many agents wait for this server"))?;
+            if turn > Instant::now() {
+                sleep_until(turn).await;
+            }
+        }
+        let feed = self.feed(request.agent, request.is_first.then_some(sender))?;
         let mut feed = feed.lock().await;
-        feed.update(&request, &*self.reader)?;
-        feed.presented.update(&request, failovers)?;
         let from =
             if request.cluster == cluster { request.position() } else { Position::default() };
+        feed.update(&request, from, sender)?;
+        feed.presented.update(&request, failovers)?;
         let is_confirmed = self.catch_up(&request, from).await?;
-        let wanted = decode_interests(&request.wanted)?;
-        let applied =
-            feed.presented.applied(from, (!sender.is_older).then_some(request.visibility));
-        let mut held = Held { from, applied, fingerprint: request.visibility };
+        let (wanted, stated) = (decode_interests(&request.wanted)?, (from, request.visibility));
         let changes = match wanted.is_empty() {
-            true => self.next_changes(&mut feed, sender, &mut held, request.waits).await?,
+            true => self.next_changes(&mut feed, sender, stated, &request).await?,
             false => None,
         };
-        feed.unsent = match changes {
-            Some(changes) => format::encode_changes(&changes).into(),
-            None => self.fetch(&mut feed, sender, held, wanted).await?,
+        let refused;
+        (feed.unsent, refused) = match changes {
+            Some(changes) => (changes, Vec::new()),
+            None => {
+                Box::pin(self.fetch(&mut feed, sender, stated, (wanted, request.max_bytes))).await?
+            }
         };
         if request.is_first
             || request.configured.is_some()
@@ -172,28 +172,32 @@ impl Feeds {
                 Subscriber { sender: sender.clone(), interests, tokens, noted: Instant::now() },
             );
         }
-        Ok(Response { is_confirmed, cluster, ..self.with_state(feed.page()) })
+        let (large, agents) = (encode_interests(&refused), self.agents() as u32);
+        Ok(Response { is_confirmed, cluster, large, agents, ..self.with_state(feed.page()) })
     }
 
     /// Responds with the next part of the last changes.
     pub async fn next_page(&self, agent: u64) -> Result<Response, Failure> {
-        let feed = self.feed(agent, false)?;
+        let feed = self.feed(agent, None)?;
         let mut feed = feed.lock().await;
-        if feed.unsent.is_empty() { Err(no_feed()) } else { Ok(feed.page()) }
+        if feed.has_unsent() { Ok(feed.page()) } else { Err(no_feed()) }
     }
 
-    fn feed(&self, agent: u64, may_add: bool) -> Result<Arc<tokio::sync::Mutex<Feed>>, Failure> {
+    /// The feed of an agent. Only for the sender of a first request is one made.
+    fn feed(
+        &self,
+        agent: u64,
+        first: Option<&Sender>,
+    ) -> Result<Arc<tokio::sync::Mutex<Feed>>, Failure> {
         let mut feeds = self.lock();
         if let Some(feed) = feeds.get(&agent) {
             return Ok(Arc::clone(feed));
         }
-        if !may_add {
-            return Err(no_feed());
-        }
+        let sender = first.ok_or_else(no_feed)?;
         if feeds.len() >= MAX_AGENTS {
             return Err(unavailable(format!("the server has {MAX_AGENTS} agents; add a server")));
         }
-        let feed = Feed::new(&*self.reader);
+        let feed = Feed::new(self.dispatcher.subscribe(), &sender.name);
         Ok(Arc::clone(feeds.entry(agent).or_insert(Arc::new(feed.into()))))
     }
 
@@ -224,57 +228,69 @@ impl Feeds {
         &self,
         feed: &mut Feed,
         sender: &Sender,
-        held: &mut Held,
-        waits: bool,
-    ) -> Result<Option<Changes>, Failure> {
-        let deadline = Instant::now() + HEARTBEAT;
-        let mut leadership = self.consensus.leadership();
+        stated: (Position, u64),
+        request: &Follow,
+    ) -> Result<Option<Parts>, Failure> {
+        let is_short = request.max_bytes.is_none() || feed.subscription.is_lazy();
+        let deadline = self.on_grid(if is_short { SHORT_HEARTBEAT } else { HEARTBEAT });
+        let (mut leadership, mut waits) = (self.consensus.leadership(), request.waits);
         leadership.mark_unchanged();
-        let mut waits = waits;
         loop {
-            let near = self.reader.subscribe(&self.reader.view().near_watches(&feed.interests));
-            let now = feed.current(&*self.reader, sender)?;
-            if !held.continues(&now) {
-                return Ok(None);
+            let step = feed.step(stated, sender)?;
+            if !waits || !step.is_empty() {
+                if !step.continues() {
+                    return Ok(None);
+                }
+                let changes = step.changes(&feed.interests, &[]);
+                if !waits || !changes.is_empty() {
+                    feed.send(&step);
+                    return Ok(Some(self.encoded.encode(changes)));
+                }
             }
-            let changes = held.changes(&now, (&feed.interests, &[]));
-            if !waits || !changes.is_empty() {
-                feed.presented.send(now);
-                return Ok(Some(changes));
-            }
-            (held.from, held.applied) = (changes.position(), Some(now));
+            feed.skip(step, stated);
             tokio::select! {
-                () = feed.subscription.changed() => {}
-                () = near.changed() => {}
-                _ = leadership.changed() => waits = false,
-                () = sleep_until(deadline) => waits = false,
+                biased;
+                () = feed.subscription.woken() => {}
+                () = sleep_until(deadline) => {}
             }
+            waits = Instant::now() < deadline && matches!(leadership.has_changed(), Ok(false));
         }
     }
 
-    /// Collects and encodes all rows of interests, on a thread that may block.
+    /// The last multiple of the grid before this time has passed.
+    fn on_grid(&self, time: Duration) -> Instant {
+        let end = millis(self.started.elapsed() + time);
+        self.started + Duration::from_millis(end - end % HEARTBEAT_GRID_MS)
+    }
+
+    /// Collects and encodes all rows of interests, on a thread that may block. Also returns those that are too large.
     async fn fetch(
         &self,
         feed: &mut Feed,
         sender: &Sender,
-        rows: Held,
-        wanted: Vec<Interest>,
-    ) -> Result<Bytes, Failure> {
+        stated: (Position, u64),
+        (wanted, max_bytes): (Vec<Interest>, Option<u64>),
+    ) -> Result<(Parts, Vec<Interest>), Failure> {
+        let permit = Arc::clone(&self.fetches).acquire_owned().await.ok();
         let held = feed.interests.clone();
-        let continues = rows.continues(&feed.current(&*self.reader, sender)?);
-        let repeated = held.iter().filter(|_| !continues);
-        let reads_tables = !repeated.chain(&wanted).all(Interest::has_one_key);
-        let permits = if reads_tables { &self.table_fetches } else { &self.fetches };
-        let permit = Arc::clone(permits).acquire_owned().await.ok();
         feed.add(&wanted);
-        let now = feed.current(&*self.reader, sender)?;
-        feed.presented.send(now.clone());
-        let encode =
-            move || (format::encode_changes(&rows.changes(&now, (&held, &wanted))), permit);
-        let encoded = tokio::task::spawn_blocking(encode).await;
-        let (bytes, permit) = encoded.map_err(|error| unavailable(error.to_string()))?;
-        feed.permit = permit.filter(|_| reads_tables);
-        Ok(bytes.into())
+        let mut fetch =
+            Fetch { step: feed.step(stated, sender)?, held, wanted, refused: Vec::new() };
+        let measure = move || (fetch.is_small(max_bytes).then(|| fetch.encode()), fetch);
+        let (small, mut fetch) = blocking(permit, measure).await?.0;
+        fetch.refused.retain(|interest| !fetch.held.contains(interest));
+        feed.release(&fetch.refused);
+        let refused = std::mem::take(&mut fetch.refused);
+        if let Some(small) = small {
+            feed.send(&fetch.step);
+            return Ok((small, refused));
+        }
+        let permit = Arc::clone(&self.large_fetches).acquire_owned().await.ok();
+        fetch.step = feed.step(stated, sender)?;
+        feed.send(&fetch.step);
+        let large;
+        (large, feed.permit) = blocking(permit, move || fetch.encode()).await?;
+        Ok((large, refused))
     }
 
     /// Adds what this server knows of the leader and the other servers.
@@ -301,85 +317,39 @@ impl Feeds {
     }
 }
 
-impl Feed {
-    fn new(reader: &dyn Reader) -> Feed {
-        // They decide what the agent receives.
-        let subscription = reader.subscribe(&[catalog::Watch::Acl(Tenant::DEFAULT)]);
-        let (interests, presented, unsent) = Default::default();
-        Feed {
-            sequence: 0,
-            interests,
-            subscription,
-            presented,
-            unsent,
-            permit: None,
-            is_used: true,
-        }
+impl Fetch {
+    /// Refuses the wanted interests above a limit. Returns whether the rest has no large one.
+    fn is_small(&mut self, max_bytes: Option<u64>) -> bool {
+        let Step { view, visibility, .. } = &self.step;
+        let exceeds =
+            |interest: &Interest, limit| view.size_of(interest, Some(visibility), limit) > limit;
+        let mut is_small = true;
+        self.refused.extend(self.wanted.extract_if(.., |interest| {
+            let is_large = exceeds(interest, LARGE_BYTES);
+            let is_refused =
+                is_large && max_bytes.is_some_and(|max| max < u64::MAX && exceeds(interest, max));
+            is_small &= is_refused || !is_large;
+            is_refused
+        }));
+        is_small && !(self.step.is_whole() && self.held.iter().any(|it| exceeds(it, LARGE_BYTES)))
     }
 
-    /// Takes over the changes of the agent's interests.
-    fn update(&mut self, request: &Follow, reader: &dyn Reader) -> Result<(), Failure> {
-        // A feed that was just made has the sequence 0, and requests begin with 1.
-        if request.sequence <= self.sequence || self.sequence == 0 && !request.is_first {
-            return Err(no_feed());
-        }
-        let (added, released) =
-            (decode_interests(&request.added)?, decode_interests(&request.released)?);
-        let mut kept = if request.is_first { Interests::default() } else { self.interests.clone() };
-        if kept.len() + added.len() + request.wanted.len() > MAX_INTERESTS + released.len() {
-            return Err(unavailable(format!("the agent has more than {MAX_INTERESTS} interests")));
-        }
-        if request.is_first || !released.is_empty() {
-            released.iter().for_each(|interest| kept.remove(interest));
-            let presented = std::mem::replace(self, Feed::new(reader)).presented;
-            if !request.is_first {
-                self.presented = presented;
-                self.presented.release();
-            }
-            self.add(kept.iter());
-        }
-        self.add(&added);
-        (self.sequence, self.is_used) = (request.sequence, true);
-        (self.unsent, self.permit) = (Bytes::new(), None);
-        Ok(())
+    fn encode(&self) -> Parts {
+        [Bytes::new(), format::encode_changes(&self.step.changes(&self.held, &self.wanted)).into()]
     }
+}
 
-    fn add<'i>(&mut self, interests: impl IntoIterator<Item = &'i Interest>) {
-        for interest in interests {
-            if self.interests.insert(interest.clone()) {
-                self.subscription.extend(&interest.watches());
-                if let Interest::Query(_, name) = interest {
-                    self.presented.add_query(name);
-                }
-            }
-        }
-    }
-
-    /// The newest view, and what the agent may receive of it.
-    fn current(&mut self, reader: &dyn Reader, sender: &Sender) -> Result<Sent, Failure> {
-        let view = reader.view();
-        sender.admit(&view)?;
-        let visibility = self.presented.visibility(&view, sender, &self.interests);
-        Ok((view, visibility))
-    }
-
-    fn page(&mut self) -> Response {
-        let bytes = self.unsent.split_to(self.unsent.len().min(PAGE_BYTES));
-        let has_more = !self.unsent.is_empty();
-        if !has_more {
-            (self.unsent, self.permit) = (Bytes::new(), None);
-        }
-        self.is_used = true;
-        Response { bytes, has_more, ..Response::default() }
-    }
+/// Does work on a thread that may block. The permit lasts until its end, also if the request is cancelled.
+async fn blocking<T: Send + 'static>(
+    permit: Option<OwnedSemaphorePermit>,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<(T, Option<OwnedSemaphorePermit>), Failure> {
+    let done = tokio::task::spawn_blocking(move || (work(), permit)).await;
+    done.map_err(|error| unavailable(error.to_string()))
 }
 
 fn unavailable(text: impl Into<String>) -> Failure {
     Failure::new(Cause::Unavailable, text)
-}
-
-fn no_feed() -> Failure {
-    Failure::new(Cause::NoFeed, "the server does not have this agent's interests")
 }
 
 /// An agent that follows this server.

@@ -5,16 +5,22 @@
 //! |---|---|
 //! | who sends a request; what it needs | `sender`; `permissions`, `writes`, `enrolment` |
 //! | what is done for it | `execute`, `relay` |
-//! | the rows and their changes; which of them an agent gets | `feeds`; `presented` |
+//! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
+//! | which agents a change concerns; its bytes, which they share | `dispatch`; `encoded` |
+//! | how many agents may begin to follow in a second | `pace` |
 //! | what operators are shown | `findings` |
 //! | the other end | `client/` |
 //!
-//! Decisions 0022 and 0028.
+//! Decisions 0022, 0028 and 0043.
 
+mod dispatch;
+mod encoded;
 mod enrolment;
 mod execute;
+mod feed;
 mod feeds;
 pub(crate) mod findings;
+mod pace;
 mod permissions;
 mod presented;
 mod relay;

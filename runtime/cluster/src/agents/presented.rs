@@ -2,7 +2,7 @@
 
 use super::sender::Sender;
 use crate::protocol::agents::{Cause, Failure, Follow, Relayed, Tokens};
-use catalog::{Exposure, Interests, Position, Token, View, Visibility};
+use catalog::{Exposure, Interests, Token, View, Visibility};
 use model::Folded;
 use std::sync::Arc;
 
@@ -19,16 +19,9 @@ pub(super) struct Presented {
     failovers: Relayed,
     /// The last visibility, while tokens and queries were only added since.
     latest: Option<Latest>,
-    /// The views and visibilities of the last changes that the agent has applied, and of those that were sent last.
-    applied: Option<Sent>,
-    sent: Option<Sent>,
 }
 
-/// A view, and what an agent got of it.
-pub(super) type Sent = (Arc<View>, Visibility);
-
 struct Latest {
-    view: Arc<View>,
     of_sender: (Exposure, Option<Folded>),
     /// How many tokens of clients it includes, and the names of the queries that it lacks.
     tokens: usize,
@@ -73,22 +66,22 @@ impl Presented {
         self.latest.iter_mut().for_each(|latest| latest.new_queries.push(name.to_owned()));
     }
 
-    /// Notes that it has released interests.
-    pub fn release(&mut self) {
+    /// Notes that it has released a query.
+    pub fn release_query(&mut self) {
         self.latest = None;
     }
 
-    /// What the agent may receive of a view.
+    /// What the agent may receive of a view. Nothing that the last result depends on has changed up to `since`.
     pub fn visibility(
         &mut self,
-        view: &Arc<View>,
+        [since, view]: [&View; 2],
         sender: &Sender,
         interests: &Interests,
     ) -> Visibility {
         let of_sender =
             (sender.exposure(view), sender.is_checked(view).then(|| sender.node(view)).flatten());
         let is_current =
-            |it: &Latest| it.of_sender == of_sender && !it.visibility.is_outdated(&it.view, view);
+            |it: &Latest| it.of_sender == of_sender && !it.visibility.is_outdated(since, view);
         let mut latest = self.latest.take().filter(is_current).unwrap_or_else(|| {
             let mut visibility = Visibility::new(view, of_sender.0, of_sender.1.clone());
             if !sender.is_older && !sender.is_relayed {
@@ -101,29 +94,13 @@ impl Presented {
                 visibility.add_execution(view, secret, service);
             }
             let new_queries = interests.queries().map(str::to_owned).collect();
-            Latest { view: Arc::clone(view), of_sender, tokens: 0, new_queries, visibility }
+            Latest { of_sender, tokens: 0, new_queries, visibility }
         });
         self.of_clients[latest.tokens..]
             .iter()
             .for_each(|token| latest.visibility.add_token(view, token));
         latest.new_queries.drain(..).for_each(|name| latest.visibility.add_query(view, &name));
-        (latest.view, latest.tokens) = (Arc::clone(view), self.of_clients.len());
+        latest.tokens = self.of_clients.len();
         self.latest.insert(latest).visibility.clone()
-    }
-
-    /// With what the agent has got its rows, if this feed has sent them. It may not have waited for the last response.
-    /// An older agent states no fingerprint.
-    pub fn applied(&mut self, from: Position, fingerprint: Option<u64>) -> Option<Sent> {
-        let is_it = |(view, visibility): &Sent| {
-            view.index() == from.index
-                && fingerprint.is_none_or(|it| it == visibility.fingerprint())
-        };
-        self.applied = [self.sent.take(), self.applied.take()].into_iter().flatten().find(is_it);
-        self.applied.clone()
-    }
-
-    /// Notes the changes that are sent now.
-    pub fn send(&mut self, sent: Sent) {
-        self.sent = Some(sent);
     }
 }

@@ -5,6 +5,7 @@
 
 mod requests;
 mod server;
+mod transfers;
 
 use crate::protocol::agents::{Operation, Statement, Tokens};
 use catalog::{KvRowKey, View};

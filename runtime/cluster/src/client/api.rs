@@ -4,38 +4,59 @@ use super::Shared;
 use super::link::PAUSE;
 use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Cause, Failure, Forwarded, Header, Operation, Response};
+use bytes::Bytes;
 use catalog::Token;
 use model::Index;
-use rutter_core::{ApiRequest, ApiResponse, BoxFuture, Credential, ServerApi, WriteError};
+use rutter_core::{
+    ApiRequest, ApiResponse, BackupError, BoxFuture, Credential, ServerApi, WriteError,
+};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 /// How long a server may take for a blocking query, and for other requests.
 const READ_LIMIT: Duration = Duration::from_secs(24 * 3600);
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
-impl ServerApi for Shared {
+/// The HTTP API of the agent's server.
+pub(super) struct Api(pub Arc<Shared>);
+
+impl ServerApi for Api {
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
         Box::pin(async move {
             let (id, is_read) = (super::replicator::random(), request.method == "GET");
-            let response = self.pass_on(Forwarded::new(id, request), is_read).await?;
-            let (mut body, mut has_more) = (Vec::from(response.bytes), response.has_more);
-            while has_more {
-                let page = self
-                    .link
-                    .call(Operation::NextSaved(id).own(), Instant::now() + TIMEOUT)
-                    .await?;
-                body.extend_from_slice(&page.bytes);
-                has_more = page.has_more;
-            }
-            self.reach(Index(response.index)).await;
+            let response = self.0.pass_on(Forwarded::new(id, request), is_read).await?;
+            let rest = response.has_more.then(|| {
+                let (pages, rest) = mpsc::channel(1);
+                tokio::spawn(Arc::clone(&self.0).pass_pages(id, pages));
+                rest
+            });
+            self.0.reach(Index(response.index)).await;
             let status = u16::try_from(response.status).unwrap_or_default();
-            Ok(ApiResponse { status, headers: Header::read(response.headers), body: body.into() })
+            Ok(ApiResponse {
+                status,
+                headers: Header::read(response.headers),
+                body: response.bytes,
+                rest,
+            })
         })
     }
 }
 
 impl Shared {
+    /// Requests the rest of a long response as fast as the client reads it.
+    async fn pass_pages(self: Arc<Self>, id: u64, pages: mpsc::Sender<Result<Bytes, BackupError>>) {
+        while let Ok(room) = pages.reserve().await {
+            let (request, deadline) = (Operation::NextSaved(id).own(), Instant::now() + TIMEOUT);
+            match self.link.call_within(request, deadline, WRITE_LIMIT).await {
+                Ok(page) if page.has_more => room.send(Ok(page.bytes)),
+                Ok(_) => return,
+                Err(failure) => return room.send(Err(failure.into())),
+            }
+        }
+    }
+
     /// Repeats a request at the next server, unless it may have changed something.
     async fn pass_on(&self, request: Forwarded, is_read: bool) -> Result<Response, Failure> {
         let request = (Operation::Forward(request), Credential::of(&Token::default()));

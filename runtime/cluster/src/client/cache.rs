@@ -3,11 +3,14 @@
 //! Readers do not record what they use, so that a DNS answer costs the same as on a server. Instead, a sweep hides
 //! all interests from the views, while their rows stay up to date. The next reader finds its rows not held and requests
 //! them, which shows them again without a server. What is still hidden at the next sweep is released.
+//!
+//! Large interests are fetched only while there is room for them. If rows grow beyond the limit, the largest are released.
 
 use crate::machine::Published;
 use crate::protocol::agents::MAX_SHOWN;
 use bytes::Bytes;
 use catalog::{Acl, Changes, Interest, Interests, Replica, Touched};
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 /// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
@@ -24,6 +27,11 @@ pub(super) struct Cache {
     pub added: Vec<Interest>,
     /// See [`crate::SiteOptions::translates`].
     pub translates: bool,
+    /// Whether a server has refused [`Interest::ServiceNames`] since the last sweep, being of an older version.
+    pub lacks_names: bool,
+    /// The most bytes of rows, and those that do not count because they are pinned.
+    max_bytes: u64,
+    pinned_bytes: u64,
     acl: Acl,
     published: Arc<Published>,
     shown: Interests,
@@ -32,7 +40,7 @@ pub(super) struct Cache {
 
 impl Cache {
     /// Publishes a view without rows.
-    pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests) -> Cache {
+    pub fn new(acl: Acl, published: Arc<Published>, pinned: Interests, max_bytes: u64) -> Cache {
         let (replica, cluster, version, added, shown) = Default::default();
         let cache = Cache {
             replica,
@@ -44,6 +52,9 @@ impl Cache {
             shown,
             pinned,
             translates: false,
+            lacks_names: false,
+            max_bytes,
+            pinned_bytes: 0,
         };
         cache.publish(&Touched::everything());
         cache
@@ -62,6 +73,32 @@ impl Cache {
     /// Whether a sweep is needed to make room.
     pub fn is_full(&self) -> bool {
         self.shown.len() >= MAX_SHOWN
+    }
+
+    /// Whether no sweep hides it.
+    pub fn is_pinned(&self, interest: &Interest) -> bool {
+        self.pinned.contains(interest)
+    }
+
+    /// The most bytes that the rows of a further interest may have.
+    pub fn room_for(&self, interest: &Interest) -> u64 {
+        match self.pinned.cover(interest) {
+            true => u64::MAX,
+            false => (self.max_bytes + self.pinned_bytes).saturating_sub(self.replica.bytes()),
+        }
+    }
+
+    /// What to request for an interest: the names of services are also in the instances.
+    pub fn available(&self, interest: Interest) -> Interest {
+        let held = self.replica.interests();
+        match interest {
+            Interest::ServiceNames(tenant)
+                if !held.contains(&interest) && (self.lacks_names || held.cover(&interest)) =>
+            {
+                Interest::Services(tenant)
+            }
+            other => other,
+        }
     }
 
     /// What to hold of another datacenter for an interest.
@@ -110,6 +147,51 @@ impl Cache {
         self.publish_with(touched, wanted);
     }
 
+    /// Takes over a copy of the rows that has a further interest, and shows that.
+    pub fn replace(&mut self, mut replica: Replica, wanted: Interest) {
+        self.replica.interests().iter().for_each(|interest| _ = replica.add_covered(interest));
+        self.shown =
+            self.shown.iter().filter(|it| replica.interests().contains(it)).cloned().collect();
+        self.shown.insert(wanted);
+        self.replica = replica;
+        self.version += 1;
+        self.publish(&Touched::everything());
+    }
+
+    /// If the rows are above the limit, releases and returns the largest interests until a quarter of it is free.
+    pub fn shrink(&mut self) -> Vec<Interest> {
+        if self.replica.bytes() <= self.max_bytes + self.pinned_bytes {
+            return Vec::new();
+        }
+        let view = self.replica.view(self.acl, Interests::default());
+        let free = self.replica.interests().iter().filter(|it| !self.pinned.cover(it));
+        let mut sizes: Vec<_> =
+            free.map(|it| (view.size_of(it, None, u64::MAX), it.clone())).collect();
+        sizes.sort_by_key(|(size, _)| Reverse(*size));
+        let (mut bytes, mut released) =
+            (sizes.iter().map(|(size, _)| size).sum::<u64>(), Vec::new());
+        for (size, interest) in sizes {
+            if bytes > self.max_bytes / 4 * 3 {
+                bytes -= size;
+                released.push(interest);
+            }
+        }
+        self.release(&released);
+        self.pinned_bytes = self.replica.bytes().saturating_sub(bytes);
+        released
+    }
+
+    /// Releases interests; requests that wait for their rows are woken.
+    pub fn release(&mut self, released: &[Interest]) {
+        if !released.is_empty() {
+            released.iter().for_each(|interest| self.shown.remove(interest));
+            self.added.retain(|interest| !released.contains(interest));
+            self.replica.release(released);
+            self.version += 1;
+            self.publish(&Touched::everything());
+        }
+    }
+
     /// Prepares for a server that filters nothing: it must send all rows, and takes one query for all.
     pub fn start_again(&mut self) {
         let queries =
@@ -122,6 +204,7 @@ impl Cache {
 
     /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.
     pub fn sweep(&mut self) -> Vec<Interest> {
+        self.lacks_names = false;
         let held = self.replica.interests();
         let is_used = |one: &&Interest| self.shown.contains(one) || self.pinned.contains(one);
         let released: Vec<Interest> = held.iter().filter(|one| !is_used(one)).cloned().collect();
@@ -192,7 +275,7 @@ mod tests {
 
     fn cache(wanted: &[Interest]) -> Cache {
         let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
-        let mut cache = Cache::new(Acl::Off, published, Interests::from_iter([own()]));
+        let mut cache = Cache::new(Acl::Off, published, Interests::from_iter([own()]), 1 << 20);
         let wanted: Vec<Interest> = cache.missing().chain(wanted).cloned().collect();
         let changes = server().changes(Default::default(), None, &Interests::default(), &wanted);
         cache.apply(changes, &wanted);
@@ -218,6 +301,33 @@ mod tests {
         assert!(!cache.show(&db), "it needs a server");
         assert_eq!((cache.sweep(), instances(&cache)), (vec![web], 0));
         assert!(is_shown(&cache, &own()));
+    }
+
+    #[test]
+    fn above_the_limit_the_largest_interests_are_released_and_pinned_rows_do_not_count() {
+        let catalog = FakeCatalog::new(Acl::Off);
+        let put = |key: &str, kib: usize| {
+            let (key, value) = (model::KvKey::new(key.as_bytes()), vec![0; kib << 10].into());
+            let write =
+                catalog::KvWrite { key, value, flags: 0, condition: catalog::KvCondition::Always };
+            catalog.write_as(model::Owner::http(), vec![catalog::Command::KvPut(write)]);
+        };
+        let all = ["pinned", "large", "small"]
+            .map(|key| Interest::Kv(KvRowKey::new(TENANT, key.as_bytes())));
+        let mut cache = cache(&[]);
+        cache.pin(&Interests::from_iter([all[0].clone()]));
+        put("pinned", 2000);
+        put("small", 100);
+        for (kib, released) in [(500, vec![]), (1000, vec![all[1].clone()])] {
+            put("large", kib);
+            cache.apply(
+                catalog.view().changes(Default::default(), None, &Interests::default(), &all),
+                &all,
+            );
+            assert_eq!(cache.shrink(), released);
+        }
+        assert_eq!(all.each_ref().map(|it| is_shown(&cache, it)), [true, false, true]);
+        assert!((900 << 10..1000 << 10).contains(&cache.room_for(&all[1])));
     }
 
     #[test]

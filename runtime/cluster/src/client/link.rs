@@ -11,6 +11,7 @@ use prost::Message;
 use rutter_core::{Consistency, Credential};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
@@ -29,6 +30,8 @@ pub(super) struct Link {
     pub contact: watch::Sender<Contact>,
     next: Mutex<Round>,
     wake: Notify,
+    /// How many further pages of changes have arrived.
+    pages: AtomicU64,
 }
 
 /// A request with the rights with which it is made.
@@ -38,6 +41,15 @@ impl Operation {
     /// This request with the agent's own permissions.
     pub(super) fn own(self) -> Authorized {
         (self, Credential::OWN)
+    }
+
+    /// Whether it waits at the server for a change.
+    fn is_patient(&self) -> bool {
+        match self {
+            Operation::Follow(follow) => follow.waits,
+            Operation::Forward(request) => request.is_blocking(),
+            _ => false,
+        }
     }
 }
 
@@ -62,6 +74,8 @@ pub(super) struct Contact {
     pub age: Option<Duration>,
     /// When the response arrived, or the process started.
     pub heard: Instant,
+    /// When the last server was lost, or the process started.
+    pub lost: Instant,
     /// The version of the server's pool of datacenters.
     pub pool: u64,
     /// By how much the server's clock differs.
@@ -124,13 +138,14 @@ impl Link {
             servers: Vec::new(),
             age,
             heard,
+            lost: heard,
             pool: 0,
             clocks_apart: Duration::ZERO,
             following: rutter_core::Following::Idle,
             has_failed: false,
         };
-        let (next, wake) = Default::default();
-        Link { route, tokens, contact: watch::Sender::new(contact), next, wake }
+        let (next, wake, pages) = Default::default();
+        Link { route, tokens, contact: watch::Sender::new(contact), next, wake, pages }
     }
 
     /// Waits for the end of a round that begins after this call, with what `add` adds to it.
@@ -145,7 +160,7 @@ impl Link {
         reached.await.unwrap_or(Reached::Nobody)
     }
 
-    /// Repeats rounds until one reaches `needed`; returns false if the deadline comes first.
+    /// Repeats rounds until one reaches `needed`; returns false if the deadline comes first and no rows arrive.
     ///
     /// So callers do not notice a change of the server or of the leader. When no server has responded for longer than
     /// such a change takes, one round is enough to fail.
@@ -159,14 +174,27 @@ impl Link {
             loop {
                 match self.round(&add).await {
                     reached if reached >= needed => return true,
-                    Reached::Nobody if self.contact.borrow().heard.elapsed() > TIMEOUT => {
+                    Reached::Nobody if self.contact.borrow().lost.elapsed() > TIMEOUT => {
                         return false;
                     }
                     _ => sleep(PAUSE).await,
                 }
             }
         };
-        timeout_at(deadline, attempts).await.unwrap_or(false)
+        let mut attempts = std::pin::pin!(attempts);
+        let (mut deadline, mut pages) = (deadline, self.pages.load(Relaxed));
+        loop {
+            match timeout_at(deadline, &mut attempts).await {
+                Ok(is_reached) => return is_reached,
+                Err(_) if self.pages.load(Relaxed) == pages => return false,
+                Err(_) => (deadline, pages) = (Instant::now() + TIMEOUT, self.pages.load(Relaxed)),
+            }
+        }
+    }
+
+    /// Notes that a round has made progress.
+    pub fn count_page(&self) {
+        self.pages.fetch_add(1, Relaxed);
     }
 
     /// Makes the follower begin a round.
@@ -191,16 +219,17 @@ impl Link {
         operation: Authorized,
         limit: Duration,
     ) -> Result<Response, Failure> {
+        let is_patient = operation.0.is_patient();
         let request =
             crate::protocol::agents::encode(operation.0, self.tokens.statement(&operation.1));
-        self.send_encoded(server, request, limit).await
+        self.send_encoded(server, (request, is_patient), limit).await
     }
 
-    /// The same with the bytes of a request.
+    /// The same with the bytes of a request, and whether it waits for a change.
     pub async fn send_encoded(
         &self,
         server: &Target,
-        request: bytes::Bytes,
+        (request, is_patient): (bytes::Bytes, bool),
         limit: Duration,
     ) -> Result<Response, Failure> {
         let peers = match &self.route {
@@ -217,10 +246,13 @@ impl Link {
                     request,
                 };
                 let operation = Operation::Sites(Request { operation: Some(Relayed(relay)) });
-                return Box::pin(home.link.send(&own, operation.own(), limit)).await;
+                let statement = home.link.tokens.statement(&Credential::OWN);
+                let request = (crate::protocol::agents::encode(operation, statement), is_patient);
+                return Box::pin(home.link.send_encoded(&own, request, limit)).await;
             }
         };
-        let bytes = match timeout(limit, peers.call(server.clone(), Kind::Agent as u8, request))
+        let call = if is_patient { Peers::call_patiently } else { Peers::call };
+        let bytes = match timeout(limit, call(peers, server.clone(), Kind::Agent as u8, request))
             .await
         {
             Ok(Ok(bytes)) => bytes,

@@ -11,6 +11,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The counters of a client agent.
 #[derive(Debug, Default)]
@@ -19,6 +20,8 @@ pub(super) struct Metrics {
     pub rows: Counter,
     /// How often it began to follow a server.
     pub servers: Counter,
+    /// The size of the rows at the last request.
+    pub bytes: AtomicU64,
     forwarded: Counter,
     failed: Counter,
 }
@@ -31,7 +34,7 @@ impl Metrics {
 }
 
 pub(super) fn register(registry: &mut Registry, shared: &Arc<Shared>, gossip: &Gossip) {
-    let Metrics { rows, servers, forwarded, failed } = &shared.metrics;
+    let Metrics { rows, servers, forwarded, failed, .. } = &shared.metrics;
     for (name, help, counter) in [
         ("replica_rows_received", "Rows that servers have sent to this agent", rows),
         ("replica_server_changes", "How often this agent began to follow a server", servers),
@@ -70,6 +73,11 @@ impl Collector for Sizes {
                 "replica_interests",
                 "Services, keys and lists in use on this agent",
                 interests as u64,
+            ),
+            (
+                "replica_bytes",
+                "The estimated memory of the rows that this agent holds",
+                self.0.metrics.bytes.load(Relaxed),
             ),
             ("replica_connected", "1 while a server responds", contact.server.is_some().into()),
         ];

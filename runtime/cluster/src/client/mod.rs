@@ -5,21 +5,26 @@
 //! | to find | look in |
 //! |---|---|
 //! | which rows are held, and for how long | `cache` |
-//! | how they stay up to date | `replicator`; the server's end is `agents/` |
+//! | how they stay up to date | `replicator`, `exchange`; the server's end is `agents/` |
+//! | which interests are large; how they are fetched | `large`; `transfer` |
 //! | which server is used, and what is known of it | `servers`, `link` |
 //! | reads, and writes | `reader`, `writer` |
 //! | the tokens that decide which rows it gets; requests for which it lacks them | `tokens`; `api` |
 //! | the same parts for another datacenter | `site` |
+//! | the same parts without gossip, for benchmarks | `bare` |
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved` |
 //! | the members; how the servers are found again | `members`; `search` |
 //!
-//! Decision 0022.
+//! Decisions 0022 and 0043.
 
 mod api;
 mod authority;
 mod backups;
+mod bare;
 mod cache;
+mod exchange;
+mod large;
 mod link;
 mod log_servers;
 mod members;
@@ -31,6 +36,7 @@ mod search;
 pub(crate) mod servers;
 pub(crate) mod site;
 mod tokens;
+mod transfer;
 mod writer;
 
 use crate::authority::Local;
@@ -63,6 +69,8 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
+pub use bare::{BareClient, BareOptions};
+
 /// A running client agent. Cloning shares it.
 #[derive(Clone)]
 pub struct Client {
@@ -88,6 +96,7 @@ struct Shared {
     cache: tokio::sync::Mutex<Cache>,
     /// Notified when the rows of new interests have arrived.
     fetched: Notify,
+    large: large::Large,
     link: Link,
     /// The cluster of this agent, once it has followed a server; never set for another datacenter.
     cluster: watch::Sender<Option<u128>>,
@@ -113,7 +122,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let published = Arc::new(Published::new(acl, projections, Waiters::default()));
     let mut pinned = options.pinned;
     pinned.insert(Interest::Node(NodeKey::new(Tenant::DEFAULT, &node.name)));
-    let mut cache = Cache::new(acl, Arc::clone(&published), pinned);
+    let mut cache = Cache::new(acl, Arc::clone(&published), pinned, options.max_bytes);
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
     let age = saved.as_ref().and_then(|saved| saved.load(&mut cache));
     let cluster = kept.cluster().or(cluster_id(&cache.cluster));
@@ -235,7 +244,7 @@ impl Client {
 
     /// The HTTP API of its server.
     pub fn server_api(&self) -> Arc<dyn rutter_core::ServerApi> {
-        Arc::<Shared>::clone(&self.shared)
+        Arc::new(api::Api(Arc::clone(&self.shared)))
     }
 
     /// This node's part in gossip.
@@ -299,12 +308,13 @@ impl Shared {
         link: Link,
         site: Option<String>,
     ) -> Arc<Shared> {
-        let (fetched, cluster, own, metrics) = Default::default();
+        let (fetched, large, cluster, own, metrics) = Default::default();
         Arc::new(Shared {
             node,
             published,
             cache: cache.into(),
             fetched,
+            large,
             link,
             cluster,
             own,

@@ -1,6 +1,7 @@
 //! Reads on a client agent: from the rows that it holds, after a round with its server if they must be current (invariant 4).
 
 use super::Shared;
+use super::large::Size;
 use super::link::{Reached, Round};
 use crate::forward::route::TIMEOUT;
 use catalog::{Interest, Token, View, Watch};
@@ -11,7 +12,10 @@ use rutter_core::{
 };
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
+
+/// How often a reader waits for the transfer of large rows. One fails if its server does.
+const MAX_TRANSFERS: u32 = 3;
 
 /// The reader of a client agent.
 pub(super) struct Reader(pub Arc<Shared>);
@@ -32,26 +36,64 @@ impl Shared {
         interest: Interest,
         limit: Duration,
     ) -> Result<Arc<View>, ReadError> {
-        let deadline = Instant::now() + limit;
-        let interest = match self.site {
-            Some(_) => self.cache.lock().await.widened(interest),
-            None => interest,
-        };
-        let attempts = async {
-            loop {
-                let view = self.published.view.load_full();
-                if view.require(interest.clone()).is_ok() {
-                    return Some(view);
-                }
-                let is_here = self.cache.lock().await.show(&interest);
-                let want = |round: &mut Round| _ = round.wanted.insert(interest.clone());
-                if !is_here && !self.link.rounds(Reached::Server, deadline, want).await {
-                    return None;
-                }
+        self.hold_if(interest, limit, true).await
+    }
+
+    async fn hold_if(
+        &self,
+        asked: Interest,
+        limit: Duration,
+        may_be_large: bool,
+    ) -> Result<Arc<View>, ReadError> {
+        let (mut deadline, mut transfers) = (Instant::now() + limit, 0);
+        loop {
+            let view = self.published.view.load_full();
+            if view.require(asked.clone()).is_ok() {
+                return Ok(view);
             }
-        };
-        let view = timeout_at(deadline, attempts).await.ok().flatten();
-        view.ok_or(ReadError::NotHeld(interest))
+            let Some(interest) = self.show(&asked).await else { continue };
+            match self.large.size(&interest) {
+                None => {
+                    let want = |round: &mut Round| _ = round.wanted.insert(interest.clone());
+                    if Instant::now() >= deadline
+                        || !self.link.rounds(Reached::Server, deadline, want).await
+                    {
+                        return Err(ReadError::NotHeld(asked));
+                    }
+                }
+                Some(Size::Large | Size::Wanted) if may_be_large && transfers < MAX_TRANSFERS => {
+                    self.fetch_large(&interest);
+                    self.large.ended(&interest).await;
+                    (deadline, transfers) = (Instant::now() + limit, transfers + 1);
+                }
+                Some(Size::Large | Size::Wanted) if may_be_large => {
+                    return Err(ReadError::NotHeld(asked));
+                }
+                Some(_) => return Err(ReadError::TooLarge(asked)),
+            }
+        }
+    }
+
+    /// Shows an interest if its rows are here; otherwise returns what to fetch for it.
+    async fn show(&self, asked: &Interest) -> Option<Interest> {
+        let mut cache = self.cache.lock().await;
+        let mut interest = cache.available(asked.clone());
+        if self.site.is_some() {
+            let wide = cache.widened(interest.clone());
+            match self.large.size(&wide) {
+                None => interest = wide,
+                Some(_) if wide != interest => self.fetch_large(&wide),
+                Some(_) => {}
+            }
+        }
+        (!cache.show(&interest)).then_some(interest)
+    }
+
+    /// Has a large interest fetched.
+    pub(super) fn fetch_large(&self, interest: &Interest) {
+        if self.large.want(interest) {
+            self.link.wake();
+        }
     }
 }
 
@@ -96,6 +138,14 @@ impl rutter_core::Reader for Reader {
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
         Box::pin(self.0.hold(interest, limit))
+    }
+
+    fn hold_small(
+        &self,
+        interest: Interest,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
+        Box::pin(self.0.hold_if(interest, limit, false))
     }
 
     fn present(&self, token: &Token) {

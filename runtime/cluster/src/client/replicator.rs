@@ -2,36 +2,33 @@
 //!
 //! A request waits at the server until a row changes. It is cancelled when a reader needs new rows or a confirmation,
 //! or a writer its own write; the next request then has what all of them need. After a failure, the next server is tried
-//! at once, and all of them again after a pause.
+//! soon, and all of them again after a pause. Both times grow with the number of agents, unless a client waits.
 
+use super::cache::Cache;
+use super::exchange::{self, FETCH_LIMIT, Feed};
 use super::link::{Reached, Round};
+use super::transfer::Transfer;
 use super::{Shared, servers};
-use crate::protocol::agents::HEARTBEAT;
 use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
+use crate::protocol::agents::{HEARTBEAT, LARGE_BYTES, decode_interests};
 use crate::protocol::federation::millis;
-use algorithms::backoff::jittered;
-use catalog::{Interest, Interests, format};
+use algorithms::backoff::{Jitter, jittered};
+use catalog::Interest;
 use gossip::Member;
 use model::Timestamp;
 use net::peers::Target;
 use rutter_core::{Consistency, Following};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-/// How long a server may take for changes, and for all rows of interests. A server that does not even answer the
-/// connection's pings is given up after 1.5 s.
+/// How long a server may take for changes. One that does not even answer the connection's pings is given up sooner.
 const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4));
-const FETCH_LIMIT: Duration = Duration::from_secs(30);
-
-/// The most bytes of one list of changes, and so of the rows that are fetched at once.
-const MAX_BYTES: usize = 2 << 30;
-
-/// Larger lists of changes are applied on a thread that may block.
-const LARGE_BYTES: usize = 64 << 10;
 
 /// The longest pause after all servers have failed; half of it is random, so that agents do not return together.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -39,10 +36,14 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How long an agent stays with a server that has no leader, if there are others.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(1);
 
-/// About how often an agent chooses its server again, so that one that has restarted gets its share.
-const REBALANCE: Duration = Duration::from_secs(600);
+/// For each agent of the last server, the time over which they spread their next connections.
+const SPREAD: Duration = Duration::from_micros(500);
 
-/// How often an agent without a server says so.
+/// How often an agent looks whether its first choice among the servers is another one; half of it is random. It doubles,
+/// up to the second time, while that one does not take it.
+const REBALANCE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(600));
+
+/// How often an agent without a server or without room says so.
 const WARNING_PERIOD: Duration = Duration::from_secs(60);
 
 /// How often the first request is repeated because clients have come with further tokens of the last run.
@@ -52,9 +53,15 @@ const MAX_REPETITIONS: u32 = 3;
 pub(super) struct Replicator {
     shared: Arc<Shared>,
     members: watch::Receiver<Arc<Vec<Member>>>,
-    /// This process, for the server's feed.
-    agent: u64,
-    sequence: u64,
+    feed: Feed,
+    /// Decides the order of the servers.
+    seed: u64,
+    rebalance: Duration,
+    /// The time over which the agents of the last server spread their connections.
+    spread: Duration,
+    /// The transfer of a large interest, of which there is one at a time.
+    transfers: JoinSet<(Interest, Result<Option<Transfer>, Failure>)>,
+    fetched: Option<(Interest, Transfer)>,
     /// How often the first request was repeated since the last response that was applied.
     repetitions: u32,
     /// The server that has this agent's interests, and when to choose again.
@@ -68,6 +75,7 @@ pub(super) struct Replicator {
     /// When the last response had a leader.
     led_at: Instant,
     warn_at: Instant,
+    warned_of_room: Option<Instant>,
 }
 
 pub(super) fn random() -> u64 {
@@ -86,8 +94,12 @@ impl Replicator {
         Replicator {
             shared,
             members,
-            agent: random(),
-            sequence: 0,
+            feed: Feed::new(),
+            seed: random(),
+            rebalance: REBALANCE.0,
+            spread: Duration::ZERO,
+            transfers: JoinSet::new(),
+            fetched: None,
             repetitions: 0,
             server: None,
             failed: Vec::new(),
@@ -97,6 +109,7 @@ impl Replicator {
             led_at: now,
             // Joining takes a moment.
             warn_at: now + Duration::from_secs(5),
+            warned_of_room: None,
         }
     }
 
@@ -114,6 +127,7 @@ impl Replicator {
     async fn follow(mut self) {
         let mut needed_until = Instant::now();
         loop {
+            self.transfer().await;
             let round = self.shared.link.take_round();
             if round.is_requested() {
                 needed_until = Instant::now() + self.idle_time;
@@ -135,6 +149,7 @@ impl Replicator {
             });
             round.end(reached);
             if reached == Reached::Nobody {
+                self.shared.large.end_all();
                 self.pause().await;
             }
         }
@@ -143,6 +158,56 @@ impl Replicator {
     async fn holds_nothing(&self) -> bool {
         let cache = self.shared.cache.lock().await;
         cache.replica.interests().iter().chain(cache.missing()).next().is_none()
+            && self.shared.large.next().is_none()
+    }
+
+    /// Takes over the rows of a transfer that has ended, and begins the next one.
+    async fn transfer(&mut self) {
+        if let Some(Ok(ended)) = self.transfers.try_join_next() {
+            self.transferred(ended);
+        }
+        let Some((server, _)) = self.server.clone() else { return };
+        if let Some((interest, transfer)) = self.fetched.take() {
+            match Box::pin(transfer.finish(&server)).await {
+                Ok(feed) => (self.feed, self.released) = (feed, Vec::new()),
+                Err(failure) => {
+                    debug!(error = failure.text, %interest, "large rows not taken over")
+                }
+            }
+            self.shared.large.end(interest, false);
+        }
+        if let Some(interest) = self.shared.large.next().filter(|_| self.transfers.is_empty()) {
+            let shared = Arc::clone(&self.shared);
+            self.transfers.spawn(async move {
+                let fetched = Transfer::fetch(shared, server, interest.clone()).await;
+                if fetched.is_err() {
+                    sleep(jittered(PAUSE)).await;
+                }
+                (interest, fetched)
+            });
+        }
+    }
+
+    fn transferred(&mut self, (interest, fetched): (Interest, Result<Option<Transfer>, Failure>)) {
+        match fetched {
+            Ok(Some(transfer)) => self.fetched = Some((interest, transfer)),
+            Ok(None) => {
+                self.warn_of_room(&interest);
+                self.shared.large.end(interest, true);
+            }
+            Err(failure) => {
+                debug!(error = failure.text, %interest, "large rows not fetched");
+                self.shared.large.end(interest, false);
+            }
+        }
+    }
+
+    fn warn_of_room(&mut self, rows: &Interest) {
+        if self.warned_of_room.is_none_or(|at| at.elapsed() >= WARNING_PERIOD) {
+            self.warned_of_room = Some(Instant::now());
+            let advice = "raise replica_max_bytes";
+            warn!(datacenter = self.shared.site, %rows, advice, "no room for rows; only servers have them");
+        }
     }
 
     fn set_following(&self, now: Following) {
@@ -172,7 +237,10 @@ impl Replicator {
                     reason = format!("{}: {}", server.address, failure.text);
                     self.server = None;
                     self.failed.push(server);
-                    self.lose_server();
+                    if self.lose_server() && !round.is_requested() && self.spread_out().await {
+                        // The next round has what the client waits for.
+                        return Reached::Server;
+                    }
                 }
             }
         }
@@ -197,38 +265,51 @@ impl Replicator {
         if let Some((server, until)) = &self.server {
             let is_leaderless = self.shared.link.contact.borrow().leader.is_none()
                 && self.led_at.elapsed() > LEADERLESS_LIMIT;
-            if !is_leaderless && Instant::now() < *until {
+            let stays = Instant::now() < *until || !self.transfers.is_empty();
+            if !is_leaderless && stays {
                 return Some((server.clone(), false));
             }
             self.failed.extend(is_leaderless.then(|| server.clone()));
         }
         let members = Arc::clone(&self.members.borrow_and_update());
-        let chosen = servers::choose(&members, self.shared.cluster(), &self.failed, random());
+        let chosen = servers::choose(&members, self.shared.cluster(), &self.failed, self.seed);
         let present = self.server.take().map(|(server, _)| server);
         if chosen.is_none() && present.is_some() {
             self.failed.clear();
         }
         let server = chosen.or(present.clone())?;
         self.led_at = Instant::now();
-        self.server = Some((server.clone(), Instant::now() + jittered(REBALANCE)));
         let is_new = present.as_ref() != Some(&server);
+        if present.is_some() && self.failed.is_empty() {
+            self.rebalance = if is_new { REBALANCE.1.min(2 * self.rebalance) } else { REBALANCE.0 };
+        }
+        self.server = Some((server.clone(), Instant::now() + jittered(self.rebalance)));
         Some((server, is_new))
     }
 
-    fn lose_server(&self) {
+    /// Returns whether there was one.
+    fn lose_server(&self) -> bool {
         self.shared.link.contact.send_if_modified(|contact| {
             contact.leader = None;
-            contact.server.take().is_some()
-        });
+            contact.server.take().inspect(|_| contact.lost = Instant::now()).is_some()
+        })
+    }
+
+    /// Waits for this agent's turn to connect. Returns whether a client has ended the wait.
+    async fn spread_out(&self) -> bool {
+        let wait = Jitter::new(random()).below(self.spread);
+        timeout(wait, self.shared.link.woken()).await.is_ok()
     }
 
     /// Waits before the servers are tried again, unless there is a reason to do it now.
     async fn pause(&mut self) {
         tokio::select! {
-            () = sleep(jittered(PAUSE)) => {}
-            () = self.shared.link.woken() => {}
-            Ok(()) = self.members.changed() => {}
+                   () = sleep(jittered(PAUSE.max(2 * self.spread))) => {}
+                   () = self.shared.link.woken() => {}
+                   Ok(()) = self.members.changed() => {
+        self.spread_out().await;
         }
+               }
     }
 
     async fn exchange(
@@ -237,24 +318,32 @@ impl Replicator {
         is_first: bool,
         round: &Round,
     ) -> Result<Reached, Failure> {
-        let (request, wanted) = self.request(is_first, round).await;
-        let link = &self.shared.link;
+        let (request, mut wanted) = self.request(is_first, round).await;
+        let shared = Arc::clone(&self.shared);
+        let link = &shared.link;
         let limit = if is_first || !wanted.is_empty() { FETCH_LIMIT } else { CHANGES_LIMIT };
         let waits = request.waits;
-        let mut response = tokio::select! {
+        let response = tokio::select! {
             biased;
-            response = link.send(server, Operation::Follow(request).own(), limit) => response?,
+            response = link.send(server, Operation::Follow(request).own(), limit) => response,
             // Such a request changes nothing at the server, and nobody waits for it.
             () = link.woken(), if waits => return Ok(Reached::Server),
+            Some(Ok(ended)) = self.transfers.join_next(), if waits => {
+                self.transferred(ended);
+                return Ok(Reached::Server);
+            }
+        };
+        let mut response = match response {
+            Err(failure) if failure.cause() == Cause::Unsupported => {
+                return Err(self.without_names(failure, &wanted).await);
+            }
+            other => other?,
         };
         self.accept(server, &response)?;
-        let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
-        let mut has_more = response.has_more;
-        while has_more && bytes.len() < MAX_BYTES {
-            let page =
-                link.send(server, Operation::NextPage(self.agent).own(), FETCH_LIMIT).await?;
-            bytes.extend_from_slice(&page.bytes);
-            has_more = page.has_more;
+        let bytes = self.feed.read((&shared, server), &mut response, || link.count_page()).await?;
+        for interest in decode_interests(&response.large)? {
+            wanted.retain(|other| *other != interest);
+            shared.large.found(interest);
         }
         // The response would remove these tokens, and end the requests that wait with them.
         if is_first
@@ -268,6 +357,20 @@ impl Replicator {
         let reached = if response.is_confirmed { Reached::Leader } else { Reached::Server };
         self.heard(server, response);
         Ok(reached)
+    }
+
+    /// If a server of an older version may have refused the names of services: drops them, and has the request repeated.
+    async fn without_names(&self, failure: Failure, wanted: &[Interest]) -> Failure {
+        let mut cache = self.shared.cache.lock().await;
+        let all = cache.replica.interests().iter().chain(wanted);
+        let names: Vec<_> =
+            all.filter(|it| matches!(it, Interest::ServiceNames(_))).cloned().collect();
+        if names.is_empty() || failure != Failure::too_new() {
+            return failure;
+        }
+        cache.lacks_names = true;
+        cache.release(&names);
+        Failure::new(Cause::NoFeed, "the server does not send the names of services")
     }
 
     /// Takes over the cluster and the time of a response, unless it is from another cluster than the expected one:
@@ -291,7 +394,8 @@ impl Replicator {
 
     /// The next request, and the interests whose rows it requests.
     async fn request(&mut self, is_first: bool, round: &Round) -> (Follow, Vec<Interest>) {
-        let mut cache = self.shared.cache.lock().await;
+        let shared = Arc::clone(&self.shared);
+        let mut cache = shared.cache.lock().await;
         // While the servers are away, nothing is forgotten.
         let is_due =
             Instant::now() >= self.sweep_at && self.shared.link.contact.borrow().leader.is_some();
@@ -299,45 +403,30 @@ impl Replicator {
             self.sweep_at = Instant::now() + self.idle_time;
             self.released.extend(cache.sweep());
         }
-        let mut wanted: Vec<Interest> = cache.missing().chain(&round.wanted).cloned().collect();
-        wanted.retain(|interest| !cache.show(interest));
+        let released = cache.shrink();
+        released.iter().take(1).for_each(|largest| self.warn_of_room(largest));
+        self.released.extend(released);
+        shared.metrics.bytes.store(cache.replica.bytes(), Relaxed);
+        let wanted = shared.wanted(&mut cache, round);
         let (added, released) =
             (std::mem::take(&mut cache.added), std::mem::take(&mut self.released));
         let is_quiet = added.is_empty() && released.is_empty() && wanted.is_empty();
-        let position = cache.replica.position();
-        self.sequence += 1;
+        let has_transfer =
+            self.fetched.is_some() || self.transfers.is_empty() && shared.large.next().is_some();
         let mut request = Follow {
-            agent: self.agent,
-            sequence: self.sequence,
-            is_first,
-            cluster: cache.cluster.clone(),
-            index: position.index.0,
-            changed: position.changed.0,
-            changed_at: position.changed_at.0,
-            added: match is_first {
-                true => encode_interests(cache.replica.interests().iter()),
-                false => encode_interests(&added),
-            },
             released: encode_interests(released.iter().filter(|_| !is_first)),
-            wanted: encode_interests(&wanted),
+            max_bytes: Some(LARGE_BYTES),
             at_least: round.at_least.0,
             confirms: round.confirm.is_some(),
             needs_quorum: round.confirm == Some(Consistency::Consistent),
-            waits: is_quiet && !is_first && !round.is_requested(),
-            visibility: cache.replica.visibility(),
-            ..Follow::default()
+            waits: is_quiet && !is_first && !round.is_requested() && !has_transfer,
+            ..self.feed.request((&cache.replica, &cache.cluster), is_first, &wanted)
         };
-        self.shared.link.tokens.add_to(&mut request);
-        if self.shared.site.is_some() {
-            let new = Interests::from_iter(wanted.iter().cloned());
-            request.queries = cache
-                .replica
-                .interests()
-                .queries()
-                .chain(new.queries())
-                .map(str::to_owned)
-                .collect();
+        if !is_first {
+            request.added = encode_interests(&added);
         }
+        shared.link.tokens.add_to(&mut request);
+        shared.add_queries(&mut request, cache.replica.interests(), &wanted);
         (request, wanted)
     }
 
@@ -348,11 +437,7 @@ impl Replicator {
         response: &Response,
     ) -> Result<(), Failure> {
         let (shared, cluster) = (Arc::clone(&self.shared), response.cluster.clone());
-        let is_large = bytes.len() > LARGE_BYTES;
-        let apply = async move {
-            let changes = format::decode_changes(&bytes)
-                .map_err(|error| Failure::new(Cause::Unsupported, error.to_string()))?;
-            drop(bytes);
+        exchange::apply(bytes, move |changes| async move {
             shared.metrics.rows.inc_by(changes.rows() as u64);
             let mut cache = shared.cache.lock().await;
             if !cache.replica.accepts(&changes) {
@@ -365,20 +450,15 @@ impl Replicator {
                 shared.fetched.notify_one();
             }
             Ok(())
-        };
-        if is_large {
-            let runtime = tokio::runtime::Handle::current();
-            let applied = tokio::task::spawn_blocking(move || runtime.block_on(apply)).await;
-            applied.unwrap_or_else(|error| Err(Failure::new(Cause::Unsupported, error.to_string())))
-        } else {
-            apply.await
-        }
+        })
+        .await
     }
 
     /// Publishes what a response says about the cluster.
     fn heard(&mut self, server: &Target, response: Response) {
         let now = Instant::now();
-        self.warn_at = now;
+        (self.warn_at, self.spread) = (now, SPREAD * response.agents);
+        self.shared.large.expire();
         if response.leader.is_some() {
             self.led_at = now;
             self.failed.clear();
@@ -400,5 +480,25 @@ impl Replicator {
             (contact.age, contact.heard) = (Some(Duration::from_millis(response.age_ms)), now);
             has_changed
         });
+    }
+}
+
+impl Shared {
+    /// The interests whose rows a round must request. Large ones get a transfer of their own.
+    fn wanted(&self, cache: &mut Cache, round: &Round) -> Vec<Interest> {
+        let all = cache.missing().chain(&round.wanted);
+        let mut wanted: Vec<Interest> = all.map(|it| cache.available(it.clone())).collect();
+        wanted.sort();
+        wanted.dedup();
+        wanted.retain(|interest| {
+            if cache.show(interest) {
+                return false;
+            }
+            if cache.is_pinned(interest) {
+                self.large.want(interest);
+            }
+            self.large.size(interest).is_none()
+        });
+        wanted
     }
 }

@@ -99,7 +99,8 @@ impl Followed {
         // Its leader's settings of ACLs apply, which are among its rows.
         let projections = options.projection.iter().map(|make| make(name)).collect();
         let published = Arc::new(Published::new(Acl::Off, projections, Waiters::default()));
-        let mut cache = Cache::new(Acl::Off, Arc::clone(&published), Interests::default());
+        let mut cache =
+            Cache::new(Acl::Off, Arc::clone(&published), Interests::default(), options.max_bytes);
         cache.translates = options.translates;
         let shared = Shared::new(
             node.clone(),
@@ -172,7 +173,11 @@ impl Followed {
         };
         self.shared
             .link
-            .send_encoded(&super::servers::target(member, &tags, None), request, RELAY_LIMIT)
+            .send_encoded(
+                &super::servers::target(member, &tags, None),
+                (request, false),
+                RELAY_LIMIT,
+            )
             .await
     }
 }

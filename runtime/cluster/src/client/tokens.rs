@@ -129,6 +129,14 @@ impl Presenter {
         request.waits &= request.tokens.is_none() && request.configured.is_none();
     }
 
+    /// Adds all tokens to a request for another feed.
+    pub fn add_all_to(&self, request: &mut Follow) {
+        let lists = self.lock();
+        request.replaces_tokens = true;
+        request.tokens = Some(Tokens::of(lists.used.values().map(|(token, _)| token)));
+        request.configured = Some(Tokens::of(lists.configured.values().flatten()));
+    }
+
     /// Whether a token is in use that the rows of the last run have, and that the server was not sent yet.
     pub fn has_unsent(&self, view: &View) -> bool {
         let lists = self.lock();

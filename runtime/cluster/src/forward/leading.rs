@@ -161,6 +161,8 @@ pub(crate) fn priority(commands: &[Command]) -> Priority {
 fn read_error(error: ReadError) -> Failure {
     match error {
         ReadError::Stopped => ProposeError::Stopped.into(),
-        ReadError::NoLeader | ReadError::NotHeld(_) => ProposeError::NoLeader.into(),
+        ReadError::NoLeader | ReadError::NotHeld(_) | ReadError::TooLarge(_) => {
+            ProposeError::NoLeader.into()
+        }
     }
 }

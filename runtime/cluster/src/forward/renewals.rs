@@ -70,6 +70,8 @@ impl Sessions for Renewals {
 fn write_error(error: ReadError) -> WriteError {
     match error {
         ReadError::Stopped => WriteError::Stopped,
-        ReadError::NoLeader | ReadError::NotHeld(_) => WriteError::NoLeader,
+        ReadError::NoLeader | ReadError::NotHeld(_) | ReadError::TooLarge(_) => {
+            WriteError::NoLeader
+        }
     }
 }

@@ -15,8 +15,11 @@ pub(crate) use super::values::{Tokens, millis};
 pub(crate) const MAX_SHOWN: usize = 16_384;
 /// The most tokens of clients. Beyond them, the half that was not used for longest is dropped.
 pub(crate) const MAX_TOKENS: usize = 65_536;
-/// After this time without a change, an agent gets the present position.
-pub(crate) const HEARTBEAT: Duration = Duration::from_secs(2);
+/// After this time without a change, an agent gets the present position. Its connection rests for a little longer.
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(4);
+const _: () = assert!(HEARTBEAT.as_millis() + 250 < net::peers::REST.as_millis());
+/// The rows of an interest are large from this estimated size on. They are fetched apart from all other requests.
+pub(crate) const LARGE_BYTES: u64 = 1 << 20;
 
 /// The bytes of a request.
 pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
@@ -178,6 +181,9 @@ pub(crate) struct Follow {
     /// For the server that passes this on to another datacenter: the names of all queries among the interests.
     #[prost(string, repeated, tag = "19")]
     pub queries: Vec<String>,
+    /// A wanted interest whose rows have a larger estimated size is not added. Older versions accept any size.
+    #[prost(uint64, optional, tag = "20")]
+    pub max_bytes: Option<u64>,
 }
 
 impl Follow {
@@ -272,6 +278,12 @@ pub(crate) struct Response {
     pub status: u32,
     #[prost(message, repeated, tag = "14")]
     pub headers: Vec<Header>,
+    /// With changes: the wanted interests that were not added because of their size.
+    #[prost(bytes = "vec", repeated, tag = "15")]
+    pub large: Vec<Vec<u8>>,
+    /// With changes: how many agents follow the server.
+    #[prost(uint32, tag = "16")]
+    pub agents: u32,
 }
 
 /// A server of the log. With changes, only its address and its vote are sent.

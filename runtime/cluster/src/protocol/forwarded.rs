@@ -47,6 +47,13 @@ impl Forwarded {
         }
     }
 
+    /// Whether it is a blocking query.
+    pub fn is_blocking(&self) -> bool {
+        let query = self.target.split_once('?').map_or("", |(_, query)| query);
+        let mut indexes = query.split('&').filter_map(|pair| pair.strip_prefix("index="));
+        self.method == "GET" && indexes.any(|index| index != "0")
+    }
+
     /// The request of the agent at this address.
     pub fn read(self, agent: IpAddr) -> ApiRequest {
         let (Forwarded { method, target, headers, body, client, .. }, agent) =

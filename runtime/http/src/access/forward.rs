@@ -1,15 +1,21 @@
-//! The requests that a client agent passes to its server, because they need rows that it does not get.
+//! The requests that a client agent passes to its server, because they need rows that it does not get or hold.
 //!
 //! The server handles them as those of its own clients, without the tokens in its configuration.
 
-use crate::answer::{Answer, Content};
+use crate::answer::{Answer, Content, Stream};
+use crate::blocked::Data;
 use crate::call::Call;
 use crate::problem::Problem;
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
+use gocompat::url::query_escape;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use rutter_core::{ApiRequest, ApiResponse, BoxFuture, Headers, ReadError, ServerApi, WriteError};
+use net::http::LocalBody;
+use rutter_core::{
+    ApiRequest, ApiResponse, BackupError, BoxFuture, Headers, ReadError, ServerApi, WriteError,
+};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 /// When an agent passes a request on.
@@ -33,7 +39,9 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/agents" | "/v1/rutter/shut-out/" => When::Always,
         "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,
         "/v1/event/fire/" => When::Distant,
-        "/v1/catalog/services" => When::NodesHidden,
+        "/v1/catalog/services" if call.query.has("filter") || call.query.has("node-meta") => {
+            When::NodesHidden
+        }
         "/v1/rutter/drain/" | "/v1/rutter/flapping/" if call.request.head.method != Method::GET => {
             When::NodesHidden
         }
@@ -43,9 +51,28 @@ fn when(call: &Call) -> Option<When> {
         other if other.starts_with("/v1/acl/") || other.starts_with("/v1/connect/intentions") => {
             When::Filtered
         }
+        other
+            if call.request.head.method == Method::GET
+                && OF_ROWS.iter().any(|it| other.starts_with(it)) =>
+        {
+            When::Requested
+        }
         _ => return None,
     })
 }
+
+/// The reads that have the same result on every node, and whose rows may be more than an agent holds.
+const OF_ROWS: [&str; 6] = [
+    "/v1/kv/",
+    "/v1/catalog/",
+    "/v1/health/",
+    "/v1/session/",
+    "/v1/coordinate/",
+    "/v1/internal/ui/",
+];
+
+/// A response of a server is passed on in pieces of about this size.
+const PIECE_BYTES: usize = 1 << 20;
 
 impl Call {
     /// Whether an agent has passed the request to this server.
@@ -56,6 +83,15 @@ impl Call {
     /// Rejects what an agent passes on for any other endpoint, such as those of this server's own agent.
     pub fn check_forwarded(&self) -> Result<(), Problem> {
         if self.is_forwarded() && when(self).is_none() { Err(Problem::Blocked) } else { Ok(()) }
+    }
+
+    /// Whether this is a client agent whose server would give the response that its own rows would.
+    pub(crate) fn may_forward(&self) -> bool {
+        let settings = &self.context.settings;
+        settings.access.server.is_some()
+            && self.site.is_none()
+            && when(self).is_some()
+            && !settings.blocks_any(&[Data::Keys, Data::Services, Data::Nodes, Data::Sessions])
     }
 
     /// Whether this is a client agent that must pass the request on.
@@ -86,16 +122,20 @@ impl Call {
         let accepts_last_known = is_read
             && (self.query.has("stale") || self.query.has("cached"))
             && !matches!(when(self), Some(When::Always | When::Filtered));
-        let server = self.context.settings.access.server.clone();
-        let Some(server) = server.filter(|_| !accepts_last_known || self.here().reader.contact().0)
-        else {
+        if accepts_last_known && !self.here().reader.contact().0 {
             return Ok(None);
-        };
+        }
+        Ok(self.send_to_server().await?.map(answer))
+    }
+
+    /// The response of the server; `None` without one, or if its version does not accept such requests.
+    pub(crate) async fn send_to_server(&mut self) -> Result<Option<ApiResponse>, Problem> {
+        let Some(server) = self.context.settings.access.server.clone() else { return Ok(None) };
         let body = self.body().await?;
         self.request.put_back(body.clone());
         let sent = self.ending.run_until_cancelled(server.send(self.for_server(body))).await;
         match sent.ok_or(ReadError::Stopped)? {
-            Ok(response) => Ok(Some(answer(response))),
+            Ok(response) => Ok(Some(response)),
             Err(WriteError::Unsupported(_)) if !self.here().reader.view().is_filtered() => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -115,6 +155,12 @@ impl Call {
             .unwrap_or_default()
             .split('&')
             .filter(|pair| !pair.starts_with("token="));
+        let pairs = pairs.map(|pair| match pair {
+            "near=_agent" if self.site.is_none() => {
+                format!("near={}", query_escape(self.context.identity.node_name.as_str()))
+            }
+            other => other.to_owned(),
+        });
         let target = format!("{}?{}", head.uri.path(), pairs.collect::<Vec<_>>().join("&"));
         let (client, agent) = (self.request.peer, self.request.peer);
         ApiRequest { method: head.method.to_string(), target, headers, body, client, agent }
@@ -129,22 +175,28 @@ fn passed(headers: &HeaderMap) -> Headers {
         | "x-rutter-hidden"
         | "x-rutter-request-id" => false,
         "age" | "allow" | "cache-control" | "content-type" | "retry-after" | "x-cache" => true,
+        "content-security-policy" | "x-content-type-options" => true,
         _ => name.starts_with("x-consul-") || name.starts_with("x-rutter-"),
     };
     let passed = headers.iter().filter(|(name, _)| is_passed(name.as_str()));
     passed.map(|(name, value)| (name.to_string(), value.as_bytes().to_vec())).collect()
 }
 
-fn answer(ApiResponse { status, headers, body }: ApiResponse) -> Answer {
+/// The response for the agent's client.
+pub(crate) fn answer(ApiResponse { status, headers, body, rest }: ApiResponse) -> Answer {
     let valid = |(name, value): (String, Vec<u8>)| {
         HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok())
     };
-    let (kind, headers): (Vec<_>, _) =
-        headers.into_iter().filter_map(valid).partition(|(name, _)| name == CONTENT_TYPE);
-    let content = match kind.first() {
-        None => Content::Nothing,
-        Some((_, kind)) if kind == "application/json" => Content::Typed("application/json", body),
-        Some(_) => Content::Text(body),
+    // A stream has its type among its headers.
+    let is_kind = |(name, _): &(HeaderName, _)| name == CONTENT_TYPE && rest.is_none();
+    let (kind, headers): (Vec<_>, _) = headers.into_iter().filter_map(valid).partition(is_kind);
+    let content = match (kind.first(), rest) {
+        (_, Some(rest)) => Content::Stream(Stream::received(Some(body), rest)),
+        (None, _) => Content::Nothing,
+        (Some((_, kind)), _) if kind == "application/json" => {
+            Content::Typed("application/json", body)
+        }
+        (Some(_), _) => Content::Text(body),
     };
     Answer {
         status: StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY),
@@ -177,14 +229,38 @@ impl ServerApi for ForAgents {
             if self.ending.is_cancelled() {
                 return Err(WriteError::Stopped);
             }
-            let response = self.local.send_from(request, agent, Some(client)).await;
-            let (head, body) =
-                response.map_err(|error| WriteError::Unknown(error.to_string()))?.into_parts();
+            let (head, mut pieces) =
+                self.local.send_from(request, agent, Some(client)).await.into_parts();
+            let body = pieces
+                .read(PIECE_BYTES)
+                .await
+                .map_err(|error| WriteError::Unknown(error.to_string()))?;
             // The agent continues a blocking query at another server.
             if self.ending.is_cancelled() && method == "GET" {
                 return Err(WriteError::Stopped);
             }
-            Ok(ApiResponse { status: head.status.as_u16(), headers: passed(&head.headers), body })
+            let rest = (body.len() >= PIECE_BYTES).then(|| read_ahead(pieces));
+            Ok(ApiResponse {
+                status: head.status.as_u16(),
+                headers: passed(&head.headers),
+                body,
+                rest,
+            })
         })
     }
+}
+
+/// Makes each further piece of a response when the one before is taken.
+fn read_ahead(mut body: LocalBody) -> mpsc::Receiver<Result<Bytes, BackupError>> {
+    let (pieces, rest) = mpsc::channel(1);
+    tokio::spawn(async move {
+        while let Ok(room) = pieces.reserve().await {
+            match body.read(PIECE_BYTES).await {
+                Ok(piece) if piece.is_empty() => return,
+                Ok(piece) => room.send(Ok(piece)),
+                Err(error) => return room.send(Err(BackupError::Refused(error.to_string()))),
+            }
+        }
+    });
+    rest
 }

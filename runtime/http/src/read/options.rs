@@ -20,6 +20,8 @@ pub struct ReadOptions {
     pub wait: Duration,
     /// Whether the client accepts a cached response. Without a leader it gets this node's view.
     pub cached: bool,
+    /// The age of a result that a server gave earlier, if it is not from a view.
+    pub age: Option<Duration>,
     /// The past state to read instead of the present one.
     pub at: Option<At>,
 }
@@ -33,6 +35,7 @@ impl Default for ReadOptions {
             index: 0,
             wait: Duration::ZERO,
             cached: false,
+            age: None,
             at: None,
         }
     }
@@ -65,7 +68,7 @@ impl ReadOptions {
     /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
     pub fn contact(&self, reader: &dyn Reader) -> (bool, Duration) {
         match self.consistency {
-            None => reader.contact(),
+            None => self.age.map_or_else(|| reader.contact(), |age| (false, age)),
             // The leader has just confirmed it.
             Some(_) => (true, Duration::ZERO),
         }

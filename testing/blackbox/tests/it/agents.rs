@@ -3,6 +3,7 @@
 mod availability_zones;
 mod faults;
 mod holding;
+mod large;
 mod lives;
 mod outages;
 

@@ -82,7 +82,7 @@ pub fn rows([name, node, key]: [&str; 3], text: &str) -> [Command; 8] {
 pub struct Server {
     cluster: Cluster,
     peers: Peers,
-    target: Target,
+    pub target: Target,
 }
 
 impl Server {
@@ -157,7 +157,7 @@ impl Server {
         self.write(vec![Command::Acl(Change::Create(object, None).into())]).await;
     }
 
-    async fn write(&self, commands: Vec<Command>) {
+    pub async fn write(&self, commands: Vec<Command>) {
         let proposal = Proposal::explicit(Author::default(), Owner::http(), commands);
         let outcome = self.cluster.access().writer.propose(proposal).await.unwrap().outcome;
         assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");

@@ -75,26 +75,6 @@ fn a_default_read_on_one_agent_has_what_another_has_written() -> Result<()> {
 }
 
 #[test]
-fn a_prefix_that_is_larger_than_a_message_arrives_whole() -> Result<()> {
-    let (_, server) = server()?;
-    let mut http = server.client();
-    let value = |number: u8| vec![b'a' + number; 500 << 10];
-    for number in 0..20 {
-        http.put_ok(&format!("/v1/kv/large/{number}"), value(number))?;
-    }
-    let agent = started(&client("c1", &server))?;
-    let mut http = agent.client();
-    let keys = eventually("the keys", || http.get_json("/v1/kv/large/?keys"))?;
-    ensure!(keys.as_array().is_some_and(|keys| keys.len() == 20), "{keys}");
-    server.kill()?;
-    for number in [0, 9, 19] {
-        let read = http.get(&format!("/v1/kv/large/{number}?raw&stale"))?;
-        ensure!(read.text().as_bytes() == value(number), "key {number}");
-    }
-    Ok(())
-}
-
-#[test]
 fn the_commands_of_an_operator_work_on_an_agent() -> Result<()> {
     let (_, server) = server()?;
     let agent = started(&client("c1", &server))?;

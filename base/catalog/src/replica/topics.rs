@@ -1,0 +1,145 @@
+//! On a server: the keys by which a change finds the agents that it concerns.
+//!
+//! An agent has the topics of its interests and of its rights, and a change has those of its rows. If they have none in
+//! common, the agent's changes are empty. So a server reads each entry once, however many agents it has.
+
+use super::collect::node_of;
+use super::{Exposure, Visibility};
+use crate::state::State;
+use crate::tables::Before;
+use crate::tables::history::PastRow;
+use crate::{Interest, ServiceKey, View};
+use imbl::ordset::DiffItem;
+use model::Tenant;
+use model::acl::{Key, Kind, SecretDigest};
+
+/// Something that changes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Topic {
+    /// The rows of one key, or of a table. The change of a key has only [`Interest::Key`], and not its prefixes.
+    Rows(Interest),
+    /// One object of access control.
+    Object(Key),
+    /// The token with this digest.
+    Token(SecretDigest),
+    /// Any object that agents get if their tokens do not select them.
+    Objects,
+    /// Any entry, for rows that need not arrive at once.
+    AnyEntry,
+    /// What all agents get. They have it without naming it.
+    Everybody,
+}
+
+impl Topic {
+    /// Those of the rows by which a server decides whether an agent is the node with this name.
+    pub fn of_agent(name: &str) -> [Topic; 2] {
+        let node = crate::NodeKey::new(Tenant::DEFAULT, &name.into());
+        [Topic::Rows(Interest::Node(node)), Topic::Object(Kind::Enrolment.key(name))]
+    }
+}
+
+impl Interest {
+    /// The topics of its rows.
+    pub fn topics(&self) -> Vec<Topic> {
+        use Interest::*;
+        let tables = || self.tables().map(|it| Topic::Rows((it.interest)(self.tenant())));
+        match self {
+            Node(_) | Service(_) | ServiceNames(_) | Key(_) | Kv(_) | Session(..) => {
+                vec![Topic::Rows(self.clone())]
+            }
+            Query(tenant, _) => vec![Topic::Rows(Queries(*tenant))],
+            Address(..) | Owner(..) | History => vec![Topic::AnyEntry],
+            // Whether a check may be read depends on its instance.
+            Checks(tenant) => tables().chain([Topic::Rows(Services(*tenant))]).collect(),
+            Everything => tables().chain([Topic::AnyEntry]).collect(),
+            _ => tables().collect(),
+        }
+    }
+}
+
+impl Visibility {
+    /// Calls `changed` with each topic that only one of both depends on, and with whether that is this one.
+    pub fn topics_since(&self, earlier: &Visibility, mut changed: impl FnMut(Topic, bool)) {
+        fn side<'d, T>(item: DiffItem<'d, 'd, T>) -> (&'d T, bool) {
+            match item {
+                DiffItem::Add(it) => (it, true),
+                DiffItem::Remove(it) => (it, false),
+            }
+        }
+        for (digest, is_new) in earlier.digests.diff(&self.digests).map(side) {
+            changed(Topic::Token(*digest), is_new);
+        }
+        for (key, is_new) in earlier.linked.diff(&self.linked).map(side) {
+            changed(Topic::Object(key.clone()), is_new);
+        }
+        if self.exposure != earlier.exposure {
+            earlier.wide_topics().for_each(|topic| changed(topic, false));
+            self.wide_topics().for_each(|topic| changed(topic, true));
+        }
+    }
+
+    fn wide_topics(&self) -> impl Iterator<Item = Topic> {
+        let queries = Topic::Rows(Interest::Queries(Tenant::DEFAULT));
+        let queries = (self.exposure == Exposure::AllButSecrets).then_some(queries);
+        queries.into_iter().chain((!self.is_filtered()).then_some(Topic::Objects))
+    }
+}
+
+impl View {
+    /// Calls `changed` with the topics of all that has changed since an earlier view, possibly several times with one.
+    pub fn topics_since(&self, earlier: &View, mut changed: impl FnMut(Topic)) {
+        if !self.follows(earlier) {
+            return changed(Topic::Everybody);
+        }
+        if self.index() > earlier.index() {
+            changed(Topic::AnyEntry);
+        }
+        if self.tables().coordinates != earlier.tables().coordinates {
+            changed(Topic::Rows(Interest::Coordinates(Tenant::DEFAULT)));
+        }
+        if let Some((now, then)) = self.service_names.as_ref().zip(earlier.service_names.as_ref())
+            && now.diff(then).next().is_some()
+        {
+            changed(Topic::Rows(Interest::ServiceNames(Tenant::DEFAULT)));
+        }
+        for row in self.state().entries_after(earlier.index()).flat_map(|(_, entry)| &entry.rows) {
+            if let Some(node) = node_of(row) {
+                changed(Topic::Rows(Interest::Node(node)));
+            }
+            match row {
+                PastRow::Kv(key, _) => changed(Topic::Rows(Interest::Key(key.clone()))),
+                PastRow::Row(row) => of_row(self.state(), row, &mut changed),
+            }
+        }
+    }
+}
+
+/// The topics of a row besides that of its node. An entry that changes what is served for a service writes the service's
+/// indexes, so the other rows need not name it.
+fn of_row(state: &State, row: &Before, changed: &mut impl FnMut(Topic)) {
+    let narrow = match row {
+        Before::LockDelay(..) => return,
+        Before::Lease(..) => return changed(Topic::Everybody),
+        Before::Tombstone(key, _) => return changed(Topic::Rows(Interest::Key(key.clone()))),
+        Before::Acl(both @ (_, key), old) => {
+            let versions = old.iter().chain(state.acl.objects.get(both));
+            versions.filter_map(|it| it.token()).for_each(|it| changed(Topic::Token(it.digest)));
+            changed(Topic::Object(key.clone()));
+            if [Kind::Enabled, Kind::AgentRules, Kind::Exclusion].iter().any(|it| key.is_of(*it)) {
+                changed(Topic::Everybody);
+            } else if !key.is_of_nodes() {
+                changed(Topic::Objects);
+            }
+            None
+        }
+        Before::Service(key, _) => Some(Interest::Service(key.clone())),
+        Before::Session((tenant, id), _) => Some(Interest::Session(*tenant, *id)),
+        // It may be held because of the other row of its task, whose service is not written.
+        Before::Instance(key, Some(old)) => {
+            let other = state.other_row(key.tenant, old);
+            other.map(|it| Interest::Service(ServiceKey::new(key.tenant, &it.service)))
+        }
+        _ => None,
+    };
+    narrow.into_iter().chain([row.table_interest()]).for_each(|it| changed(Topic::Rows(it)));
+}

@@ -1,0 +1,95 @@
+//! The bytes of recent changes, so that agents that get the same rows share one encoding.
+
+use bytes::Bytes;
+use catalog::{Changes, format};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The most bytes of one generation; each list counts for [`ENTRY_BYTES`] more than its length.
+const MAX_BYTES: usize = 8 << 20;
+const ENTRY_BYTES: usize = 2 << 10;
+
+/// Encoded changes: the head of one agent, and the items that it may share with others.
+pub(super) type Parts = [Bytes; 2];
+
+/// The lists that were encoded last, in two generations.
+#[derive(Default)]
+pub(super) struct Encoded(Mutex<Generations>);
+
+#[derive(Default)]
+struct Generations {
+    young: HashMap<u64, Arc<(Changes, Bytes)>>,
+    old: HashMap<u64, Arc<(Changes, Bytes)>>,
+    bytes: usize,
+}
+
+impl Encoded {
+    /// Encodes changes, unless their items were encoded recently.
+    pub fn encode(&self, changes: Changes) -> Parts {
+        let (head, hash) = (Bytes::from(format::encode_head(&changes)), changes.items_hash());
+        let known = {
+            let all = self.lock();
+            all.young.get(&hash).or_else(|| all.old.get(&hash)).cloned()
+        };
+        if let Some(known) = known.filter(|known| known.0.has_items_of(&changes)) {
+            return [head, known.1.clone()];
+        }
+        let items = Bytes::from(format::encode_items(&changes, Vec::new()));
+        if (1..MAX_BYTES).contains(&items.len()) {
+            self.lock().insert(hash, changes, items.clone());
+        }
+        [head, items]
+    }
+
+    /// Drops the older generation, whose rows may have been removed from the catalog.
+    pub fn age(&self) {
+        self.lock().age();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Generations> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Generations {
+    fn insert(&mut self, hash: u64, changes: Changes, items: Bytes) {
+        if self.bytes + items.len() > MAX_BYTES {
+            self.age();
+        }
+        self.bytes += items.len() + ENTRY_BYTES;
+        self.young.insert(hash, Arc::new((changes, items)));
+    }
+
+    fn age(&mut self) {
+        (self.old, self.bytes) = (std::mem::take(&mut self.young), 0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::{Acl, Command, Interest, Interests, KvCondition, KvRowKey, KvWrite, Position};
+    use doubles::FakeCatalog;
+    use model::{KvKey, Owner, Tenant};
+    use rutter_core::Reader;
+
+    #[test]
+    fn the_same_rows_share_their_bytes_and_another_version_does_not() {
+        let (catalog, encoded) = (FakeCatalog::new(Acl::Off), Encoded::default());
+        let wanted = [Interest::Key(KvRowKey::new(Tenant::DEFAULT, b"k"))];
+        let changes =
+            || catalog.view().changes(Position::default(), None, &Interests::default(), &wanted);
+        for value in [b"1", b"2"] {
+            let write = KvWrite {
+                key: KvKey::new(b"k"),
+                value: value[..].into(),
+                flags: 0,
+                condition: KvCondition::Always,
+            };
+            catalog.write_as(Owner::http(), vec![Command::KvPut(write)]);
+            let [one, other] = [changes(), changes()].map(|it| encoded.encode(it));
+            assert_eq!(one[1].as_ptr(), other[1].as_ptr());
+            assert_eq!(other.concat(), format::encode_changes(&changes()));
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Lets agents begin to follow a server at a steady rate, so that thousands of them leave time for the log.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The time between two agents, after the first [`BURST`].
+const INTERVAL: Duration = Duration::from_millis(1);
+const BURST: u32 = 100;
+
+/// The longest wait, which is shorter than the time limit of the request.
+const MAX_WAIT: Duration = Duration::from_secs(20);
+
+/// The time of the last turn.
+#[derive(Default)]
+pub(super) struct Pace(Mutex<Option<Instant>>);
+
+impl Pace {
+    /// The time of the next turn, which may have passed; `None` if too many wait.
+    pub fn turn(&self, now: Instant) -> Option<Instant> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let earliest = now.checked_sub(INTERVAL * BURST).unwrap_or(now);
+        let turn = last.map_or(earliest, |last| last.max(earliest)) + INTERVAL;
+        (turn <= now + MAX_WAIT).then(|| *last.insert(turn))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_few_agents_do_not_wait_and_very_many_are_refused() {
+        let (pace, now) = (Pace::default(), Instant::now() + MAX_WAIT);
+        let turns: Vec<_> = std::iter::from_fn(|| pace.turn(now)).collect();
+        assert_eq!(turns.iter().filter(|turn| **turn <= now).count(), 100);
+        assert_eq!(
+            turns.iter().filter(|turn| **turn <= now + Duration::from_secs(1)).count(),
+            1100
+        );
+        assert_eq!(turns.len(), 20_100);
+        assert!(pace.turn(now + 2 * MAX_WAIT) < Some(now + 2 * MAX_WAIT));
+    }
+}

@@ -1,0 +1,80 @@
+//! The part of a client agent that follows the servers, without gossip, files or ports. Thousands fit into one process.
+
+use super::cache::Cache;
+use super::link::{Link, Route};
+use super::replicator::Replicator;
+use super::tokens::Presenter;
+use super::{Shared, access};
+use crate::machine::Published;
+use crate::tags::ServerTags;
+use catalog::{Acl, Interests};
+use gossip::{Member, Status, Tags};
+use model::Node;
+use net::peers::{Identity, Peers, Secrets};
+use rutter_core::{AgentTokens, CatalogAccess, Waiters};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// The configuration of a [`BareClient`].
+pub struct BareOptions {
+    /// Its row in the catalog, which something else registers.
+    pub node: Node,
+    /// The name of the datacenter.
+    pub datacenter: String,
+    /// The node ID and the address of each server, all of which it takes for alive.
+    pub servers: Vec<(u128, SocketAddr)>,
+    /// Its own tokens.
+    pub tokens: AgentTokens,
+    /// The rows that it holds.
+    pub pinned: Interests,
+}
+
+/// Follows the servers until it is dropped.
+pub struct BareClient {
+    /// The interfaces to the catalog.
+    pub access: CatalogAccess,
+    replicator: JoinHandle<()>,
+    _servers: watch::Sender<Arc<Vec<Member>>>,
+}
+
+impl BareClient {
+    /// Must be called within a tokio runtime.
+    pub fn start(options: BareOptions) -> BareClient {
+        let BareOptions { node, datacenter, servers, tokens, pinned } = options;
+        let identity = Identity {
+            datacenter,
+            node: node.id.unwrap_or_default().as_u128(),
+            ..Identity::default()
+        };
+        let peers = Peers::quiet(Secrets::default().with_identity(move || identity.clone()));
+        let link =
+            Link::new(Route::Direct(peers), Presenter::new(node.name.as_str(), Some(tokens)), None);
+        let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
+        let cache = Cache::new(Acl::Off, Arc::clone(&published), pinned, u64::MAX / 2);
+        let shared = Shared::new(node, published, cache, link, None);
+        let (servers, members) =
+            watch::channel(Arc::new(servers.into_iter().map(server).collect()));
+        let replicator = Replicator::new(Arc::clone(&shared), members, Duration::from_secs(3600));
+        BareClient {
+            access: access(&shared),
+            replicator: tokio::spawn(replicator.run()),
+            _servers: servers,
+        }
+    }
+}
+
+impl Drop for BareClient {
+    fn drop(&mut self) {
+        self.replicator.abort();
+    }
+}
+
+fn server((id, address): (u128, SocketAddr)) -> Member {
+    let mut tags =
+        Tags::from([("role".into(), "consul".into()), ("port".into(), address.port().to_string())]);
+    ServerTags::default().add_to(&mut tags);
+    Member { name: address.to_string(), id, address, tags, status: Status::Alive }
+}

@@ -1,0 +1,101 @@
+//! One request for changes with all pages of its response, for the agent's rows or for a copy of them.
+
+use super::Shared;
+use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
+use bytes::Bytes;
+use catalog::{Changes, Interest, Interests, Replica, format};
+use net::peers::Target;
+use std::time::Duration;
+
+/// How long a server may take for all rows of interests, and for each further page.
+pub(super) const FETCH_LIMIT: Duration = Duration::from_secs(30);
+
+/// The most bytes of one list of changes.
+const MAX_BYTES: usize = 2 << 30;
+
+/// Larger lists of changes are applied on a thread that may block.
+const BLOCKING_BYTES: usize = 64 << 10;
+
+/// An agent's end of a feed.
+pub(super) struct Feed {
+    agent: u64,
+    sequence: u64,
+}
+
+impl Feed {
+    pub fn new() -> Feed {
+        Feed { agent: super::replicator::random(), sequence: 0 }
+    }
+
+    /// The next request for these rows of a cluster, without tokens.
+    pub fn request(
+        &mut self,
+        (replica, cluster): (&Replica, &Bytes),
+        is_first: bool,
+        wanted: &[Interest],
+    ) -> Follow {
+        let position = replica.position();
+        self.sequence += 1;
+        Follow {
+            agent: self.agent,
+            sequence: self.sequence,
+            is_first,
+            cluster: cluster.clone(),
+            index: position.index.0,
+            changed: position.changed.0,
+            changed_at: position.changed_at.0,
+            added: encode_interests(replica.interests().iter().take_while(|_| is_first)),
+            wanted: encode_interests(wanted),
+            visibility: replica.visibility(),
+            ..Follow::default()
+        }
+    }
+
+    /// Takes the changes out of a response, and requests their further pages. Calls `arrived` for each page but the last.
+    pub async fn read(
+        &self,
+        (shared, server): (&Shared, &Target),
+        response: &mut Response,
+        arrived: impl Fn(),
+    ) -> Result<Vec<u8>, Failure> {
+        let mut bytes = Vec::from(std::mem::take(&mut response.bytes));
+        let mut has_more = response.has_more;
+        while has_more && bytes.len() < MAX_BYTES {
+            arrived();
+            let page = shared
+                .link
+                .send(server, Operation::NextPage(self.agent).own(), FETCH_LIMIT)
+                .await?;
+            bytes.extend_from_slice(&page.bytes);
+            has_more = page.has_more;
+        }
+        Ok(bytes)
+    }
+}
+
+impl Shared {
+    /// For the server that passes a request on to another datacenter: adds the names of the queries.
+    pub(super) fn add_queries(&self, request: &mut Follow, held: &Interests, wanted: &[Interest]) {
+        if self.site.is_some() {
+            let new = Interests::from_iter(wanted.iter().cloned());
+            request.queries = held.queries().chain(new.queries()).map(str::to_owned).collect();
+        }
+    }
+}
+
+/// Decodes changes and applies them, if they are long on a thread that may block.
+pub(super) async fn apply<T: Send + 'static, F: Future<Output = Result<T, Failure>>>(
+    bytes: Vec<u8>,
+    apply: impl FnOnce(Changes) -> F + Send + 'static,
+) -> Result<T, Failure> {
+    let unsupported = |error: &dyn ToString| Failure::new(Cause::Unsupported, error.to_string());
+    let is_long = bytes.len() > BLOCKING_BYTES;
+    let decode =
+        move || format::decode_changes(&bytes).map(apply).map_err(|error| unsupported(&error));
+    if !is_long {
+        return decode()?.await;
+    }
+    let runtime = tokio::runtime::Handle::current();
+    let applied = tokio::task::spawn_blocking(move || runtime.block_on(decode()?)).await;
+    applied.unwrap_or_else(|error| Err(unsupported(&error)))
+}

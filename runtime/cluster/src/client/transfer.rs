@@ -1,0 +1,119 @@
+//! Fetches a large interest while the agent goes on following its server.
+//!
+//! The rows go into a copy of the agent's rows, which has a feed of its own. When they are there, the copy catches up in
+//! one ordinary round and takes the place of the original. So the agent's view is always the catalog at one index.
+
+use super::Shared;
+use super::exchange::{self, FETCH_LIMIT, Feed};
+use crate::protocol::agents::{Cause, Failure, Follow, Operation, encode_interests};
+use bytes::Bytes;
+use catalog::{Interest, Replica};
+use net::peers::Target;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a server may take for the first page; it sends large rows to a few agents at a time.
+const QUEUE_LIMIT: Duration = Duration::from_secs(600);
+
+/// A copy of the agent's rows, and the interest that it is for.
+pub(super) struct Transfer {
+    shared: Arc<Shared>,
+    interest: Interest,
+    server: Target,
+    feed: Feed,
+    replica: Replica,
+    cluster: Bytes,
+    translates: bool,
+}
+
+impl Transfer {
+    /// Fetches the rows; `None` if there is no room for them.
+    pub async fn fetch(
+        shared: Arc<Shared>,
+        server: Target,
+        interest: Interest,
+    ) -> Result<Option<Transfer>, Failure> {
+        let cache = shared.cache.lock().await;
+        let (replica, cluster) = (cache.replica.clone(), cache.cluster.clone());
+        let (room, translates) = (cache.room_for(&interest), cache.translates);
+        drop(cache);
+        let (feed, wanted) = (Feed::new(), vec![interest.clone()]);
+        let mut this = Transfer { shared, interest, server, feed, replica, cluster, translates };
+        let request = this.feed.request((&this.replica, &this.cluster), true, &wanted);
+        let has_room =
+            this.exchange(Follow { max_bytes: Some(room), ..request }, wanted, QUEUE_LIMIT).await?;
+        Ok(has_room.then_some(this))
+    }
+
+    /// Brings the copy up to the agent's rows and interests, and replaces these. Returns the feed that follows them at
+    /// this server. No other request for changes may run meanwhile.
+    pub async fn finish(mut self, server: &Target) -> Result<Feed, Failure> {
+        let shared = Arc::clone(&self.shared);
+        let cache = shared.cache.lock().await;
+        let (held, at_least) = (cache.replica.interests().clone(), cache.replica.position().index);
+        let is_same_cluster = cache.cluster == self.cluster;
+        drop(cache);
+        let is_needed = |it: &&Interest| held.contains(it) || **it == self.interest;
+        let released: Vec<_> =
+            self.replica.interests().iter().filter(|it| !is_needed(it)).cloned().collect();
+        if !released.is_empty() {
+            self.replica.release(&released);
+        }
+        let wanted: Vec<_> =
+            held.iter().filter(|it| !self.replica.interests().contains(it)).cloned().collect();
+        let mut is_first = *server != std::mem::replace(&mut self.server, server.clone());
+        loop {
+            let request = self.feed.request((&self.replica, &self.cluster), is_first, &wanted);
+            let released = encode_interests(released.iter().filter(|_| !is_first));
+            let request =
+                Follow { released, at_least: at_least.0, max_bytes: Some(u64::MAX), ..request };
+            match self.exchange(request, wanted.clone(), FETCH_LIMIT).await {
+                Err(failure) if failure.cause() == Cause::NoFeed && !is_first => is_first = true,
+                result => break result.map(drop)?,
+            }
+        }
+        if !is_same_cluster || self.replica.position().index < at_least {
+            return Err(Failure::new(Cause::Unavailable, "the server is behind this agent"));
+        }
+        shared.cache.lock().await.replace(self.replica, self.interest);
+        shared.fetched.notify_one();
+        Ok(self.feed)
+    }
+
+    /// Returns whether the server has sent all that is wanted.
+    async fn exchange(
+        &mut self,
+        mut request: Follow,
+        wanted: Vec<Interest>,
+        limit: Duration,
+    ) -> Result<bool, Failure> {
+        let (shared, is_last) = (Arc::clone(&self.shared), request.at_least > 0);
+        shared.link.tokens.add_all_to(&mut request);
+        shared.add_queries(&mut request, self.replica.interests(), &wanted);
+        let mut response =
+            shared.link.send(&self.server, Operation::Follow(request).own(), limit).await?;
+        if response.cluster != self.cluster {
+            return Err(Failure::new(Cause::Unavailable, "the server is of another cluster"));
+        }
+        if !response.large.is_empty() {
+            return Ok(false);
+        }
+        // Rounds wait only for the last request.
+        let arrived = || _ = is_last.then(|| shared.link.count_page());
+        let bytes = self.feed.read((&shared, &self.server), &mut response, arrived).await?;
+        let (mut replica, translates) = (std::mem::take(&mut self.replica), self.translates);
+        self.replica = exchange::apply(bytes, move |mut changes| async move {
+            if !replica.accepts(&changes) {
+                return Err(Failure::new(Cause::Unsupported, "the server must send all rows"));
+            }
+            if translates {
+                changes.use_wan_addresses();
+            }
+            shared.metrics.rows.inc_by(changes.rows() as u64);
+            replica.apply(changes, &wanted);
+            Ok(replica)
+        })
+        .await?;
+        Ok(true)
+    }
+}

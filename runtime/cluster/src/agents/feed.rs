@@ -9,9 +9,10 @@ use super::sender::Sender;
 use crate::protocol::agents::{Cause, Failure, Follow, MAX_SHOWN, Response, decode_interests};
 use bytes::{Buf, Bytes};
 use catalog::{Changes, Interest, Interests, KvRowKey, Position, Topic, View, Visibility};
+use consensus::Leadership;
 use model::Index;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 
 /// The most interests of one agent: twice as many as it keeps.
@@ -27,6 +28,10 @@ pub(super) struct Feed {
     pub interests: Interests,
     pub presented: Presented,
     pub subscription: Subscription,
+    /// Has changed since the last response.
+    pub leadership: watch::Receiver<Leadership>,
+    /// The ID of the cluster at the first request.
+    pub cluster: Bytes,
     /// What the subscription has the topics of, besides the interests.
     rights: Visibility,
     near: Vec<KvRowKey>,
@@ -90,14 +95,20 @@ impl Step {
 
 impl Feed {
     /// The feed of the agent with this name, before its first request.
-    pub fn new(mut subscription: Subscription, name: &str) -> Feed {
+    pub fn new(
+        mut subscription: Subscription,
+        name: &str,
+        leadership: watch::Receiver<Leadership>,
+    ) -> Feed {
         subscription.update(Topic::of_agent(name).map(|topic| (topic, true)).into(), None);
-        let (interests, presented, rights, near, unsent) = Default::default();
+        let (interests, presented, cluster, rights, near, unsent) = Default::default();
         Feed {
             sequence: 0,
             interests,
             presented,
             subscription,
+            leadership,
+            cluster,
             rights,
             near,
             is_near_outdated: false,

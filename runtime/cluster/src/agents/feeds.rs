@@ -131,9 +131,6 @@ impl Feeds {
         request: Follow,
         failovers: Relayed,
     ) -> Result<Response, Failure> {
-        let cluster = self.consensus.status().cluster_id.filter(|_| self.reader.is_complete());
-        let cluster = cluster.ok_or_else(|| unavailable("the server has no cluster yet"))?;
-        let cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
         // A client waits for the others.
         if request.is_first && !request.confirms && request.at_least == 0 {
             let turn = self.pace.turn(Instant::now());
@@ -144,6 +141,12 @@ impl Feeds {
         }
         let feed = self.feed(request.agent, request.is_first.then_some(sender))?;
         let mut feed = feed.lock().await;
+        if request.is_first {
+            let cluster = self.consensus.status().cluster_id.filter(|_| self.reader.is_complete());
+            let cluster = cluster.ok_or_else(|| unavailable("the server has no cluster yet"))?;
+            feed.cluster = Bytes::copy_from_slice(&cluster.to_be_bytes());
+        }
+        let cluster = feed.cluster.clone();
         let from =
             if request.cluster == cluster { request.position() } else { Position::default() };
         feed.update(&request, from, sender)?;
@@ -172,6 +175,7 @@ impl Feeds {
                 Subscriber { sender: sender.clone(), interests, tokens, noted: Instant::now() },
             );
         }
+        feed.leadership.mark_unchanged();
         let (large, agents) = (encode_interests(&refused), self.agents() as u32);
         Ok(Response { is_confirmed, cluster, large, agents, ..self.with_state(feed.page()) })
     }
@@ -197,7 +201,8 @@ impl Feeds {
         if feeds.len() >= MAX_AGENTS {
             return Err(unavailable(format!("the server has {MAX_AGENTS} agents; add a server")));
         }
-        let feed = Feed::new(self.dispatcher.subscribe(), &sender.name);
+        let feed =
+            Feed::new(self.dispatcher.subscribe(), &sender.name, self.consensus.leadership());
         Ok(Arc::clone(feeds.entry(agent).or_insert(Arc::new(feed.into()))))
     }
 
@@ -233,9 +238,9 @@ impl Feeds {
     ) -> Result<Option<Parts>, Failure> {
         let is_short = request.max_bytes.is_none() || feed.subscription.is_lazy();
         let deadline = self.on_grid(if is_short { SHORT_HEARTBEAT } else { HEARTBEAT });
-        let (mut leadership, mut waits) = (self.consensus.leadership(), request.waits);
-        leadership.mark_unchanged();
         loop {
+            let is_led_alike = matches!(feed.leadership.has_changed(), Ok(false));
+            let waits = request.waits && is_led_alike && Instant::now() < deadline;
             let step = feed.step(stated, sender)?;
             if !waits || !step.is_empty() {
                 if !step.continues() {
@@ -253,7 +258,6 @@ impl Feeds {
                 () = feed.subscription.woken() => {}
                 () = sleep_until(deadline) => {}
             }
-            waits = Instant::now() < deadline && matches!(leadership.has_changed(), Ok(false));
         }
     }
 

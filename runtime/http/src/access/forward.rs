@@ -8,6 +8,7 @@ use crate::call::Call;
 use crate::problem::Problem;
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
+use catalog::{Acl, View};
 use gocompat::url::query_escape;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
@@ -74,6 +75,11 @@ const OF_ROWS: [&str; 6] = [
 /// A response of a server is passed on in pieces of about this size.
 const PIECE_BYTES: usize = 1 << 20;
 
+/// Whether the ACL settings of this node refuse more than those of its cluster.
+fn has_stricter_acl(view: &View) -> bool {
+    view.acl_settings() != View::new(Acl::Off).replaced_by(view.state().clone()).acl_settings()
+}
+
 impl Call {
     /// Whether an agent has passed the request to this server.
     pub fn is_forwarded(&self) -> bool {
@@ -92,6 +98,7 @@ impl Call {
             && self.site.is_none()
             && when(self).is_some()
             && !settings.blocks_any(&[Data::Keys, Data::Services, Data::Nodes, Data::Sessions])
+            && !has_stricter_acl(&self.here().reader.view())
     }
 
     /// Whether this is a client agent that must pass the request on.

@@ -82,13 +82,21 @@ fn a_large_prefix_is_held_from_its_second_read_on() -> Result<()> {
 }
 
 #[test]
-fn keys_that_an_agent_blocks_are_not_listed_by_its_server_either() -> Result<()> {
+fn keys_that_an_agent_blocks_or_denies_are_not_listed_by_its_server_either() -> Result<()> {
     let (_, server) = server()?;
     put_values(&server, "app/secret/", 0..3)?;
     server.client().put_ok("/v1/kv/app/open", "1")?;
     let blocks = r#"http_config { block_endpoints = ["/v1/kv/app/secret"] }"#;
     let agent = started(&client("c1", &server).args(&["-hcl", blocks]))?;
     ensure!(agent.client().get_json("/v1/kv/app/?keys")? == json!(["app/open"]));
+    let denies = r#"acl { enabled = true default_policy = "deny" }"#;
+    let stricter = client("c2", &server).args(&["-hcl", denies]).listen()?;
+    eventually("no key", || {
+        let read = stricter.client().get("/v1/kv/app/?keys")?;
+        assert!(!read.text().contains("app/"), "{}", read.text());
+        ensure!(read.status < 500, "{read:?}");
+        Ok(())
+    })?;
     Ok(())
 }
 

@@ -17,6 +17,7 @@ mod dns;
 mod dns_large;
 mod dns_load;
 mod ecs;
+mod fleet;
 mod gossip;
 mod grpc;
 mod haproxy;
@@ -50,6 +51,10 @@ mod watchers;
 
 use anyhow::{Result, bail, ensure};
 use std::time::Instant;
+
+/// Thousands of agents run in this process, with the allocator that they have in the program.
+#[global_allocator]
+static ALLOCATOR: os::Allocator = os::Allocator;
 
 /// A benchmark.
 struct Bench {
@@ -98,6 +103,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
+    Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },

@@ -56,7 +56,11 @@ pub fn bench(names: &[String], program: Option<PathBuf>) -> Result<()> {
     run(&mut build)?;
     let built = target_directory()?.join("release");
     let program = program.unwrap_or_else(|| built.join("rutter"));
-    run(Command::new(built.join("bench")).args(names).env("RUTTER_BIN", program))
+    let mut bench = Command::new(built.join("bench"));
+    if names.is_empty() || names.iter().any(|name| name == "fleet") {
+        bench.env("CONSUL_BIN", crate::full_tier::consul()?);
+    }
+    run(bench.args(names).env("RUTTER_BIN", program))
 }
 
 /// Runs one server on this machine, with a sample service, until Ctrl-C.

@@ -101,6 +101,14 @@ pub fn install() -> Result<()> {
     NEXTEST.install().map(drop)
 }
 
+/// Installs the real Consul, if it is missing, and returns its path.
+pub fn consul() -> Result<std::path::PathBuf> {
+    let root = shell::target_directory()?.join(CLIENTS);
+    let set = SETS.iter().find(|set| set.name == "stack").expect("it is in the list");
+    packages::install(set, Path::new(PINNED_IN), &root, true)?;
+    Ok(root.join("stack/programs/bin/consul"))
+}
+
 /// A line for each kind of which something is missing.
 fn missing(clients: &Path) -> Result<String> {
     let programs = PROGRAMS.split_whitespace().filter_map(|pair| pair.split_once('='));

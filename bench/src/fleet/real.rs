@@ -1,0 +1,73 @@
+//! Agents as processes. Their clients use `?cached`, with which an agent of Consul holds a service too.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use super::servers::{Servers, get, megabytes, secret};
+use super::{Versions, held};
+use crate::cluster::members::until;
+use crate::measure::Spread;
+use crate::process::{Server, free_port};
+
+/// They run until this is dropped.
+pub struct Agents {
+    pub versions: Versions,
+    all: Vec<Server>,
+    has_ended: Arc<AtomicBool>,
+}
+
+impl Agents {
+    /// Starts one after the other, each with a client that waits for changes of `web`.
+    pub fn start(servers: &Servers, count: u64) -> Result<Agents> {
+        let mut agents =
+            Agents { versions: Versions::new(count), all: Vec::new(), has_ended: Arc::default() };
+        for agent in 0..count {
+            let tokens = format!(r#"agent = "{0}" default = "{0}""#, secret(agent));
+            let arguments = [format!("-serf-lan-port={}", free_port()?), servers.join()];
+            let (process, _) =
+                servers.system.start(&format!("agent-{agent}"), &tokens, &arguments)?;
+            let port = process.http_port;
+            until("an agent", || get(port, "/v1/catalog/service/consul"))
+                .with_context(|| process.log().unwrap_or_default())?;
+            for service in held(agent, count) {
+                until("a service", || get(port, &format!("/v1/health/service/{service}?cached")))?;
+            }
+            let (versions, has_ended) = (agents.versions.clone(), Arc::clone(&agents.has_ended));
+            std::thread::spawn(move || {
+                let mut index = 0;
+                while !has_ended.load(Relaxed) {
+                    match next_version(port, &mut index) {
+                        Ok(version) => versions.set(agent, version),
+                        Err(_) => std::thread::sleep(Duration::from_millis(100)),
+                    }
+                }
+            });
+            agents.all.push(process);
+        }
+        Ok(agents)
+    }
+
+    /// The megabytes of each.
+    pub fn memory(&self) -> Result<Spread> {
+        megabytes(self.all.iter())
+    }
+}
+
+impl Drop for Agents {
+    fn drop(&mut self) {
+        self.has_ended.store(true, Relaxed);
+    }
+}
+
+fn next_version(port: u16, index: &mut u64) -> Result<u32> {
+    let (head, rows) =
+        get(port, &format!("/v1/health/service/web?cached&wait=100s&index={index}"))?;
+    let line = head.lines().find_map(|line| line.strip_prefix("x-consul-index:"));
+    *index = line.context("no index")?.trim().parse()?;
+    let ports =
+        rows.as_array().into_iter().flatten().filter_map(|row| row["Service"]["Port"].as_u64());
+    Ok(ports.max().context("no instance")?.try_into()?)
+}

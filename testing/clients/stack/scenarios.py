@@ -87,6 +87,7 @@ def fill_consul() -> str:
     api("catalog/register", node, OLD)
     api("query", {"Name": "q", "Service": {"Service": "db"}}, OLD, "POST")
     run("consul", "intention", "create", f"-http-addr={OLD}:8500", "web", "db")
+    api("config", {"Kind": "proxy-defaults", "Name": "global", "Config": {"protocol": "http"}}, OLD)
     return str(api("acl/token", {"Roles": [{"Name": "r"}]}, OLD)["SecretID"])
 
 
@@ -96,6 +97,7 @@ def check_copy(token: str) -> None:
     assert api("kv/closed?raw", at=NEW) == 2
     assert api("query/q/execute", at=NEW)["Nodes"][0]["Service"]["Port"] == 5
     assert api("connect/intentions/check?source=web&destination=db", at=NEW)["Allowed"]
+    assert api("config/proxy-defaults/global", at=NEW)["Config"] == {"protocol": "http"}
     run(*LIVE, "-compare")
 
 

@@ -15,6 +15,13 @@ const DURATIONS: [&str; 5] = [
     "RequestTimeout",
     "IdleTimeout",
 ];
+/// Structures whose durations are nanoseconds in JSON too.
+const WITH_NANOSECONDS: [&str; 2] = ["JWKSCluster", "TimeoutFilter"];
+/// Structures in which a number that is 0 differs from a missing one.
+const WITH_ZEROS: [&str; 2] = ["Weights", "Limits"];
+/// Other fields of that kind.
+const ZEROS: [&str; 4] =
+    ["BaseEjectionTime", "EnforcingConsecutive5xx", "MaxEjectionPercent", "MaxRequestHeadersKB"];
 /// Fields that the API does not show.
 const INTERNAL: [&str; 2] = ["Hash", "LocallyRegisteredAsSidecar"];
 /// The seconds from Go's year 1 to 1970.
@@ -31,7 +38,9 @@ pub fn record(kind: u8, record: Packed) -> io::Result<Value> {
         // A config entry is bytes, with its kind and then a request.
         (22, Some(mut bytes)) => {
             object.insert("Kind".into(), value(&decode(&mut bytes)?, "", false));
-            decode(bytes)?["Entry"].clone()
+            let entry = &decode(bytes)?["Entry"];
+            // `proxy-defaults` is bytes once more.
+            entry.as_slice().map_or_else(|| Ok(entry.clone()), decode)?
         }
         _ => record,
     };
@@ -39,6 +48,10 @@ pub fn record(kind: u8, record: Packed) -> io::Result<Value> {
         return Err(io::Error::other(format!("a record of type {kind} has no fields")));
     };
     object.extend(fields);
+    if kind == 22 && object.get("Kind").is_some_and(|it| it == "proxy-defaults") {
+        // It repeats a value of `Config`, and the API does not have it.
+        object.shift_remove("Protocol");
+    }
     if let Some(bytes) = record["Value"].as_slice().filter(|_| kind == 2) {
         object.insert("Value".into(), base64::prelude::BASE64_STANDARD.encode(bytes).into());
     }
@@ -61,14 +74,16 @@ fn value(packed: &Packed, name: &str, is_users: bool) -> Value {
             members.iter().map(|(key, it)| (string(key), value(it, "", true))).collect()
         }
         Packed::Map(fields) => {
-            fields.iter().filter_map(|(key, it)| field(name, string(key), it)).collect()
+            // In a map of services, a key is a structure with the name.
+            let text = |key: &Packed| string(if key.is_map() { &key["Name"] } else { key });
+            fields.iter().filter_map(|(key, it)| field(name, text(key), it)).collect()
         }
     }
 }
 
 /// A snapshot has all fields, also the empty ones that the API omits and may reject.
 fn field(parent: &str, name: String, packed: &Packed) -> Option<(String, Value)> {
-    let is_duration = DURATIONS.contains(&&*name)
+    let is_duration = DURATIONS.contains(&&*name) && !WITH_NANOSECONDS.contains(&parent)
         || parent == "Definition" && matches!(&*name, "Interval" | "Timeout");
     let value = match packed.as_i64() {
         Some(nanos @ 1..) if is_duration => gocompat::duration::format(nanos).into(),
@@ -77,7 +92,8 @@ fn field(parent: &str, name: String, packed: &Packed) -> Option<(String, Value)>
             None => value(packed, &name, false),
         },
     };
-    let is_kept = value.is_object() || value.is_array() || parent == "Weights" || !is_empty(&value);
+    let is_given = value.is_number() && (WITH_ZEROS.contains(&parent) || ZEROS.contains(&&*name));
+    let is_kept = value.is_object() || value.is_array() || is_given || !is_empty(&value);
     (is_kept && !INTERNAL.contains(&&*name)).then_some((name, value))
 }
 
@@ -94,4 +110,57 @@ fn time(packed: &Packed) -> Option<jiff::Timestamp> {
 
 fn string(packed: &Packed) -> String {
     String::from_utf8_lossy(packed.as_slice().unwrap_or_default()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn packed(value: &Value) -> Packed {
+        match value {
+            Value::Object(fields) => Packed::Map(
+                fields.iter().map(|(name, it)| (name.as_str().into(), packed(it))).collect(),
+            ),
+            Value::String(text) => text.as_str().into(),
+            other => other.as_i64().map_or(Packed::Nil, Packed::from),
+        }
+    }
+
+    fn bytes(values: &[Packed]) -> Packed {
+        let mut bytes = Vec::new();
+        values.iter().for_each(|it| rmpv::encode::write_value(&mut bytes, it).unwrap());
+        bytes.into()
+    }
+
+    #[track_caller]
+    fn check(entry: Packed, mut expected: Value) {
+        let request = Packed::Map(vec![("Entry".into(), entry)]);
+        expected["Kind"] = "proxy-defaults".into();
+        assert_eq!(record(22, bytes(&["proxy-defaults".into(), request])).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_config_entry_is_as_the_api_returns_it() {
+        let defaults = json!({ "Name": "global", "Config": { "protocol": "http", "n": 0 } });
+        check(bytes(&[packed(&defaults)]), defaults);
+        check(bytes(&[packed(&json!({ "Protocol": "http" }))]), json!({}));
+        let services = Packed::Map(vec![(packed(&json!({ "Name": "web" })), 1.into())]);
+        check(
+            Packed::Map(vec![("Services".into(), services)]),
+            json!({ "Services": { "web": 1 } }),
+        );
+        check(
+            packed(&json!({ "ConnectTimeout": 5, "Port": 0 })),
+            json!({ "ConnectTimeout": "5ns" }),
+        );
+        for same in [
+            json!({ "JWKSCluster": { "ConnectTimeout": 5 } }),
+            json!({ "TimeoutFilter": { "RequestTimeout": 5, "IdleTimeout": 6 } }),
+            json!({ "Limits": { "MaxConnections": 0 }, "EnforcingConsecutive5xx": 0 }),
+        ] {
+            check(packed(&same), same);
+        }
+        check(packed(&json!({ "Limits": { "MaxConnections": null } })), json!({ "Limits": {} }));
+    }
 }

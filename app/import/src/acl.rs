@@ -4,7 +4,7 @@ use super::inventory::Inventory;
 use super::record::Marks;
 use super::row::{AclKind, Id, Row, is_empty, pruned, text};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const fn kind(
     name: &'static str,
@@ -39,6 +39,9 @@ pub fn row(kind: &'static AclKind, mut body: Value) -> Option<(Id, Row)> {
     let mut id = text(&body[kind.id]).to_lowercase();
     if id.is_empty() {
         id = format!("of index {}", body["CreateIndex"]);
+    } else if kind == TOKEN {
+        // Consul keeps the case of an id that a user has chosen, and rutter does not.
+        body[kind.id] = id.as_str().into();
     }
     let mut grants = LINKS.iter().map(|it| it.0).chain(IDENTITIES).chain(["Rules"]);
     if is_built_in(&id) && (kind == POLICY || grants.all(|field| is_empty(&body[field]))) {
@@ -80,6 +83,12 @@ fn each<'v>(body: &'v mut Value, list: &str) -> impl Iterator<Item = &'v mut Val
 /// JSON has `name`, and a snapshot `Name`.
 fn variables(given: &Value) -> Value {
     json!({ "name": given.get("name").unwrap_or(&given["Name"]) })
+}
+
+/// The keys in the rules of a policy that rutter does not apply, such as `namespace` of Consul Enterprise.
+pub fn ignored_keys(policy: &Row) -> BTreeSet<String> {
+    let rules = catalog::acl::Rules::parse(policy.text("Rules"));
+    rules.iter().flat_map(|it| it.ignored()).cloned().collect()
 }
 
 /// Prepares the objects of the source for the target.
@@ -140,6 +149,14 @@ mod tests {
     fn of(objects: Vec<(&'static AclKind, Value)>) -> Inventory {
         let rows = objects.into_iter().filter_map(|(kind, body)| row(kind, body)).collect();
         Inventory { rows, ..Inventory::default() }
+    }
+
+    #[test]
+    fn the_case_of_the_id_of_a_token_is_no_difference() {
+        assert_eq!(
+            row(TOKEN, json!({ "AccessorID": "A" })),
+            row(TOKEN, json!({ "AccessorID": "a" }))
+        );
     }
 
     #[test]

@@ -157,7 +157,7 @@ impl Consul {
 
     fn reader(&self, url: &str) -> Result<Reader, String> {
         let looks_like_file =
-            !url.contains(':') && (url.starts_with(['/', '.']) || url.ends_with(".snap"));
+            url.starts_with(['/', '.']) || url.ends_with(".snap") && !url.contains("://");
         if !looks_like_file && !std::path::Path::new(url).is_file() {
             return Ok(Reader::new(self.source.system(url)?, None));
         }

@@ -326,6 +326,13 @@ fn note_gaps(
         let text = "logins need the type jwt; the tokens of these methods work, but no new ones are issued";
         report.note_if(row.text("Type") != "jwt", Topic::Warning, text, id);
     }
+    for (id, row) in source.rows.iter().filter(|(id, _)| id.table() == super::acl::POLICY.table) {
+        for key in super::acl::ignored_keys(row) {
+            let text =
+                format!("rules in `{}` neither allow nor deny in rutter", key.escape_debug());
+            report.note(Topic::Warning, text, &format!("{id} ({})", row.text("Name")));
+        }
+    }
     for id in source.managed.iter().filter(|id| matches!(id, Id::Key(_))) {
         report.note(Topic::LeftOut, "the lock, whose session is not copied; the value is", id);
     }
@@ -351,5 +358,29 @@ fn reason_for(kept: Kept, from: &str, to: &str) -> (Topic, String) {
             Topic::Held,
             format!("many are missing in {from} at once; {allow}, and -follow does after 30s"),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acl;
+
+    #[test]
+    fn rules_of_consul_enterprise_are_named() {
+        let rules = r#"acl = "read" namespace "default" { key "a" { policy = "deny" } }"#;
+        let policy = serde_json::json!({ "ID": "1", "Name": "team", "Rules": rules });
+        let rows = acl::row(acl::POLICY, policy).into_iter().collect();
+        let mut report = Report::default();
+        note_gaps(
+            &Inventory { rows, ..Inventory::default() },
+            &BTreeMap::new(),
+            "Consul",
+            &mut report,
+        );
+        assert_eq!(
+            report.note_lines(),
+            ["Warning: rules in `namespace` neither allow nor deny in rutter", "  policy 1 (team)"]
+        );
     }
 }

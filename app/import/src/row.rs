@@ -17,6 +17,9 @@ const USER_MAPS: [&str; 7] =
 const ASSIGNED: [&str; 7] =
     ["CreateIndex", "ModifyIndex", "Datacenter", "Partition", "Namespace", "PeerName", "Hash"];
 
+/// The fields that say where in Consul Enterprise an object is.
+const TENANCY: [&str; 2] = ["Namespace", "Partition"];
+
 /// Fields of an intention that Consul returns and does not accept.
 const OF_OLD_INTENTIONS: [&str; 4] =
     ["LegacyID", "LegacyMeta", "LegacyCreateTime", "LegacyUpdateTime"];
@@ -190,7 +193,11 @@ impl Row {
     }
 
     /// A check, as in `/v1/health/state`.
-    pub fn check(body: Value) -> (Id, Row) {
+    pub fn check(mut body: Value) -> (Id, Row) {
+        // Consul returns this duration as nanoseconds, and rutter as text.
+        if let Some(nanos @ 1..) = body["Definition"]["TTL"].as_i64() {
+            body["Definition"]["TTL"] = gocompat::duration::format(nanos).into();
+        }
         let node = text(&body["Node"]).to_owned();
         let id = Id::check(&node, text(&body["CheckID"]));
         (id, Row::new(pruned(body), node, &["Node", "ServiceName", "ServiceTags"]))
@@ -206,7 +213,8 @@ impl Row {
     }
 
     /// A prepared query; one without a name is identified by its id.
-    pub fn query(body: Value) -> (Id, Row) {
+    pub fn query(mut body: Value) -> (Id, Row) {
+        body.get_mut("Service").into_iter().for_each(remove_default_tenancy);
         let (name, id) = (text(&body["Name"]), text(&body["ID"]).to_owned());
         let is_named = !name.is_empty() || !is_empty(&body["Template"]);
         let name = if is_named { name.to_lowercase() } else { id.clone() };
@@ -215,6 +223,7 @@ impl Row {
 
     /// A config entry.
     pub fn entry(mut body: Value) -> (Id, Row) {
+        remove_default_tenancy(&mut body);
         let has_ids = body["Sources"][0]["LegacyID"].as_str().is_some_and(|id| !id.is_empty());
         let with_ids = if has_ids { body["Sources"].to_string() } else { String::new() };
         let sources = body.get_mut("Sources").and_then(Value::as_array_mut).into_iter().flatten();
@@ -246,6 +255,25 @@ impl Row {
         if fields.and_then(|fields| fields.remove(field)).is_some() {
             self.digest = Digest::new().value(&self.body, false).finish();
         }
+    }
+}
+
+/// Consul Enterprise names the default namespace and partition in an object and in each reference within it, where the
+/// community edition and rutter reject them. An object that does not name them itself is not of Consul Enterprise.
+fn remove_default_tenancy(object: &mut Value) {
+    fn remove(value: &mut Value) {
+        match value {
+            Value::Array(items) => items.iter_mut().for_each(remove),
+            Value::Object(fields) => {
+                fields.retain(|name, it| !(TENANCY.contains(&name.as_str()) && it == "default"));
+                let own = fields.iter_mut().filter(|(name, _)| !is_user_map(name));
+                own.for_each(|(_, it)| remove(it));
+            }
+            _ => {}
+        }
+    }
+    if TENANCY.iter().any(|name| object[name] == "default") {
+        remove(object);
     }
 }
 
@@ -352,6 +380,29 @@ mod tests {
         check(json!({"Tags": ["a", "b"]}), json!({"Tags": ["b", "a"]}), false);
         check(json!({"Tags": ["ab"]}), json!({"Tags": ["a", "b"]}), false);
         check(json!({"Port": 1}), json!({"Port": "1"}), false);
+    }
+
+    #[test]
+    fn the_ttl_of_a_check_is_the_same_as_a_number_and_as_text() {
+        let digest = |ttl: Value| Row::check(json!({ "Definition": { "TTL": ttl } })).1.digest;
+        assert_eq!(digest(json!(90_000_000_000_i64)), digest(json!("1m30s")));
+    }
+
+    #[test]
+    fn references_lose_the_default_namespace_of_consul_enterprise() {
+        let (team, meta) = (json!({ "Namespace": "team" }), json!({ "Namespace": "default" }));
+        let web = json!({ "Name": "web", "Namespace": "default", "Partition": "default" });
+        let entry = json!({ "Namespace": "default", "Sources": [web, team], "Meta": meta });
+        assert_eq!(
+            Row::entry(entry).1.body,
+            json!({ "Sources": [{ "Name": "web" }, team], "Meta": meta })
+        );
+        assert_eq!(
+            Row::query(json!({ "Service": web })).1.body,
+            json!({ "Service": { "Name": "web" } })
+        );
+        let community = json!({ "Redirect": meta });
+        assert_eq!(Row::entry(community.clone()).1.body, community);
     }
 
     #[test]

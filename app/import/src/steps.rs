@@ -3,12 +3,12 @@
 use super::compare::Comparison;
 use super::dns::Resolvers;
 use super::follow::{Replicator, TICK};
-use super::inventory::Direction;
+use super::inventory::{Direction, items};
 use super::protection::Protection;
 use super::record::Phase;
 use super::report::{Report, Topic};
 use super::round::{Import, Progress};
-use super::row::{Id, Part};
+use super::row::{Id, Part, text};
 use super::system::Error;
 use client::failure::{Failure, Outcome};
 use client::output::{self, Format};
@@ -32,6 +32,10 @@ const NEVER_COPIED: [(&str, &str); 4] = [
     ("coordinates", "/v1/coordinate/nodes"),
     ("peerings", "/v1/peerings"),
 ];
+
+/// The lists of Consul Enterprise of which only `default` is read.
+const TENANTS: [(&str, &str); 2] =
+    [("namespace", "/v1/namespaces"), ("partition", "/v1/partitions")];
 
 /// The systems, and how the steps treat them.
 pub struct Steps {
@@ -135,6 +139,13 @@ impl Steps {
         {
             let list = source.system.find(path).await?;
             counts.extend(list.and_then(|it| Some((name.to_owned(), it.as_array()?.len()))));
+        }
+        for (kind, path) in TENANTS.into_iter().filter(|_| source.snapshot.is_none()) {
+            for tenant in items(source.system.find(path).await?.unwrap_or_default()) {
+                let (name, why) =
+                    (text(&tenant["Name"]), "all data of other namespaces and partitions");
+                report.note_if(name != "default", Topic::LeftOut, why, &format!("{kind} {name}"));
+            }
         }
         report
             .remark(Topic::LeftOut, "sessions, events, coordinates and the certificate authority");

@@ -42,6 +42,8 @@ pub struct Data {
     pub queries: BTreeMap<String, Value>,
     /// Config entries by kind and name.
     pub entries: BTreeMap<(String, String), Value>,
+    /// The names of the namespaces, which only Consul Enterprise has.
+    pub namespaces: Vec<String>,
     /// The token that requests must have.
     pub token: Option<String>,
     /// Whether the token has lost its rights, so that lists are empty and marked as filtered.

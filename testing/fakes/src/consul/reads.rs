@@ -9,6 +9,10 @@ use crate::http::{Reply, Request};
 
 /// Responds to a `GET`.
 pub(super) fn respond(data: &Data, request: &Request) -> Reply {
+    if request.path == "/v1/namespaces" && !data.namespaces.is_empty() {
+        let list = data.namespaces.iter().map(|name| json!({ "Name": name }));
+        return Reply::json(200, &list.collect());
+    }
     let nothing = Data::default();
     let visible = if data.is_filtering { &nothing } else { data };
     let (family, rest) =

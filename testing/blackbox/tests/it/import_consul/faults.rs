@@ -120,6 +120,19 @@ fn nodes_may_change_their_id_and_their_name() -> Result<()> {
 }
 
 #[test]
+fn other_namespaces_are_named_as_left_out() -> Result<()> {
+    let both = Move::new()?;
+    both.consul.change(|data| data.namespaces = vec!["default".into(), "team".into()]);
+    contains(&both.import("", 0)?, &["other namespaces and partitions\n  namespace team\n"])
+}
+
+#[test]
+fn a_missing_file_is_not_taken_for_an_address() -> Result<()> {
+    let ran = Cli::new().run(&["import", "consul", "./backup-10:30.snap"])?;
+    contains(&ran.err, &["cannot read ./backup-10:30.snap"])
+}
+
+#[test]
 fn wrong_uses_change_nothing() -> Result<()> {
     let both = Move::new()?;
     let (url, before) = (both.consul.url(), both.last_write()?);

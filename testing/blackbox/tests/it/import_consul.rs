@@ -27,12 +27,21 @@ impl Move {
 
     /// Runs the command, requires its exit code, and returns all its output.
     fn import(&self, flags: &str, code: i32) -> Result<String> {
+        self.outputs(flags, code).map(|(out, err)| out + &err)
+    }
+
+    /// The same with `-format=json`. On a busy machine, standard error has lines of progress.
+    fn report(&self, flags: &str, code: i32) -> Result<Value> {
+        Ok(self.outputs(&format!("{flags} -format=json"), code)?.0.parse()?)
+    }
+
+    fn outputs(&self, flags: &str, code: i32) -> Result<(String, String)> {
         let url = self.consul.url();
         let words =
             Vec::from_iter(["import", "consul", &url].into_iter().chain(flags.split_whitespace()));
         let ran = Cli::of(self.rutter.http).run(&words)?;
         ensure!(ran.code == code, "{flags}: exit code {}\n{}{}", ran.code, ran.out, ran.err);
-        Ok(ran.out + &ran.err)
+        Ok((ran.out, ran.err))
     }
 
     /// Starts following, and waits for the first round of each part.

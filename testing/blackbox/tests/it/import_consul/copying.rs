@@ -163,7 +163,7 @@ fn a_comparison_names_each_different_answer() -> Result<()> {
         "Only in rutter\n  key own\n",
     ];
     contains(&both.import("-compare", 2)?, &expected)?;
-    let report: Value = serde_json::from_str(&both.import("-compare -only=keys -format=json", 2)?)?;
+    let report = both.report("-compare -only=keys", 2)?;
     ensure!(report["Clean"] == false && report["Differences"][0]["Row"] == "key a", "{report}");
     ensure!(both.last_write()? == before);
     contains(&both.import("", 2)?, &["-overwrite replaces it\n  check wa on a\n  key a\n"])?;
@@ -204,9 +204,7 @@ fn many_rows_go_in_batches_and_a_selection_is_respected() -> Result<()> {
         }
     });
     let before = both.last_write()?.as_u64().unwrap_or(0);
-    let report: Value = serde_json::from_str(
-        &both.import("-only=keys -prefix=many/ -prefix=many/1 -format=json", 0)?,
-    )?;
+    let report = both.report("-only=keys -prefix=many/ -prefix=many/1", 0)?;
     ensure!(
         report["Rows"] == json!({ "keys": { "Written": 2000, "Removed": 0, "Unchanged": 0 } }),
         "{report}"

@@ -91,8 +91,14 @@ impl Connect {
                     config.extend(all.map(|member| (member.key, scalar(&member.tree))));
                 }
                 (_, Json::Bool(false)) => {}
-                _ => warnings
-                    .push(format!("{place}: {key} is accepted but has no effect in this version")),
+                (_, text) if text == "false" => {}
+                _ => {
+                    let warning = crate::unused::warning(key);
+                    let wrong = || {
+                        format!("{key} is accepted but has no effect: its value has the wrong type")
+                    };
+                    warnings.push(format!("{place}: {}", warning.unwrap_or_else(wrong)));
+                }
             }
         }
         if let Some(id) = config.shift_remove("cluster_id") {

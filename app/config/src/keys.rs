@@ -361,6 +361,7 @@ pub(super) const BLOCKS: &[(&str, &[&str], &[&str])] = &[
         "performance",
         &["raft_multiplier"],
         &[
+            "enable_xds_load_balancing",
             "grpc_keepalive_interval",
             "grpc_keepalive_timeout",
             "leave_drain_time",

@@ -334,9 +334,21 @@ fn every_key_of_consul_is_known() {
         "snapshot_agent {}",
         "ports { proxy_min_port = 1 proxy_max_port = 2 }",
         "connect { enable_serverless_plugin = true }",
+        "disable_kv_key_validation = true",
+        "performance { enable_xds_load_balancing = true }",
+        "check_reap_interval = \"30s\"",
     ] {
         resolved(text).expect(text);
     }
+}
+
+#[test]
+fn keys_of_the_mesh_name_their_consequence() {
+    let text = "connect { enable_mesh_gateway_wan_federation = true }";
+    let mut read = parse(text, gocompat::hcl::parse, "file");
+    connect::Connect::default().read(&read.guards, &mut read.warnings);
+    let warnings = read.warnings;
+    assert!(warnings[0].ends_with("must reach each other directly"), "{warnings:?}");
 }
 
 #[test]

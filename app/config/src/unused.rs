@@ -17,10 +17,20 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
         "agents always hold the rows that they use, and receive their changes",
     ),
     (
-        &["cloud", "disable_anonymous_signature", "license_path", "reporting"],
+        &[
+            "cloud",
+            "disable_anonymous_signature",
+            "license_path",
+            "license_poll_base_time",
+            "license_poll_max_time",
+            "license_update_base_time",
+            "license_update_max_time",
+            "reporting",
+        ],
         "nothing is sent to a vendor, and no license is needed",
     ),
     (&["disable_host_node_id"], "the ID of a node is random unless node_id is set"),
+    (&["disable_kv_key_validation"], "keys may contain `..`, and begin or end with a space"),
     (&["disable_remote_exec"], "the agent never runs the commands of `consul exec`"),
     (
         &["enable_central_service_config"],
@@ -36,7 +46,7 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
     ),
     (&["peering"], "the services of peers are not found; join the datacenters with retry_join_wan"),
     (
-        &["primary_gateways", "primary_gateways_interval"],
+        &["primary_gateways", "primary_gateways_interval", "connect.enable_mesh_gateway_"],
         "servers of different datacenters must reach each other directly",
     ),
     (
@@ -53,13 +63,23 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
         ],
         "the log is stored and compacted by rutter's own rules",
     ),
-    (&["segment", "segments"], "all nodes of a datacenter must reach each other"),
+    (
+        &["segment", "segment_limit", "segment_name_limit", "segments"],
+        "all nodes of a datacenter must reach each other",
+    ),
     (&["server_rejoin_age_max"], "a server rejoins however long it was away"),
     (&["snapshot_agent"], "it saves no backups; add a `snapshot` block"),
     (&["tls_prefer_server_cipher_suites"], "the client's order of cipher suites counts"),
     (&["ui_dir", "ui_config."], "the built-in web page is served as it is"),
     (
-        &["xds", "addresses.grpc", "ports.grpc", "performance.grpc_"],
+        &[
+            "xds",
+            "addresses.grpc",
+            "connect.enable_serverless_plugin",
+            "performance.enable_xds_",
+            "performance.grpc_",
+            "ports.grpc",
+        ],
         "nothing listens for gRPC, so Envoy gets no configuration",
     ),
     (&["ports.expose_", "ports.proxy_", "ports.rpc"], "no such port is opened"),
@@ -72,7 +92,19 @@ const CONSEQUENCES: &[(&[&str], &str)] = &[
         &["limits.rpc_max_conns_per_client"],
         "only the total of the connections of agents is limited",
     ),
-    (&["limits.", "performance."], "a fixed time applies"),
+    (
+        &[
+            "ae_interval",
+            "check_deregister_interval_min",
+            "check_reap_interval",
+            "sync_coordinate_interval_min",
+            "sync_coordinate_rate_target",
+            "connect.test_",
+            "limits.",
+            "performance.",
+        ],
+        "a fixed time applies",
+    ),
     (
         &["telemetry.circonus_", "telemetry.statsite_address"],
         "no metrics arrive there; use statsd_address, dogstatsd_addr or Prometheus",

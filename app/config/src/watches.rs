@@ -137,7 +137,9 @@ fn read_watch(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Watch>, 
     }
     let kind = block.text("type")?.unwrap_or_default();
     if MESH_TYPES.contains(&kind.as_str()) {
-        warnings.push(format!("the type {kind} is accepted but has no effect in this version"));
+        warnings.push(format!(
+            "the type {kind} is accepted but has no effect in this version: its handler never runs"
+        ));
         return Ok(None);
     }
     if let Some((_, keys)) = TYPES.iter().find(|(name, _)| *name == kind) {

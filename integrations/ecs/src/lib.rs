@@ -41,6 +41,8 @@ mod task;
 
 use gocompat::settings::Settings;
 use integration::{Command, Integration};
+#[cfg(feature = "ecs")]
+use join::PROVIDER;
 use rutter_core::Source;
 use settings::Config;
 use sources::{Scope, SourceFactory, Tools};
@@ -53,8 +55,7 @@ pub const INTEGRATION: Integration = Integration {
         "Register the ECS task that this runs in, in a service of Cloud Map",
     )],
     routes: api::ROUTES,
-    #[cfg(feature = "ecs")]
-    join_providers: &[join::PROVIDER],
+    join_providers: &[PROVIDER],
     ..Integration::new("ecs")
 };
 
@@ -71,6 +72,13 @@ const FACTORY: SourceFactory = SourceFactory {
 
 const NOT_BUILT: &str = "this program was built without the client of ECS; \
     `cargo install --locked --path .` builds it in, and so does `cargo build --features ecs`";
+
+#[cfg(not(feature = "ecs"))]
+const PROVIDER: integration::join::Provider = integration::join::Provider {
+    name: "aws",
+    check: |_| Err(NOT_BUILT.to_owned()),
+    find: |_| unreachable!("`check` refuses each entry"),
+};
 
 fn check(settings: &Settings) -> Vec<String> {
     let (_, mut wrong) = Config::read(settings);
@@ -103,5 +111,12 @@ mod tests {
         let wrong = check(&Settings::defaults(settings::KEYS));
         assert_eq!(wrong.is_empty(), cfg!(feature = "ecs"));
         assert!(wrong.iter().all(|why| why.contains("--features ecs")), "{wrong:?}");
+    }
+
+    #[test]
+    fn joining_by_tags_names_the_feature_unless_it_is_built() {
+        let checked =
+            (INTEGRATION.join_providers[0].check)(&[("tag_key".into(), "a".into())].into());
+        assert_eq!(checked.err().as_deref(), cfg!(not(feature = "ecs")).then_some(NOT_BUILT));
     }
 }

@@ -53,7 +53,12 @@ fn pairs(entry: &str) -> Option<Arguments> {
     let (mut all, mut rest) = (Arguments::new(), entry.trim_start());
     while !rest.is_empty() {
         let (key, after) = word(rest, |sign| sign == '=' || sign.is_whitespace())?;
-        let (value, after) = word(after.strip_prefix('=')?, char::is_whitespace)?;
+        let after = after.trim_start().strip_prefix('=')?;
+        // Spaces may follow the sign, but in `a= b=c` the first value is empty.
+        let is_key = |rest: &str| rest.trim_start().starts_with('=');
+        let next = word(after.trim_start(), |sign| sign == '=' || sign.is_whitespace())?;
+        let after = if is_key(next.1) { after } else { after.trim_start() };
+        let (value, after) = word(after, char::is_whitespace)?;
         all.extend((!value.is_empty()).then_some((key, value)));
         rest = after.trim_start();
     }
@@ -121,6 +126,12 @@ mod tests {
     fn values_may_be_quoted() {
         let read = pairs(r#" provider=x  a="b \"c\" \\" empty= "k y"=z== "#).unwrap();
         assert_eq!(Vec::from_iter(read.values()), [r#"b "c" \"#, "z==", "x"]);
+    }
+
+    #[test]
+    fn spaces_may_surround_the_sign() {
+        let read = pairs(r#"provider=x a = 1 b= "2 3" c =4 empty= d = 5"#).unwrap();
+        assert_eq!(Vec::from_iter(read.values()), ["1", "2 3", "4", "5", "x"]);
     }
 
     #[test]

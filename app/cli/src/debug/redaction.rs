@@ -6,8 +6,12 @@ use serde_json::Value;
 use std::collections::HashMap;
 
 /// Of each pattern, only the first group stays.
-const SECRETS: [&str; 5] = [
+const SECRETS: [&str; 7] = [
     r"(://)[^/\s]+@",
+    // The path of a webhook is its password.
+    r#"(://[^/\s"]*/)[^\s"]+"#,
+    // What a program of `retry_join` has printed, up to the end of the field.
+    r#"(exec=\S+ (?:exit status|signal): \d+)(?:[^"\\\n]|\\.)*"#,
     r#"(/[^\s"?]*\?)[^\s"]+"#,
     r#"(/v1/acl/(?:info|clone|destroy)/)[^\s"]+"#,
     r#"(?i)((?:output|secret|password|token|authorization)\w*=)(?:"(?:[^"\\\n]|\\.)*"|\S+)"#,
@@ -66,7 +70,13 @@ mod tests {
     #[test]
     fn secrets_go_and_the_rest_stays() {
         for (line, expected) in [
-            ("Get http://u:p@h/a?key=1 failed", "Get http://<hidden>h/a?<hidden> failed"),
+            ("Get http://u:p@h/a?key=1 failed", "Get http://<hidden>h/<hidden> failed"),
+            ("GET /v1/kv/a?token=1 failed", "GET /v1/kv/a?<hidden> failed"),
+            (r#"error="https://h/hooks/T0/x: refused""#, r#"error="https://h/<hidden> refused""#),
+            (
+                r#"reason="exec=sh: exit status: 1: key \"x\"" a=1"#,
+                r#"reason="exec=sh: exit status: 1<hidden>" a=1"#,
+            ),
             ("path=/v1/acl/info/root status=410", "path=/v1/acl/info/<hidden> status=410"),
             (r#"output="a \"b\" c" check=web"#, "output=<hidden> check=web"),
             ("/token/0f6b1c1e-1111-4222-8333-444455556666", "/token/id-1"),

@@ -54,7 +54,7 @@ enum Command {
 struct Names {
     #[command(flatten)]
     connection: ConnectionFlags,
-    /// Source and destination; `get` and `delete` also take an ID
+    /// Source and destination, which may begin with `default/`; `get` and `delete` also take an ID
     #[arg(value_name = "NAME")]
     names: Vec<String>,
 }
@@ -171,10 +171,14 @@ impl Names {
             .find(&path, &query)
             .await
             .and_then(|found| found.map(|it| it.json()).transpose());
-        let found = found.map_err(|error| format!("Error reading the intention: {error}"))?.ok_or_else(|| match self.pair() {
-Ok((source, destination)) => format!("Error: Intention with source {source:?} and destination {destination:?} not found."),
-Err(_) => format!("Error: Intention with ID {:?} not found.", self.names[0]),
-})?;
+        let found = found.map_err(|error| format!("Error reading the intention: {error}"))?;
+        let found = found.ok_or_else(|| {
+            let named = match self.pair() {
+                Ok((from, to)) => format!("source {from:?} and destination {to:?}"),
+                Err(_) => format!("ID {:?}", self.names[0]),
+            };
+            format!("Error: Intention with {named} not found.")
+        })?;
         let fields = ["SourceName", "DestinationName", "Action", "ID", "Description"]
             .into_iter()
             .filter(|key| !text(&found[key]).is_empty());
@@ -190,6 +194,9 @@ Err(_) => format!("Error: Intention with ID {:?} not found.", self.names[0]),
             vec!["Created At:".to_owned(), at.strftime("%A, %d-%b-%y %T UTC").to_string()]
         });
         output::print(&output::columns(&Vec::from_iter(fields.chain(meta).chain(created))));
+        if !items(&found["Permissions"]).is_empty() {
+            output::print(&format!("Permissions:\n{:#}", found["Permissions"]));
+        }
         Ok(())
     }
 }
@@ -229,9 +236,16 @@ impl Create {
             .collect();
         let meta = meta.ok_or("Error: -meta must be KEY=VALUE")?;
         let action = if self.deny { "deny" } else { "allow" };
-        Ok(vec![
-            json!({ "SourceName": source, "DestinationName": destination, "Action": action, "Meta": meta }),
-        ])
+        let mut intention = json!({ "Action": action, "Meta": meta });
+        for (side, target) in [("Source", source), ("Destination", destination)] {
+            if target.matches('/').count() > 2 {
+                return Err(format!("Error: {target} can contain at most two '/'").into());
+            }
+            for (field, part) in ["Name", "NS", "Partition"].into_iter().zip(target.rsplit('/')) {
+                intention[format!("{side}{field}")] = part.into();
+            }
+        }
+        Ok(vec![intention])
     }
 
     async fn write(&self, client: &Client, intention: &Value) -> Result<(), ClientError> {

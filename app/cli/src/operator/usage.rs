@@ -59,6 +59,7 @@ impl Usage {
                 output::print(&format!("{name} Billable Service Instances: {count}"))
             });
             output::print(&format!("\nBillable Services\n{}\n", flags.table("Services", rows)));
+            output::print(&format!("Nodes\n{}\n", nodes(&usage)));
         }
         if !flags.billable {
             let rows = usage.iter().flat_map(|(name, it)| {
@@ -106,6 +107,14 @@ impl Instances {
             rows.iter().map(|row| row[usize::from(!self.all_datacenters)..].to_vec()),
         ))
     }
+}
+
+fn nodes(usage: &BTreeMap<String, Value>) -> String {
+    let total: u64 = usage.values().filter_map(|it| it["Nodes"].as_u64()).sum();
+    let mut rows = vec![vec!["Datacenter".to_owned(), "Count".to_owned()]];
+    rows.extend(usage.iter().map(|(name, it)| vec![name.clone(), cell(&it["Nodes"])]));
+    rows.push(vec!["Total".to_owned(), total.to_string()]);
+    output::columns(&rows)
 }
 
 /// The sum of a column; empty if it has other text.

@@ -56,6 +56,9 @@ fn intentions_are_created_checked_replaced_and_deleted() -> Result<()> {
         ("list", 0, "Precedence"),
         ("delete web db", 0, "Intention deleted."),
         ("get web db", 1, "not found"),
+        ("create -deny default/web default/default/db", 0, "Created: web => db (deny)"),
+        ("check web db", 1, "Denied"),
+        ("create team/web api", 1, "Enterprise"),
     ] {
         let ran = cli.run(&Vec::from_iter(["intention"].into_iter().chain(words.split(' '))))?;
         let printed = ran.out + &ran.err;
@@ -65,12 +68,26 @@ fn intentions_are_created_checked_replaced_and_deleted() -> Result<()> {
 }
 
 #[test]
+fn an_intention_is_shown_with_its_permissions() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let permission = json!({ "Action": "allow", "HTTP": { "PathPrefix": "/open" } });
+    let sources = json!([{ "Name": "web", "Permissions": [permission] }]);
+    for entry in [
+        json!({ "Kind": "service-defaults", "Name": "db", "Protocol": "http" }),
+        json!({ "Kind": "service-intentions", "Name": "db", "Sources": sources }),
+    ] {
+        server.client().put_ok("/v1/config", entry.to_string())?;
+    }
+    contains(&cli.output(&["intention", "get", "web", "db"])?, &["Permissions:", "/open"])
+}
+
+#[test]
 fn usage_counts_instances() -> Result<()> {
     let (_server, cli) = dev_agent()?;
     cli.output(&["services", "register", "-name=web"])?;
     contains(
         &cli.output(&["operator", "usage", "instances", "-all-datacenters"])?,
-        &["Instances Total: 1", "connect-proxy"],
+        &["Instances Total: 1", "connect-proxy", "Count\ndc1         1\n"],
     )
 }
 

@@ -1,6 +1,7 @@
 //! Gets this node's certificate from the cluster's authority, and the next one when that is due or the roots change.
 
 use super::{Own, Protection};
+use algorithms::Backoff;
 use config::Config;
 use config::steps::Step;
 use rutter_core::{Certificates, NodeCertificate};
@@ -10,7 +11,7 @@ use std::time::Duration;
 use tracing::{info, warn};
 
 /// The first and the longest pause after a failure.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
 
 /// From this pause on, failures are logged. The first ones are usual while a node joins.
 const LOGGED_PAUSE: Duration = Duration::from_secs(2);
@@ -99,16 +100,15 @@ impl Renewal {
 
 /// Tries until it succeeds.
 async fn repeat<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> F) -> T {
-    let mut pause = PAUSES.0;
+    let mut pauses = PAUSES;
     loop {
         match attempt().await {
             Ok(done) => return done,
-            Err(error) if pause >= LOGGED_PAUSE => {
+            Err(error) if pauses.peek(0) >= LOGGED_PAUSE => {
                 warn!(error, "no certificate from the cluster's authority; trying again")
             }
             Err(_) => {}
         }
-        tokio::time::sleep(pause).await;
-        pause = PAUSES.1.min(pause * 2);
+        tokio::time::sleep(pauses.next_wait()).await;
     }
 }

@@ -6,3 +6,9 @@ pub mod json;
 pub mod spelling;
 
 pub use backoff::Backoff;
+
+/// The length of the longest prefix that both have.
+#[inline]
+pub fn common_length(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(a, b)| a == b).count()
+}

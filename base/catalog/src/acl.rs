@@ -4,8 +4,7 @@
 //!
 //! | to find | look in |
 //! |---|---|
-//! | the language of rules | `parse`; `rules` finds the rule for a name |
-//! | the built-in policies and identities | `templates` |
+//! | the language of rules; the built-in policies and identities | the crate `policy` |
 //! | the rules of a token | `grants`, which `tables/acl` keeps up to date |
 //! | the decision, and its reason | `authorizer` |
 //! | the rights that each command needs | `permit`, `config_entries`; `quotas` |
@@ -18,18 +17,14 @@ mod authorizer;
 pub mod config_entries;
 mod directory;
 pub(crate) mod grants;
-mod parse;
 mod permit;
 pub mod quotas;
-mod rules;
-pub mod templates;
 mod visible;
 
 pub use authorizer::{Authorizer, Fingerprint};
 pub use directory::{Directory, Stored};
-pub use parse::RulesError;
 pub use permit::{Forbidden, Lack};
-pub use rules::{Access, Quota, Resource, Rules};
+pub use policy::{Access, Quota, Resource, Rules, RulesError, templates};
 
 use model::acl::{self, Key, Object, Secret, SecretDigest, Settings};
 use model::{Index, Text, Timestamp};

@@ -1,9 +1,9 @@
 //! The sets of rows that a client agent requests and holds (invariant 5).
 
 use crate::keys::{KvRowKey, NodeKey, ServiceKey};
-use crate::tables::kv::common_length;
 use crate::tables::{Declared, TABLES};
 use crate::watch::Watch;
+use algorithms::common_length;
 use imbl::OrdSet;
 use model::{KvKey, Owner, SessionId, Tenant};
 use std::collections::BTreeSet;

@@ -26,7 +26,7 @@ use checkout::Checkout;
 pub use checkout::committed_texts;
 
 /// The crates that do no IO, read no clock and use no `async`.
-const PURE_CRATES: &[&str] = &["model", "gocompat", "catalog", "reconcile", "dnswire"];
+const PURE_CRATES: &[&str] = &["model", "gocompat", "policy", "catalog", "reconcile", "dnswire"];
 
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,11 +3,11 @@
 //! A rule for the exact name applies first, then that for the longest prefix, then the default policy.
 
 use super::grants::{Grants, Source};
-use super::rules::{Access, Quota, Resource, Rule};
 use super::{Acl, Token, TokenKind};
 use crate::View;
 use model::acl::{ANONYMOUS, Settings};
 use model::{Folded, Tenant};
+use policy::{Access, Quota, Resource, Rule};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -160,7 +160,7 @@ impl Authorizer {
     /// The token's quotas.
     pub fn quotas(&self) -> impl Iterator<Item = &Quota> {
         let grants = self.grants.iter().filter(|grants| grants.has_quotas);
-        grants.flat_map(|grants| &grants.sources).flat_map(|source| &source.rules.quotas)
+        grants.flat_map(|grants| &grants.sources).flat_map(|source| source.rules.quotas())
     }
 
     /// Whether the token has this access. The name is ignored for a resource without names.

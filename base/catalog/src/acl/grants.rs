@@ -2,11 +2,11 @@
 //!
 //! They are derived when one of these changes, so a request needs one lookup.
 
-use super::rules::{Resource, Rule, Rules};
 use super::templates::{self, Template};
 use crate::tables::acl::Tables;
 use model::acl::{Kind, Links, Object, Policy, Token};
 use model::{Tenant, Text, Timestamp};
+use policy::{Resource, Rule, Rules};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -96,7 +96,7 @@ impl From<Vec<Arc<Source>>> for Grants {
             sources.iter().fold(Sha256::new(), |hash, one| hash.chain_update(one.fingerprint));
         Grants {
             fingerprint: model::acl::SecretDigest::from_bytes(hash.finalize().into()).0[0],
-            has_quotas: sources.iter().any(|source| !source.rules.quotas.is_empty()),
+            has_quotas: sources.iter().any(|source| !source.rules.quotas().is_empty()),
             sources: sources.into(),
             ..Grants::default()
         }

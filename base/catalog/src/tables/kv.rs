@@ -7,6 +7,7 @@ use crate::entry::{KvCondition, KvWrite, Reply};
 use crate::keys::KvRowKey;
 use crate::state::{State, Tombstone, Tx};
 use crate::{Interest, Rejection, Watch};
+use algorithms::common_length;
 use model::{Index, KvEntry, KvKey, Row, SessionId, Tenant, Timestamp};
 use std::sync::Arc;
 
@@ -226,10 +227,6 @@ impl State {
             .max();
         KvRowKey::new(key.tenant, &key.key.as_bytes()[..shared.unwrap_or(0)])
     }
-}
-
-pub(crate) fn common_length(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
 /// An empty value.

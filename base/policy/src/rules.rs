@@ -1,6 +1,6 @@
 //! The rules of one policy, and the rule that applies to a name.
 
-use crate::tables::kv::common_length;
+use algorithms::common_length;
 use gocompat::quote;
 use model::Text;
 use std::fmt;
@@ -51,11 +51,14 @@ pub enum Access {
 
 /// One rule. A resource without names has a rule for the empty prefix.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Rule {
+pub struct Rule {
+    /// What it is about.
     pub resource: Resource,
+    /// Whether it is for all names that begin with its own.
     pub is_prefix: bool,
     /// Folded if the resource's names are compared without case.
     pub name: Text,
+    /// What it gives.
     pub access: Access,
 }
 
@@ -128,7 +131,7 @@ impl Resource {
     }
 
     /// Whether its names are compared without case, as the catalog does. Otherwise `DB` would evade a rule for `db`.
-    pub(super) fn ignores_case(self) -> bool {
+    pub fn ignores_case(self) -> bool {
         !matches!(self, Resource::Key | Resource::Event)
     }
 }
@@ -152,7 +155,8 @@ impl Access {
         Access::ALL.into_iter().find(|one| one.as_str().eq_ignore_ascii_case(name))
     }
 
-    pub(super) fn includes(self, needed: Access) -> bool {
+    /// Whether a rule with it allows a request.
+    pub fn includes(self, needed: Access) -> bool {
         self != Access::Deny && self >= needed
     }
 }
@@ -186,7 +190,8 @@ impl fmt::Display for Rule {
 }
 
 impl Rules {
-    pub(super) fn new(mut rules: Vec<Rule>) -> Rules {
+    /// Of several rules for one name, that with the greatest access is kept.
+    pub fn new(mut rules: Vec<Rule>) -> Rules {
         // The first of equal ones is kept, so the greatest access must come first.
         rules.sort_by(|one, other| one.key().cmp(&other.key()).then(other.access.cmp(&one.access)));
         rules.dedup_by(|later, first| later.key() == first.key());
@@ -198,14 +203,19 @@ impl Rules {
         &self.ignored
     }
 
+    /// Its quotas.
+    pub fn quotas(&self) -> &[Quota] {
+        &self.quotas
+    }
+
     /// The rule for exactly this name.
-    pub(super) fn exact(&self, resource: Resource, name: &[u8]) -> Option<&Rule> {
+    pub fn exact(&self, resource: Resource, name: &[u8]) -> Option<&Rule> {
         let found = self.rules.binary_search_by(|rule| rule.key().cmp(&(resource, false, name)));
         found.ok().map(|at| &self.rules[at])
     }
 
     /// The rule for the longest prefix of a name.
-    pub(super) fn longest_prefix(&self, resource: Resource, mut name: &[u8]) -> Option<&Rule> {
+    pub fn longest_prefix(&self, resource: Resource, mut name: &[u8]) -> Option<&Rule> {
         // If the rule before the name is not for a prefix of it, only one for a prefix of their common part can be.
         loop {
             let end = self.rules.partition_point(|rule| rule.key() <= (resource, true, name));
@@ -219,7 +229,7 @@ impl Rules {
     }
 
     /// All rules for a resource.
-    pub(super) fn of(&self, resource: Resource) -> &[Rule] {
+    pub fn of(&self, resource: Resource) -> &[Rule] {
         let first = self.rules.partition_point(|rule| rule.resource < resource);
         &self.rules[first..self.rules.partition_point(|rule| rule.resource <= resource)]
     }

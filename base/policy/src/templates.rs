@@ -95,7 +95,8 @@ impl Template {
         self.each(name).map(|rule| format!("{rule}\n")).collect()
     }
 
-    pub(super) fn rules(&self, name: &str) -> Rules {
+    /// Its rules, for a value of the variable.
+    pub fn rules(&self, name: &str) -> Rules {
         let name = Folded::new(name);
         let mut rules: Vec<Rule> = self.each(name.as_str()).collect();
         let services = self.each(name.as_str()).filter(|rule| rule.resource == Service);
@@ -112,7 +113,7 @@ impl Template {
 }
 
 /// The rules of an agent's recovery token.
-pub(super) fn recovery(node: &str) -> Rules {
+pub fn recovery(node: &str) -> Rules {
     let rules = &[(Agent, Some(""), Write), (Node, None, Read)];
     Template { name: "", description: "", rules }.rules(node)
 }

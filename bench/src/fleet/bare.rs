@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use catalog::{Interest, NodeKey, ServiceKey, Token, Watch};
-use cluster::{BareClient, BareOptions};
+use cluster::{BareClient, BareMembers, BareOptions};
 use model::{Node, Tenant};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use rutter_core::{AgentTokens, TokenUse};
@@ -28,6 +28,7 @@ impl Agents {
         setrlimit(Resource::RLIMIT_NOFILE, files, files)?;
         let (runtime, versions, servers) =
             (Runtime::new()?, Versions::new(count), servers.addresses()?);
+        let members = BareMembers::new(&servers, count.try_into()?);
         for agent in 0..count {
             let node = Node {
                 name: format!("host-{agent}").as_str().into(),
@@ -47,7 +48,7 @@ impl Agents {
             let options = BareOptions {
                 node,
                 datacenter: "dc1".into(),
-                servers: servers.clone(),
+                members: members.clone(),
                 tokens,
                 pinned,
             };

@@ -71,7 +71,7 @@ mod writer;
 
 pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
-pub use client::{BareClient, BareOptions, Client, start_client};
+pub use client::{BareClient, BareMembers, BareOptions, Client, start_client};
 pub use coordinates::publish_coordinate;
 pub use error::StartError;
 pub use leader::acl::AclSetup;

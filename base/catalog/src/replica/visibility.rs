@@ -77,13 +77,6 @@ impl Visibility {
         self.fingerprint
     }
 
-    /// Whether both are known to depend on the same objects, without comparing these.
-    pub fn is_clone_of(&self, other: &Visibility) -> bool {
-        self.exposure == other.exposure
-            && self.digests.ptr_eq(&other.digests)
-            && self.linked.ptr_eq(&other.linked)
-    }
-
     /// Whether tokens decide what the agent receives.
     pub fn is_filtered(&self) -> bool {
         self.exposure < Exposure::AllButSecrets

@@ -33,7 +33,7 @@ pub(super) struct Feed {
     /// The ID of the cluster at the first request.
     pub cluster: Bytes,
     /// What the subscription has the topics of, besides the interests.
-    rights: Visibility,
+    rights: Arc<Visibility>,
     near: Vec<KvRowKey>,
     is_near_outdated: bool,
     /// The rows that the agent had at its last request, and those that it has if it got the response.
@@ -51,7 +51,7 @@ struct Rows {
     stated: (Index, u64),
     /// A view that has the same rows; `None` for the one that the subscription returns next.
     view: Option<Arc<View>>,
-    visibility: Visibility,
+    visibility: Arc<Visibility>,
 }
 
 /// The way from an agent's rows to the newest view.
@@ -60,15 +60,15 @@ pub(super) struct Step {
     from: Position,
     /// The view and the visibility of its rows, as far as they are known.
     then: Option<Arc<View>>,
-    before: Option<Visibility>,
+    before: Option<Arc<Visibility>>,
     pub view: Arc<View>,
-    pub visibility: Visibility,
+    pub visibility: Arc<Visibility>,
 }
 
 impl Step {
     /// The changes of `held`, with all rows of `wanted`.
     pub fn changes(&self, held: &Interests, wanted: &[Interest]) -> Changes {
-        let rights = (self.before.as_ref(), &self.visibility);
+        let rights = (self.before.as_deref(), &*self.visibility);
         self.view.visible_changes(self.from, self.then.as_deref(), (held, wanted), rights)
     }
 
@@ -209,9 +209,9 @@ impl Feed {
         Ok(Step { from, then, before, view, visibility })
     }
 
-    fn follow_topics(&mut self, view: &Arc<View>, visibility: &Visibility) {
+    fn follow_topics(&mut self, view: &Arc<View>, visibility: &Arc<Visibility>) {
         let mut topics = Vec::new();
-        if !visibility.is_clone_of(&self.rights) {
+        if !Arc::ptr_eq(visibility, &self.rights) {
             visibility.topics_since(&self.rights, |topic, is_added| topics.push((topic, is_added)));
             self.rights = visibility.clone();
         }

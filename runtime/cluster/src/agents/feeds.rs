@@ -37,6 +37,9 @@ const HEARTBEAT_GRID_MS: u64 = 500;
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
 const PAGE_LIMIT: Duration = Duration::from_secs(40);
 
+/// Reading the servers of the log costs as much as a small change, so responses that no client waits for share it.
+const SERVERS_AGE: Duration = Duration::from_millis(100);
+
 /// The most agents of one server, which is the most members of a datacenter.
 const MAX_AGENTS: usize = 100_000;
 
@@ -52,6 +55,8 @@ pub(crate) struct Feeds {
     dispatcher: Arc<Dispatcher>,
     encoded: Encoded,
     pace: Pace,
+    /// The servers of the log, and when they were read.
+    servers: Mutex<Option<(Instant, Vec<Server>)>>,
     started: Instant,
     feeds: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>>,
     /// The same agents for operators, because a feed is locked while it waits.
@@ -74,13 +79,14 @@ impl Feeds {
         let [fetches, large_fetches] =
             [FETCHES, LARGE_FETCHES].map(|n| Arc::new(Semaphore::new(n)));
         let (dispatcher, started) = (Dispatcher::new(Arc::clone(&reader)), Instant::now());
-        let (encoded, pace, feeds, subscribers) = Default::default();
+        let (encoded, pace, servers, feeds, subscribers) = Default::default();
         Feeds {
             reader,
             consensus,
             dispatcher,
             encoded,
             pace,
+            servers,
             started,
             feeds,
             subscribers,
@@ -175,9 +181,14 @@ impl Feeds {
                 Subscriber { sender: sender.clone(), interests, tokens, noted: Instant::now() },
             );
         }
-        feed.leadership.mark_unchanged();
-        let (large, agents) = (encode_interests(&refused), self.agents() as u32);
-        Ok(Response { is_confirmed, cluster, large, agents, ..self.with_state(feed.page()) })
+        let is_led_alike = !feed.leadership.borrow_and_update().has_changed();
+        let large = encode_interests(&refused);
+        Ok(Response {
+            is_confirmed,
+            cluster,
+            large,
+            ..self.with_state(feed.page(), request.waits && is_led_alike)
+        })
     }
 
     /// Responds with the next part of the last changes.
@@ -298,22 +309,31 @@ impl Feeds {
     }
 
     /// Adds what this server knows of the leader and the other servers.
-    fn with_state(&self, response: Response) -> Response {
-        let (status, leadership) = (self.consensus.status(), self.reader.leadership());
-        let server = |has_vote| {
-            move |one: &consensus::Server| Server {
-                address: one.address.clone(),
-                has_vote,
-                ..Server::default()
-            }
-        };
-        let voters = status.voters.iter().map(server(true));
+    fn with_state(&self, response: Response, may_be_old: bool) -> Response {
+        let mut known = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+        known.take_if(|(at, _)| !may_be_old || at.elapsed() > SERVERS_AGE);
+        let servers = known.get_or_insert_with(|| (Instant::now(), self.read_servers())).1.clone();
+        drop(known);
+        let leadership = self.reader.leadership();
         Response {
-            servers: voters.chain(status.learners.iter().map(server(false))).collect(),
+            servers,
             age_ms: millis(leadership.last_contact),
             leader: leadership.leader,
             ..response
         }
+    }
+
+    fn read_servers(&self) -> Vec<Server> {
+        let status = self.consensus.status();
+        let server = |has_vote| {
+            move |one: consensus::Server| Server {
+                address: one.address,
+                has_vote,
+                ..Server::default()
+            }
+        };
+        let voters = status.voters.into_iter().map(server(true));
+        voters.chain(status.learners.into_iter().map(server(false))).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, Arc<tokio::sync::Mutex<Feed>>>> {

@@ -4,6 +4,7 @@ use super::sender::Sender;
 use crate::protocol::agents::{Cause, Failure, Follow, Relayed, Tokens};
 use catalog::{Exposure, Interests, Token, View, Visibility};
 use model::Folded;
+use net::peers::Peer;
 use std::sync::Arc;
 
 /// The most tokens of each kind, and the most bytes of their secrets together.
@@ -23,10 +24,12 @@ pub(super) struct Presented {
 
 struct Latest {
     of_sender: (Exposure, Option<Folded>),
+    /// The connection and the name of that sender.
+    sender: (Arc<Peer>, String),
     /// How many tokens of clients it includes, and the names of the queries that it lacks.
     tokens: usize,
     new_queries: Vec<String>,
-    visibility: Visibility,
+    visibility: Arc<Visibility>,
 }
 
 impl Presented {
@@ -77,7 +80,17 @@ impl Presented {
         [since, view]: [&View; 2],
         sender: &Sender,
         interests: &Interests,
-    ) -> Visibility {
+    ) -> Arc<Visibility> {
+        let is_same = |it: &&Latest| {
+            (it.tokens, it.new_queries.len()) == (self.of_clients.len(), 0)
+                && Arc::ptr_eq(&it.sender.0, &sender.peer)
+                && it.sender.1 == sender.name
+        };
+        if let Some(latest) =
+            self.latest.as_ref().filter(|_| std::ptr::eq(since, view)).filter(is_same)
+        {
+            return Arc::clone(&latest.visibility);
+        }
         let of_sender =
             (sender.exposure(view), sender.is_checked(view).then(|| sender.node(view)).flatten());
         let is_current =
@@ -94,13 +107,17 @@ impl Presented {
                 visibility.add_execution(view, secret, service);
             }
             let new_queries = interests.queries().map(str::to_owned).collect();
-            Latest { of_sender, tokens: 0, new_queries, visibility }
+            let sender = (Arc::clone(&sender.peer), sender.name.clone());
+            Latest { of_sender, sender, tokens: 0, new_queries, visibility: Arc::new(visibility) }
         });
         self.of_clients[latest.tokens..]
             .iter()
-            .for_each(|token| latest.visibility.add_token(view, token));
-        latest.new_queries.drain(..).for_each(|name| latest.visibility.add_query(view, &name));
+            .for_each(|token| Arc::make_mut(&mut latest.visibility).add_token(view, token));
+        latest
+            .new_queries
+            .drain(..)
+            .for_each(|name| Arc::make_mut(&mut latest.visibility).add_query(view, &name));
         latest.tokens = self.of_clients.len();
-        self.latest.insert(latest).visibility.clone()
+        Arc::clone(&self.latest.insert(latest).visibility)
     }
 }

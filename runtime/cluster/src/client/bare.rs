@@ -24,12 +24,26 @@ pub struct BareOptions {
     pub node: Node,
     /// The name of the datacenter.
     pub datacenter: String,
-    /// The node ID and the address of each server, all of which it takes for alive.
-    pub servers: Vec<(u128, SocketAddr)>,
+    /// The members.
+    pub members: BareMembers,
     /// Its own tokens.
     pub tokens: AgentTokens,
     /// The rows that it holds.
     pub pinned: Interests,
+}
+
+/// Members that never change, in place of gossip. Clones share them.
+#[derive(Clone)]
+pub struct BareMembers(watch::Sender<Arc<Vec<Member>>>);
+
+impl BareMembers {
+    /// Living servers with these node IDs and addresses, and so many agents.
+    pub fn new(servers: &[(u128, SocketAddr)], agents: usize) -> BareMembers {
+        let mut all: Vec<_> = servers.iter().copied().map(server).collect();
+        let agent = Member { tags: Tags::new(), ..all[0].clone() };
+        all.resize(all.len() + agents, agent);
+        BareMembers(watch::Sender::new(Arc::new(all)))
+    }
 }
 
 /// Follows the servers until it is dropped.
@@ -37,13 +51,13 @@ pub struct BareClient {
     /// The interfaces to the catalog.
     pub access: CatalogAccess,
     replicator: JoinHandle<()>,
-    _servers: watch::Sender<Arc<Vec<Member>>>,
+    _members: BareMembers,
 }
 
 impl BareClient {
     /// Must be called within a tokio runtime.
     pub fn start(options: BareOptions) -> BareClient {
-        let BareOptions { node, datacenter, servers, tokens, pinned } = options;
+        let BareOptions { node, datacenter, members, tokens, pinned } = options;
         let identity = Identity {
             datacenter,
             node: node.id.unwrap_or_default().as_u128(),
@@ -55,13 +69,12 @@ impl BareClient {
         let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
         let cache = Cache::new(Acl::Off, Arc::clone(&published), pinned, u64::MAX / 2);
         let shared = Shared::new(node, published, cache, link, None);
-        let (servers, members) =
-            watch::channel(Arc::new(servers.into_iter().map(server).collect()));
-        let replicator = Replicator::new(Arc::clone(&shared), members, Duration::from_secs(3600));
+        let replicator =
+            Replicator::new(Arc::clone(&shared), members.0.subscribe(), Duration::from_secs(3600));
         BareClient {
             access: access(&shared),
             replicator: tokio::spawn(replicator.run()),
-            _servers: servers,
+            _members: members,
         }
     }
 }

@@ -207,6 +207,13 @@ impl Link {
         self.wake.notified().await;
     }
 
+    /// Waits until a client waits for the next round.
+    pub async fn requested(&self) {
+        while !self.next.lock().unwrap_or_else(PoisonError::into_inner).is_requested() {
+            self.woken().await;
+        }
+    }
+
     /// Takes what was requested for the next round.
     pub fn take_round(&self) -> Round {
         std::mem::take(&mut *self.next.lock().unwrap_or_else(PoisonError::into_inner))

@@ -69,7 +69,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
-pub use bare::{BareClient, BareOptions};
+pub use bare::{BareClient, BareMembers, BareOptions};
 
 /// A running client agent. Cloning shares it.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 //!
 //! A request waits at the server until a row changes. It is cancelled when a reader needs new rows or a confirmation,
 //! or a writer its own write; the next request then has what all of them need. After a failure, the next server is tried
-//! soon, and all of them again after a pause. Both times grow with the number of agents, unless a client waits.
+//! soon, and all of them again after a pause. Both times grow with the number of members, unless a client waits.
 
 use super::cache::Cache;
 use super::exchange::{self, FETCH_LIMIT, Feed};
@@ -30,14 +30,17 @@ use uuid::Uuid;
 /// How long a server may take for changes. One that does not even answer the connection's pings is given up sooner.
 const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4));
 
-/// The longest pause after all servers have failed; half of it is random, so that agents do not return together.
+/// The least pause after all servers have failed; half of it is random, so that agents do not return together.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// How long an agent stays with a server that has no leader, if there are others.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(1);
 
-/// For each agent of the last server, the time over which they spread their next connections.
-const SPREAD: Duration = Duration::from_micros(500);
+/// For each member, the time over which agents spread their next connections.
+const SPREAD: Duration = Duration::from_micros(250);
+
+/// The pause grows to this many times that time, so that servers that cannot accept all connections get fewer.
+const MAX_SPREADS: u32 = 8;
 
 /// How often an agent looks whether its first choice among the servers is another one; half of it is random. It doubles,
 /// up to the second time, while that one does not take it.
@@ -57,8 +60,8 @@ pub(super) struct Replicator {
     /// Decides the order of the servers.
     seed: u64,
     rebalance: Duration,
-    /// The time over which the agents of the last server spread their connections.
-    spread: Duration,
+    /// The last pause, in times of the spread.
+    spreads: u32,
     /// The transfer of a large interest, of which there is one at a time.
     transfers: JoinSet<(Interest, Result<Option<Transfer>, Failure>)>,
     fetched: Option<(Interest, Transfer)>,
@@ -66,6 +69,8 @@ pub(super) struct Replicator {
     repetitions: u32,
     /// The server that has this agent's interests, and when to choose again.
     server: Option<(Target, Instant)>,
+    /// The servers as gossip had them at the last choice.
+    tried: Vec<Member>,
     /// The servers that have failed since the last pause or the last response with a leader.
     failed: Vec<Target>,
     /// Interests that the server has, and the agent no longer.
@@ -76,6 +81,10 @@ pub(super) struct Replicator {
     led_at: Instant,
     warn_at: Instant,
     warned_of_room: Option<Instant>,
+}
+
+fn of_servers(members: &[Member]) -> Vec<Member> {
+    crate::tags::servers(members).map(|(server, _)| server.clone()).collect()
 }
 
 pub(super) fn random() -> u64 {
@@ -97,11 +106,12 @@ impl Replicator {
             feed: Feed::new(),
             seed: random(),
             rebalance: REBALANCE.0,
-            spread: Duration::ZERO,
+            spreads: 1,
             transfers: JoinSet::new(),
             fetched: None,
             repetitions: 0,
             server: None,
+            tried: Vec::new(),
             failed: Vec::new(),
             released: Vec::new(),
             idle_time,
@@ -125,6 +135,7 @@ impl Replicator {
     }
 
     async fn follow(mut self) {
+        self.spread_out().await;
         let mut needed_until = Instant::now();
         loop {
             self.transfer().await;
@@ -271,8 +282,8 @@ impl Replicator {
             }
             self.failed.extend(is_leaderless.then(|| server.clone()));
         }
-        let members = Arc::clone(&self.members.borrow_and_update());
-        let chosen = servers::choose(&members, self.shared.cluster(), &self.failed, self.seed);
+        self.tried = of_servers(&self.members.borrow_and_update());
+        let chosen = servers::choose(&self.tried, self.shared.cluster(), &self.failed, self.seed);
         let present = self.server.take().map(|(server, _)| server);
         if chosen.is_none() && present.is_some() {
             self.failed.clear();
@@ -295,21 +306,30 @@ impl Replicator {
         })
     }
 
-    /// Waits for this agent's turn to connect. Returns whether a client has ended the wait.
-    async fn spread_out(&self) -> bool {
-        let wait = Jitter::new(random()).below(self.spread);
-        timeout(wait, self.shared.link.woken()).await.is_ok()
+    fn spread(&self) -> Duration {
+        SPREAD * u32::try_from(self.members.borrow().len()).unwrap_or(u32::MAX)
     }
 
-    /// Waits before the servers are tried again, unless there is a reason to do it now.
+    /// Waits for this agent's turn to connect. Returns whether a client has ended the wait.
+    async fn spread_out(&self) -> bool {
+        let wait = Jitter::new(random()).below(self.spread());
+        timeout(wait, self.shared.link.requested()).await.is_ok()
+    }
+
+    /// Waits before the servers are tried again, unless a client waits or the servers are other ones.
     async fn pause(&mut self) {
-        tokio::select! {
-                   () = sleep(jittered(PAUSE.max(2 * self.spread))) => {}
-                   () = self.shared.link.woken() => {}
-                   Ok(()) = self.members.changed() => {
-        self.spread_out().await;
+        self.spreads = MAX_SPREADS.min(2 * self.spreads);
+        let time = jittered(PAUSE.max(self.spread() * self.spreads));
+        let known = std::mem::take(&mut self.tried);
+        let changed = async { self.members.wait_for(|now| of_servers(now) != known).await.is_ok() };
+        let has_changed = tokio::select! {
+            () = sleep(time) => false,
+            () = self.shared.link.woken() => false,
+            true = changed => true,
+        };
+        if has_changed {
+            self.spread_out().await;
         }
-               }
     }
 
     async fn exchange(
@@ -457,7 +477,7 @@ impl Replicator {
     /// Publishes what a response says about the cluster.
     fn heard(&mut self, server: &Target, response: Response) {
         let now = Instant::now();
-        (self.warn_at, self.spread) = (now, SPREAD * response.agents);
+        (self.warn_at, self.spreads) = (now, 1);
         self.shared.large.expire();
         if response.leader.is_some() {
             self.led_at = now;

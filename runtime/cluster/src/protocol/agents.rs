@@ -281,9 +281,6 @@ pub(crate) struct Response {
     /// With changes: the wanted interests that were not added because of their size.
     #[prost(bytes = "vec", repeated, tag = "15")]
     pub large: Vec<Vec<u8>>,
-    /// With changes: how many agents follow the server.
-    #[prost(uint32, tag = "16")]
-    pub agents: u32,
 }
 
 /// A server of the log. With changes, only its address and its vote are sent.

@@ -1,7 +1,7 @@
 //! An agent behind a slow link.
 
 use super::server::{OWN_NODE, Server, id, secret};
-use crate::{BareClient, BareOptions};
+use crate::{BareClient, BareMembers, BareOptions};
 use catalog::acl::Change;
 use catalog::{Command, Interest, KvCondition, KvRowKey, KvWrite, Token};
 use model::acl::{Object, Policy};
@@ -67,7 +67,10 @@ async fn a_large_fetch_outlasts_its_time_limit_while_other_reads_go_on() {
     let agent = BareClient::start(BareOptions {
         node: Node { name: OWN_NODE.into(), id: Some(id(OWN_NODE)), ..Node::default() },
         datacenter: "dc1".into(),
-        servers: vec![(id("server").as_u128(), slow_link(server.target.address.clone()).await)],
+        members: BareMembers::new(
+            &[(id("server").as_u128(), slow_link(server.target.address.clone()).await)],
+            0,
+        ),
         tokens,
         pinned: Default::default(),
     });

@@ -8,7 +8,7 @@ pub(super) const MAX_COMPLAINTS: usize = 100;
 
 /// The most characters of a complaint or warning. Longer ones lose their middle, because they begin with the file and
 /// end with the remedy.
-const LONGEST: usize = 1000;
+const MAX_LENGTH: usize = 1000;
 
 /// How many of these characters are at the end.
 const ENDING: usize = 300;
@@ -53,16 +53,16 @@ pub(super) fn together(mut complaints: Vec<String>) -> String {
 
 /// The text, without its middle if it is too long.
 pub(super) fn shortened(text: String) -> String {
-    if text.len() <= LONGEST {
+    if text.len() <= MAX_LENGTH {
         return text;
     }
     let count = text.chars().count();
-    if count <= LONGEST {
+    if count <= MAX_LENGTH {
         return text;
     }
-    let begin: String = text.chars().take(LONGEST - ENDING).collect();
+    let begin: String = text.chars().take(MAX_LENGTH - ENDING).collect();
     let end: String = text.chars().skip(count - ENDING).collect();
-    format!("{begin}… ({} characters left out) …{end}", count - LONGEST)
+    format!("{begin}… ({} characters left out) …{end}", count - MAX_LENGTH)
 }
 
 #[cfg(test)]
@@ -71,11 +71,11 @@ mod tests {
 
     #[test]
     fn a_long_text_loses_its_middle() {
-        let short = "ä".repeat(LONGEST);
+        let short = "ä".repeat(MAX_LENGTH);
         assert_eq!(shortened(short.clone()), short);
         let long = shortened(format!("a.hcl:1: {} is none", "ä".repeat(1 << 20)));
         assert!(long.starts_with("a.hcl:1: ää") && long.ends_with("ää is none"), "{long}");
-        assert!(long.chars().count() < LONGEST + 50, "{}", long.len());
+        assert!(long.chars().count() < MAX_LENGTH + 50, "{}", long.len());
     }
 
     #[test]

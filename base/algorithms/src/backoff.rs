@@ -13,11 +13,11 @@ pub struct Backoff {
 }
 
 const FIRST: Duration = Duration::from_secs(1);
-const LONGEST: Duration = Duration::from_secs(30);
+const MAX_WAIT: Duration = Duration::from_secs(30);
 
 impl Default for Backoff {
     fn default() -> Backoff {
-        Backoff::new(FIRST, LONGEST)
+        Backoff::new(FIRST, MAX_WAIT)
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
         let mut backoff = Backoff::default();
         let longest: Vec<u64> = (0..7).map(|_| backoff.after(u32::MAX).as_secs()).collect();
         assert_eq!(longest, [1, 2, 4, 8, 16, 30, 30]);
-        assert_eq!(backoff.after(0), LONGEST / 2);
+        assert_eq!(backoff.after(0), MAX_WAIT / 2);
         backoff.reset();
         let next = backoff.next_wait();
         assert!(FIRST / 2 <= next && next <= FIRST, "{next:?}");

@@ -5,13 +5,13 @@
 use model::Instance;
 
 /// The most bytes of a DNS label.
-const LONGEST: usize = 63;
+const MAX_LENGTH: usize = 63;
 
 /// The warning about a name, if any; `kind` is `Node name`, `Service name` or `Service tag`.
 pub fn undiscoverable(kind: &str, name: &str) -> Option<String> {
     let why = if name.contains(|c: char| !c.is_ascii_alphanumeric() && c != '-') {
         "invalid characters. Valid characters include all alpha-numerics and dashes."
-    } else if name.len() > LONGEST {
+    } else if name.len() > MAX_LENGTH {
         "it being too long. Valid lengths are between 1 and 63 bytes."
     } else {
         return None;

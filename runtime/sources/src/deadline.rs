@@ -12,7 +12,7 @@ use tokio::time::Instant;
 const SHORTEST: Duration = Duration::from_secs(2);
 const USUAL: Duration = Duration::from_secs(10);
 /// The longest limit.
-const LONGEST: Duration = Duration::from_secs(80);
+const MAX_TIME: Duration = Duration::from_secs(80);
 /// A response that keeps arriving may take so many times as long.
 const BODY_FACTOR: u32 = 6;
 /// The longest wait after a failed read.
@@ -52,7 +52,7 @@ impl Deadline {
     pub async fn measure<T>(&self, call: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let result = call.await;
-        let (needed, limit) = ((began.elapsed() * 2).min(LONGEST), self.limit());
+        let (needed, limit) = ((began.elapsed() * 2).min(MAX_TIME), self.limit());
         if needed > limit / 2 {
             let until = Instant::now() + self.round * 2 + RETRY + needed;
             *self.raised.lock().unwrap_or_else(PoisonError::into_inner) =

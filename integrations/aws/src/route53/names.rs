@@ -3,7 +3,7 @@
 use rutter_core::escaped_name;
 
 /// The longest name in a request, with its escapes.
-const LONGEST: usize = 1024;
+const MAX_LENGTH: usize = 1024;
 
 /// Why a text is not a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub fn parse(text: &str) -> Result<String, BadName> {
         name.push_str(rest);
     }
     let has_labels = name.split('.').all(|label| (1..=63).contains(&label.len()));
-    let is_name = (has_labels || name.is_empty()) && name.len() <= 253 && text.len() <= LONGEST;
+    let is_name = (has_labels || name.is_empty()) && name.len() <= 253 && text.len() <= MAX_LENGTH;
     is_name.then(|| name.to_ascii_lowercase()).ok_or(BadName::Form)
 }
 

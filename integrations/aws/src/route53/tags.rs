@@ -14,7 +14,7 @@ use rutter_http::problem::Problem;
 const MAX_ITEMS: usize = 10;
 
 /// The most characters of a key and of a value.
-const LONGEST: (usize, usize) = (128, 256);
+const MAX_LENGTHS: (usize, usize) = (128, 256);
 
 const ZONE: &str = "hostedzone";
 const HEALTH_CHECK: &str = "healthcheck";
@@ -80,7 +80,7 @@ fn items<'r>(request: &'r Element, list: &str) -> Result<&'r [Element], Problem>
 
 fn tag(tag: &Element) -> Result<(Text, Text), Problem> {
     let [key, value] = ["Key", "Value"].map(|name| tag.text_of(name).unwrap_or_default());
-    let (keys, values) = LONGEST;
+    let (keys, values) = MAX_LENGTHS;
     if !(1..=keys).contains(&key.chars().count()) || value.chars().count() > values {
         let text =
             format!("A tag needs a key of 1 to {keys} characters and a value of at most {values}");

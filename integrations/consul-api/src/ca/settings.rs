@@ -11,7 +11,7 @@ use rutter_core::AuthorityChange;
 use serde_json::{Map, Value};
 
 /// The largest `Config` without its key and certificate, and the largest of each of these, in bytes.
-const LARGEST: usize = 16 << 10;
+const MAX_BYTES: usize = 16 << 10;
 
 const HOUR: i64 = 3600;
 const MAX_LEAF: i64 = 365 * 24 * HOUR;
@@ -55,8 +55,8 @@ fn truth(object: &Map<String, Value>, name: &str) -> Result<bool, String> {
 }
 
 fn text<'v>(object: &'v Map<String, Value>, name: &str) -> Result<Option<&'v str>, String> {
-    let text = |value: &'v Value| value.as_str().filter(|text| text.len() <= LARGEST);
-    let wrong = || format!("{name} must be a string of at most {LARGEST} bytes");
+    let text = |value: &'v Value| value.as_str().filter(|text| text.len() <= MAX_BYTES);
+    let wrong = || format!("{name} must be a string of at most {MAX_BYTES} bytes");
     member(object, name).map(|value| text(value).ok_or_else(wrong)).transpose()
 }
 
@@ -96,7 +96,7 @@ pub fn of_request(body: &Value) -> Result<AuthorityChange, String> {
                     && !value.to_string().contains("PRIVATE KEY")
             });
             let shown = Value::Object(config).to_string();
-            if shown.len() <= LARGEST {
+            if shown.len() <= MAX_BYTES {
                 change.settings.shown = shown.into();
             }
             change
@@ -128,8 +128,10 @@ pub fn of_config(config: &Map<String, Value>) -> Result<AuthorityChange, String>
         }
     }
     let shown = Value::Object(shown).to_string();
-    if shown.len() > LARGEST {
-        return Err(format!("Config has at most {LARGEST} bytes besides PrivateKey and RootCert"));
+    if shown.len() > MAX_BYTES {
+        return Err(format!(
+            "Config has at most {MAX_BYTES} bytes besides PrivateKey and RootCert"
+        ));
     }
     // A key under a misspelt name must not be stored.
     if shown.contains("PRIVATE KEY") {

@@ -6,7 +6,7 @@ use super::state::{RECORD, ReadError, Reader, Snapshot};
 use std::sync::Arc;
 
 /// The longest record. The first one has the whole cluster; it is read in parts.
-const LONGEST: u64 = 4 << 30;
+const MAX_BYTES: u64 = 4 << 30;
 
 /// Separates and reads the records of a stream.
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl Records {
         match (byte, self.length) {
             (b'0'..=b'9', length) => {
                 let length = length.unwrap_or_default() * 10 + u64::from(byte - b'0');
-                self.length = Some(length).filter(|length| *length <= LONGEST);
+                self.length = Some(length).filter(|length| *length <= MAX_BYTES);
                 self.length.map(drop).ok_or(NoLength)
             }
             (b'\n', Some(length)) => {

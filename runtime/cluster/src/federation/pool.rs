@@ -11,6 +11,7 @@ use crate::protocol::agents::{self, Cause, Failure, Response};
 use crate::protocol::federation::{
     KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
 };
+use algorithms::Backoff;
 use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
 use net::peers::Peer;
 use net::tls::Role;
@@ -245,7 +246,7 @@ impl ServerWan {
 
 /// For ever: gives this server the same tags in the pool as in its datacenter, and joins that datacenter's other servers.
 async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
-    let (mut changes, mut pause) = (lan.members(), PAUSES.0);
+    let (mut changes, mut pauses) = (lan.members(), Backoff::new(PAUSES.0, PAUSES.1));
     loop {
         let (local, pool) =
             (Arc::clone(&changes.borrow_and_update()), Arc::clone(&wan.members().borrow()));
@@ -280,7 +281,11 @@ async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
                 })
                 .is_err();
         }
-        pause = if is_missing { PAUSES.1.min(pause * 2) } else { PAUSES.0 };
+        drop((local, pool));
+        if !is_missing {
+            pauses.reset();
+        }
+        let pause = pauses.step();
         tokio::select! {
             // With thousands of agents the members change all the time.
             changed = async { sleep(PAUSES.0 / 4).await; changes.changed().await } => if changed.is_err() { return },

@@ -37,7 +37,7 @@ const SMALL: u16 = 512;
 
 /// The longest time that a response is kept, whatever its TTLs: a day, or three hours if it is negative (RFC 2308
 /// §5).
-const LONGEST: Duration = Duration::from_secs(86_400);
+const MAX_CACHE_TIME: Duration = Duration::from_secs(86_400);
 const MAX_NEGATIVE: Duration = Duration::from_secs(3 * 3600);
 
 /// The TTL of responses that are served although they expired (RFC 8767 §4).
@@ -252,7 +252,7 @@ impl Response {
             (None, shortest) => shortest.filter(|_| !is_negative),
             (Some(_), None) => None,
         };
-        let most = if is_negative { MAX_NEGATIVE } else { LONGEST };
+        let most = if is_negative { MAX_NEGATIVE } else { MAX_CACHE_TIME };
         let lifetime = seconds.filter(|seconds| *seconds > 0);
         let lifetime = lifetime.map(|seconds| Duration::from_secs(seconds.into()).min(most));
         let message = message.slice(..at);

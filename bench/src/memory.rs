@@ -1,6 +1,5 @@
-//! Memory with 100,000 typical instances, 10 on each of 10,000 nodes with one check each, and the time of a restart
-//! from disk, compared with the limits. A typical instance has two tags and an entry of metadata, and its check has an
-//! output.
+//! Memory with 100,000 and with 1,000,000 typical instances on 10,000 nodes, and the time of a restart from disk,
+//! compared with the limits. A typical instance has two tags, an entry of metadata, and a check with an output.
 //!
 //! There is no peer: the limits are the memory of a small machine and the acceptable time of a restart.
 
@@ -15,23 +14,36 @@ use crate::measure::{self, Spread};
 use crate::process::Server;
 
 const NODES: u64 = 10_000;
-const PER_NODE: u64 = 10;
 const SERVICES: u64 = 1_000;
-const LIMIT_BYTES: f64 = 120e6;
-const READY_LIMIT_SECONDS: f64 = 3.0;
 
-/// The number of restarts.
-const STARTS: usize = 5;
+/// A number of instances, with its limits.
+#[derive(Clone, Copy)]
+struct Size {
+    count: u64,
+    limit_bytes: f64,
+    limit_seconds: f64,
+    /// The number of restarts.
+    starts: usize,
+}
+
+const SIZES: [Size; 2] = [
+    Size { count: 100_000, limit_bytes: 120e6, limit_seconds: 3.0, starts: 5 },
+    Size { count: 1_000_000, limit_bytes: 600e6, limit_seconds: 30.0, starts: 3 },
+];
 
 /// The time after which an allocator has returned what it will return.
 const SETTLE: Duration = Duration::from_secs(3);
 
-/// Fills a server and measures its resident memory, then restarts it from disk.
+/// Measures each size with a server of its own.
 pub fn run() -> Result<()> {
+    SIZES.into_iter().try_for_each(fill_and_restart)
+}
+
+/// Fills a server and measures its resident memory, then restarts it from disk.
+fn fill_and_restart(Size { count, limit_bytes, limit_seconds, starts }: Size) -> Result<()> {
     let mut server = Server::rutter()?;
     std::thread::sleep(SETTLE);
     let empty = measure::resident_bytes(server.pid())?;
-    let count = NODES * PER_NODE;
     let turn = measure::turn(server.pid(), || {
         load::fill(server.http_port, count, registration).map(|()| count)
     })?;
@@ -40,13 +52,14 @@ pub fn run() -> Result<()> {
     println!("  filled by {count} registrations at {:.0}/s", turn.rate());
     println!("  resident: {:.1} MB empty, {:.1} MB full", empty / 1e6, full / 1e6);
     println!("  {:.0} bytes an instance with its check", (full - empty) / count as f64);
-    println!("  to the limit of {:.0} MB: × {:.2}", LIMIT_BYTES / 1e6, full / LIMIT_BYTES);
+    println!("  to the limit of {:.0} MB: × {:.2}", limit_bytes / 1e6, full / limit_bytes);
     let (mut ready, mut cpu, mut again) = (Vec::new(), Vec::new(), Vec::new());
-    for _ in 0..STARTS {
+    for _ in 0..starts {
         let began = Instant::now();
         server = server.again()?;
-        server
-            .wait(|server| Ok(is_served_by_http(server.http_port)? && is_served_by_dns(server)?))?;
+        server.wait(|server| {
+            Ok(is_served_by_http(server.http_port, count)? && is_served_by_dns(server)?)
+        })?;
         ready.push(began.elapsed().as_secs_f64());
         cpu.push(measure::cpu_seconds(server.pid())?);
         std::thread::sleep(SETTLE);
@@ -54,12 +67,9 @@ pub fn run() -> Result<()> {
     }
     let (ready, again) = (Spread::of(ready), Spread::of(again));
     println!("  restarted from disk: {} MB", again.show(1));
-    println!("  to the limit: × {:.2}", again.median * 1e6 / LIMIT_BYTES);
+    println!("  to the limit: × {:.2}", again.median * 1e6 / limit_bytes);
     println!("  ready after {} s, of CPU {} s", ready.show(2), Spread::of(cpu).show(2));
-    println!(
-        "  to the limit of {READY_LIMIT_SECONDS:.0} s: × {:.2}",
-        ready.median / READY_LIMIT_SECONDS
-    );
+    println!("  to the limit of {limit_seconds:.0} s: × {:.2}", ready.median / limit_seconds);
     Ok(())
 }
 
@@ -74,13 +84,13 @@ pub fn registration(number: u64) -> String {
     )
 }
 
-/// Whether HTTP returns a service with all its instances.
-fn is_served_by_http(port: u16) -> Result<bool> {
+/// Whether HTTP returns a service with its share of `count` instances.
+fn is_served_by_http(port: u16, count: u64) -> Result<bool> {
     let path = "/v1/health/service/svc-001?passing";
     let (status, body) = Connection::open(port)?.get(path)?;
     // Each instance has one check.
     let instances = body.windows(9).filter(|part| part == br#""CheckID""#).count() as u64;
-    Ok(status == 200 && instances == NODES * PER_NODE / SERVICES)
+    Ok(status == 200 && instances == count / SERVICES)
 }
 
 /// Whether DNS returns addresses for the same service.

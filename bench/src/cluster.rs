@@ -15,6 +15,7 @@ use crate::http;
 use crate::kv;
 use crate::load;
 use crate::measure::{self, ROUNDS, Spread, Turn};
+use crate::peers::{self, Peer};
 use crate::register;
 use members::Members;
 
@@ -29,21 +30,22 @@ pub type Write = fn(u64, u64, &mut Vec<u8>);
 
 /// Writes, then reads. The connections are distributed over all servers, as with clients that use the nearest one.
 pub fn run() -> Result<()> {
-    let (mut ours, etcd) = (Members::rutter()?, Members::etcd()?);
+    let mut ours = Members::rutter()?;
+    let mut etcd = Peer::start("etcd", peers::ETCD, Members::etcd)?;
     println!("  three servers, {CONNECTIONS} connections distributed over them; CPU is the sum");
     let kinds: [(&str, Write, Write); 2] = [
         ("registration", register::request, register::put_request),
         ("put", kv::request, kv::put_request),
     ];
     for (name, our_write, their_write) in kinds {
-        let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+        let mut our_turns = Vec::new();
         for round in 0..ROUNDS as u64 {
             our_turns.push(write(&ours, round, our_write)?);
             let put = |number, out: &mut Vec<u8>| their_write(round, number, out);
-            let clients = (0..CONNECTIONS).map(|_| grpc::Caller::new("/etcdserverpb.KV/Put", put));
-            their_turns.push(turn(&etcd, clients)?);
+            let client = |_| grpc::Caller::new("/etcdserverpb.KV/Put", put);
+            etcd.take_turns(|etcd| turn(etcd, (0..CONNECTIONS).map(client)))?;
         }
-        measure::compare(name, &our_turns, "etcd", &their_turns);
+        etcd.compare(name, &our_turns);
     }
     drop(etcd);
     stale_reads(&mut ours)

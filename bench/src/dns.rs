@@ -17,6 +17,7 @@ use crate::dns_load;
 use crate::load;
 use crate::measure::{self, ROUNDS, Spread, Turn};
 use crate::metrics::Scrape;
+use crate::peers::{self, Peer};
 use crate::process::Server;
 use crate::queries::{Queries, service_name};
 
@@ -38,16 +39,19 @@ const HOT: f64 = 0.999;
 /// Fills rutter and Knot, then measures the server, Knot and the agent in turn.
 pub fn run() -> Result<()> {
     let (fleet, questions) = filled()?;
-    let mut knot = Server::knot("consul", &zone())?;
-    dns_load::until_ready(&mut knot, &questions, &RECORDS)?;
+    let mut knot = Peer::start("knot", peers::KNOT, |settings| {
+        let mut knot = Server::knot("consul", &zone(), settings)?;
+        dns_load::until_ready(&mut knot, &questions, &RECORDS).map(|()| knot)
+    })?;
     let ours = [("server", &fleet.server), ("agent", &fleet.agents[0])];
     let before = ours.map(|(_, node)| Scrape::of(node.http_port));
-    let (mut our_turns, mut their_turns) = (ours.map(|_| Vec::new()), Vec::new());
+    let mut our_turns = ours.map(|_| Vec::new());
     for _ in 0..ROUNDS {
         our_turns[0].push(our_turn(&fleet, &fleet.server, &questions)?);
-        their_turns.push(dns_load::turn(&knot, &questions, TURN, &RECORDS)?);
+        knot.take_turns(|knot| dns_load::turn(knot, &questions, TURN, &RECORDS))?;
         our_turns[1].push(our_turn(&fleet, &fleet.agents[0], &questions)?);
     }
+    let their_turns = knot.best("query");
     for (((name, node), before), turns) in ours.into_iter().zip(before).zip(our_turns) {
         let (turns, costs): (Vec<Turn>, Vec<f64>) = turns.into_iter().unzip();
         let costs = Spread::of(costs).show(0);

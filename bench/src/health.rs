@@ -12,6 +12,7 @@ use anyhow::{Context, Result, ensure};
 use crate::http::{self, Connection};
 use crate::load;
 use crate::measure::{self, ROUNDS, Turn};
+use crate::peers::{self, Peer};
 use crate::process::Server;
 
 const CONNECTIONS: u64 = 32;
@@ -31,16 +32,16 @@ pub fn run() -> Result<()> {
         ensure!(shown == expected, "not what was registered:\n{shown}\n{expected}");
         files.push((path(size).trim_end_matches("?passing").to_owned(), body));
     }
-    let nginx = Server::nginx(&files)?;
+    let mut nginx = Peer::start("nginx", peers::NGINX, |it| Server::nginx(&files, it))?;
     for (size, (_, body)) in SIZES.into_iter().zip(files) {
         let body = Arc::from(body);
-        let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+        let mut our_turns = Vec::new();
         for _ in 0..ROUNDS {
             our_turns.push(one_turn(&ours, &path(size), &body)?);
-            their_turns.push(one_turn(&nginx, &path(size), &body)?);
+            nginx.take_turns(|nginx| one_turn(nginx, &path(size), &body))?;
         }
         println!("  {size} instances, {} bytes, {CONNECTIONS} connections", body.len());
-        measure::compare("request", &our_turns, "nginx", &their_turns);
+        nginx.compare("request", &our_turns);
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ use crate::grpc;
 use crate::http;
 use crate::load;
 use crate::measure::{self, ROUNDS, Turn};
+use crate::peers::{self, Peer};
 use crate::process::Server;
 
 const CONNECTIONS: u64 = 32;
@@ -24,25 +25,29 @@ const VALUE: usize = 128;
 
 /// Measures puts to both alternately, then gets from both.
 pub fn run() -> Result<()> {
-    let (ours, etcd) = (Server::rutter()?, Server::etcd()?);
-    let turns = |one: &dyn Fn(&Server, u64) -> Result<Turn>,
-                 other: &dyn Fn(&Server, u64) -> Result<Turn>| {
-        let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
-        for round in 0..ROUNDS as u64 {
-            our_turns.push(one(&ours, round)?);
-            their_turns.push(other(&etcd, round)?);
-        }
-        Result::<_>::Ok((our_turns, their_turns))
-    };
+    let (ours, mut etcd) = (Server::rutter()?, Peer::start("etcd", peers::ETCD, Server::etcd)?);
     println!("  {KEYS} keys with {VALUE} bytes each, {CONNECTIONS} connections");
-    let (our_puts, their_puts) = turns(&put, &etcd_put)?;
-    measure::compare("put", &our_puts, "etcd", &their_puts);
+    compare("put", (&ours, put), (&mut etcd, etcd_put))?;
     // The turns may not have written every key.
-    for (server, fill) in [(&ours, put as fn(&Server, u64) -> Result<Turn>), (&etcd, etcd_put)] {
-        fill(server, ROUNDS as u64)?;
+    put(&ours, ROUNDS as u64)?;
+    etcd.processes().try_for_each(|etcd| etcd_put(etcd, ROUNDS as u64).map(drop))?;
+    compare("get", (&ours, get), (&mut etcd, etcd_get))
+}
+
+/// The turn of a server in a round.
+type Load = fn(&Server, u64) -> Result<Turn>;
+
+fn compare(
+    operation: &str,
+    (ours, our_load): (&Server, Load),
+    (etcd, their_load): (&mut Peer<Server>, Load),
+) -> Result<()> {
+    let mut our_turns = Vec::new();
+    for round in 0..ROUNDS as u64 {
+        our_turns.push(our_load(ours, round)?);
+        etcd.take_turns(|etcd| their_load(etcd, round))?;
     }
-    let (our_gets, their_gets) = turns(&get, &etcd_get)?;
-    measure::compare("get", &our_gets, "etcd", &their_gets);
+    etcd.compare(operation, &our_turns);
     Ok(())
 }
 

@@ -33,6 +33,7 @@ mod mesos_dns;
 mod metrics;
 mod packets;
 mod pages;
+mod peers;
 mod process;
 mod queries;
 mod register;
@@ -74,15 +75,15 @@ const ETCD: (&str, &str) = ("etcd", "etcd-server");
 
 /// All benchmarks. To add one: a file next to this one, and a line here.
 const BENCHES: &[Bench] = &[
-    Bench { name: "dns", run: dns::run, seconds: 100, needs: &[KNOT] },
+    Bench { name: "dns", run: dns::run, seconds: 130, needs: &[KNOT] },
     Bench { name: "dns-large", run: dns_large::run, seconds: 60, needs: &[] },
-    Bench { name: "register", run: register::run, seconds: 45, needs: &[ETCD] },
-    Bench { name: "kv", run: kv::run, seconds: 45, needs: &[ETCD] },
-    Bench { name: "health", run: health::run, seconds: 60, needs: &[NGINX] },
+    Bench { name: "register", run: register::run, seconds: 85, needs: &[ETCD] },
+    Bench { name: "kv", run: kv::run, seconds: 90, needs: &[ETCD] },
+    Bench { name: "health", run: health::run, seconds: 120, needs: &[NGINX] },
     Bench { name: "acl", run: acl::run, seconds: 190, needs: &[] },
-    Bench { name: "tls", run: tls::run, seconds: 60, needs: &[NGINX] },
+    Bench { name: "tls", run: tls::run, seconds: 120, needs: &[NGINX] },
     Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
-    Bench { name: "memory", run: memory::run, seconds: 60, needs: &[] },
+    Bench { name: "memory", run: memory::run, seconds: 240, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 100, needs: &[ETCD] },
     Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },
     Bench { name: "streams", run: streams::run, seconds: 30, needs: &[] },
@@ -94,12 +95,12 @@ const BENCHES: &[Bench] = &[
     Bench { name: "source-changes", run: rollouts::changes, seconds: 150, needs: &[] },
     Bench { name: "rollouts", run: rollouts::run, seconds: 30, needs: &[] },
     Bench { name: "mesos", run: mesos::run, seconds: 60, needs: &[] },
-    Bench { name: "mesos-dns", run: mesos_dns::run, seconds: 45, needs: &[KNOT] },
+    Bench { name: "mesos-dns", run: mesos_dns::run, seconds: 75, needs: &[KNOT] },
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
-    Bench { name: "cluster", run: cluster::run, seconds: 110, needs: &[ETCD] },
+    Bench { name: "cluster", run: cluster::run, seconds: 190, needs: &[ETCD] },
     Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
@@ -107,7 +108,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
-    Bench { name: "vip", run: vip::run, seconds: 120, needs: &[HAPROXY, ("ip", "iproute2")] },
+    Bench { name: "vip", run: vip::run, seconds: 160, needs: &[HAPROXY, ("ip", "iproute2")] },
 ];
 
 fn main() -> Result<()> {

@@ -10,8 +10,9 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::dns_load;
-use crate::measure::{self, ROUNDS};
+use crate::measure::ROUNDS;
 use crate::mesos::{self, Master, PER_SERVICE, TASKS};
+use crate::peers::{self, Peer};
 use crate::process::Server;
 use crate::queries::{Queries, SRV};
 
@@ -27,24 +28,25 @@ pub fn run() -> Result<()> {
         "mesos_dns {{ http_port = -1 }} source \"mesos\" \"bench\" {{ masters = [\"{url}\"] }}"
     );
     let mut ours = Server::rutter_with(|_| Ok(vec![format!("-hcl={blocks}")]))?;
-    let mut knot = Server::knot("mesos", &zone())?;
     let apps = (TASKS / PER_SERVICE) as u64;
     let queries = Queries::of_names(QUESTIONS, apps, |app, kind| match (app, kind) {
         (Ok(app), SRV) => format!("_app-{app}._tcp.marathon.mesos"),
         (Ok(app), _) => format!("app-{app}.marathon.mesos"),
         (Err(absent), _) => format!("absent-{absent}.marathon.mesos"),
     });
-    for server in [&mut ours, &mut knot] {
-        server.wait(|server| {
-            Ok(dns_load::plausible(server, &queries, Duration::ZERO, &RECORDS).is_ok())
-        })?;
-    }
-    let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+    let is_ready =
+        |it: &Server| Ok(dns_load::plausible(it, &queries, Duration::ZERO, &RECORDS).is_ok());
+    ours.wait(is_ready)?;
+    let mut knot = Peer::start("knot", peers::KNOT, |settings| {
+        let mut knot = Server::knot("mesos", &zone(), settings)?;
+        knot.wait(is_ready).map(|()| knot)
+    })?;
+    let mut our_turns = Vec::new();
     for _ in 0..ROUNDS {
         our_turns.push(dns_load::turn(&ours, &queries, TURN, &RECORDS)?);
-        their_turns.push(dns_load::turn(&knot, &queries, TURN, &RECORDS)?);
+        knot.take_turns(|knot| dns_load::turn(knot, &queries, TURN, &RECORDS))?;
     }
-    measure::compare("query", &our_turns, "knot", &their_turns);
+    knot.compare("query", &our_turns);
     Ok(())
 }
 

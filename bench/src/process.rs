@@ -11,6 +11,7 @@ use nix::unistd::Pid;
 use tempfile::TempDir;
 
 use crate::http::Connection;
+use crate::peers;
 
 /// How long a server may take to become ready.
 const READY_LIMIT: Duration = Duration::from_secs(30);
@@ -67,8 +68,8 @@ impl Server {
         Ok(server)
     }
 
-    /// Knot with one zone and its default number of threads.
-    pub fn knot(domain: &str, zone: &str) -> Result<Self> {
+    /// Knot with one zone and these settings.
+    pub fn knot(domain: &str, zone: &str, settings: &str) -> Result<Self> {
         let directory = private_directory()?;
         let dns_port = free_port()?;
         let zone_file = directory.path().join("zone");
@@ -76,6 +77,7 @@ impl Server {
         let text = include_str!("../peers/knot.conf")
             .replace("{directory}", &directory.path().display().to_string())
             .replace("{domain}", domain)
+            .replace("{settings}", settings)
             .replace("{port}", &dns_port.to_string());
         let configuration = directory.path().join("knot.conf");
         std::fs::write(&configuration, text).context("write knot.conf")?;
@@ -85,13 +87,8 @@ impl Server {
         Ok(Self { child, directory, http_port: 0, dns_port })
     }
 
-    /// nginx with these files, given by path and content, and its default number of workers.
-    pub fn nginx(files: &[(String, Vec<u8>)]) -> Result<Self> {
-        Self::nginx_also(files, "")
-    }
-
-    /// The same with more directives for its server.
-    pub fn nginx_also(files: &[(String, Vec<u8>)], directives: &str) -> Result<Self> {
+    /// nginx with these files, given by path and content, this number of workers, and more directives for its server.
+    pub fn nginx(files: &[(String, Vec<u8>)], (workers, directives): (&str, &str)) -> Result<Self> {
         let directory = private_directory()?;
         let http_port = free_port()?;
         for (path, content) in files {
@@ -100,7 +97,8 @@ impl Server {
             std::fs::write(&file, content).context("write an answer")?;
         }
         let text = include_str!("../peers/nginx.conf").replace("{port}", &http_port.to_string());
-        Self::nginx_with(directory, http_port, &text.replace("{directives}", directives))
+        let text = text.replace("{workers}", workers).replace("{directives}", directives);
+        Self::nginx_with(directory, http_port, &text)
     }
 
     /// nginx on so many free ports, which it returns with them. Each response is the port of its request.
@@ -128,13 +126,14 @@ impl Server {
     }
 
     /// etcd with one member and its default durability, on the same disk.
-    pub fn etcd() -> Result<Self> {
+    pub fn etcd(settings: peers::Etcd) -> Result<Self> {
         let directory = private_directory()?;
         let (http_port, peer_port) = (free_port()?, free_port()?);
         let client = format!("http://127.0.0.1:{http_port}");
         let peer = format!("http://127.0.0.1:{peer_port}");
         let mut command = Command::new(found_in_sbin("etcd"));
         command
+            .envs(settings.iter().copied())
             .args(["--name=bench", "--logger=zap", "--log-level=error"])
             .arg(format!("--data-dir={}", directory.path().join("data").display()))
             .arg(format!("--listen-client-urls={client}"))

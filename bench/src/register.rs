@@ -12,6 +12,7 @@ use crate::grpc;
 use crate::http;
 use crate::load;
 use crate::measure::{self, ROUNDS, Turn};
+use crate::peers::{self, Peer};
 use crate::process::Server;
 
 const CONNECTIONS: u64 = 32;
@@ -22,14 +23,14 @@ const KEYS: u64 = 10_000;
 
 /// Measures writes to both alternately.
 pub fn run() -> Result<()> {
-    let (ours, etcd) = (Server::rutter()?, Server::etcd()?);
-    let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+    let (ours, mut etcd) = (Server::rutter()?, Peer::start("etcd", peers::ETCD, Server::etcd)?);
+    let mut our_turns = Vec::new();
     for round in 0..ROUNDS as u64 {
         our_turns.push(register(&ours, round)?);
-        their_turns.push(put(&etcd, round)?);
+        etcd.take_turns(|etcd| put(etcd, round))?;
     }
     println!("  {} bytes a request, {CONNECTIONS} connections", registration(0, 0).len());
-    measure::compare("write", &our_turns, "etcd", &their_turns);
+    etcd.compare("write", &our_turns);
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! CPU per HTTPS read on persistent connections, and per full handshake with one read, compared with nginx.
 //!
 //! Both have the same certificate (P-256). The client offers only TLS 1.3 with X25519 and AES-128-GCM, and resumes no
-//! session.
+//! session, so nginx issues no tickets.
 
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::http::Connection;
 use crate::measure::{self, ROUNDS};
+use crate::peers::{self, Peer};
 use crate::process::{Server, free_port, program};
 use crate::{health, load};
 
@@ -35,27 +36,33 @@ pub fn run() -> Result<()> {
     }
     let [ca, cert, key] = ["consul-agent-ca", "dc1-server-consul-0", "dc1-server-consul-0-key"]
         .map(|name| directory.path().join(format!("{name}.pem")));
-    let (our_port, their_port) = (free_port()?, free_port()?);
+    let our_port = free_port()?;
     let settings =
         format!("-hcl=cert_file = {cert:?} key_file = {key:?} ports {{ https = {our_port} }}");
     let ours = Server::rutter_with(|_| Ok(vec![settings.clone()]))?;
     load::fill(ours.http_port, INSTANCES, |number| health::registration(INSTANCES, number))?;
     let (status, body) = Connection::open(ours.http_port)?.get(PATH)?;
     ensure!(status == 200 && body.len() > 1000, "{}", String::from_utf8_lossy(&body));
-    let directives = format!(
-        "listen 127.0.0.1:{their_port} ssl backlog=4096; ssl_protocols TLSv1.3; \
-         ssl_certificate {cert:?}; ssl_certificate_key {key:?};"
-    );
-    let nginx = Server::nginx_also(&[(PATH.to_owned(), body.clone())], &directives)?;
+    let mut nginx = Peer::start("nginx", peers::NGINX, |(workers, reading)| {
+        let port = free_port()?;
+        let directives = format!(
+            "{reading} listen 127.0.0.1:{port} ssl backlog=4096; ssl_protocols TLSv1.3; \
+             ssl_certificate {cert:?}; ssl_certificate_key {key:?}; ssl_ecdh_curve X25519; \
+             ssl_session_tickets off;"
+        );
+        Ok((Server::nginx(&[(PATH.to_owned(), body.clone())], (workers, &directives))?, port))
+    })?;
     let config = client(CertificateDer::from_pem_file(ca)?)?;
     for (operation, reads) in [("request", u64::MAX), ("handshake", 1)] {
-        let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
+        let turn = |server: &Server, port| {
+            measure::turn(server.pid(), || push(&config, port, reads, &body))
+        };
+        let mut our_turns = Vec::new();
         for _ in 0..ROUNDS {
-            our_turns.push(measure::turn(ours.pid(), || push(&config, our_port, reads, &body))?);
-            their_turns
-                .push(measure::turn(nginx.pid(), || push(&config, their_port, reads, &body))?);
+            our_turns.push(turn(&ours, our_port)?);
+            nginx.take_turns(|(nginx, port)| turn(nginx, *port))?;
         }
-        measure::compare(operation, &our_turns, "nginx", &their_turns);
+        nginx.compare(operation, &our_turns);
     }
     Ok(())
 }

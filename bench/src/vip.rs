@@ -14,6 +14,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::http::Connection;
 use crate::measure::{self, ROUNDS, Turn};
+use crate::peers::{self, Peer};
 use crate::process::{Server, found_in_sbin, free_port, private_directory};
 use traffic::Endpoint;
 
@@ -34,11 +35,16 @@ fn user_space() -> Result<()> {
     let endpoint = Endpoint::start("127.0.0.1")?;
     let front = SocketAddr::from(([127, 9, 0, 1], free_port()?));
     let ours = serve(r#"datapath = "user" range = "127.0.0.0/8""#, front, &endpoint)?;
-    let (theirs, their_front) = haproxy(&endpoint)?;
+    let mut theirs = Peer::start("haproxy", peers::HAPROXY, |it| haproxy(&endpoint, it))?;
     println!("  user space, one thread; limit: CPU × 1.1");
     for (unit, load) in traffic::LOADS {
-        let [ours, theirs] = alternate(load, [(&ours, front), (&theirs, their_front)])?;
-        measure::compare(unit, &ours, "haproxy", &theirs);
+        let turn = |server: &Server, front| measure::turn(server.pid(), || load(front));
+        let mut our_turns = Vec::new();
+        for _ in 0..ROUNDS {
+            our_turns.push(turn(&ours, front)?);
+            theirs.take_turns(|(haproxy, front)| turn(haproxy, *front))?;
+        }
+        theirs.compare(unit, &our_turns);
     }
     Ok(())
 }
@@ -103,10 +109,15 @@ fn registration(front: SocketAddr, slot: u64, endpoint: SocketAddr) -> String {
 }
 
 /// HAProxy in front of `endpoint`, and its address.
-fn haproxy(endpoint: &Endpoint) -> Result<(Server, SocketAddr)> {
+fn haproxy(
+    endpoint: &Endpoint,
+    (global, defaults): peers::Haproxy,
+) -> Result<(Server, SocketAddr)> {
     let (directory, front) =
         (private_directory()?, SocketAddr::from(([127, 9, 0, 2], free_port()?)));
     let text = include_str!("../peers/haproxy-tcp.cfg")
+        .replace("{global}", global)
+        .replace("{defaults}", defaults)
         .replace("{front}", &front.to_string())
         .replace("{endpoint}", &endpoint.address.to_string());
     let file = directory.path().join("haproxy.cfg");

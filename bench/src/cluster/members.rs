@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::http::Connection;
+use crate::peers;
 use crate::process::{Server, found_in_sbin, free_port, is_healthy, private_directory, program};
 
 /// The number of servers.
@@ -51,7 +52,7 @@ impl Members {
     }
 
     /// Three etcd members with their default durability, on the same disk.
-    pub fn etcd() -> Result<Self> {
+    pub fn etcd(settings: peers::Etcd) -> Result<Self> {
         let peers = (0..COUNT).map(|_| free_port()).collect::<Result<Vec<u16>>>()?;
         let cluster = peers.iter().enumerate();
         let cluster: Vec<_> = cluster
@@ -63,6 +64,7 @@ impl Members {
             let (client, peer_url) =
                 (format!("http://127.0.0.1:{http}"), format!("http://127.0.0.1:{peer}"));
             let mut command = Command::new(found_in_sbin("etcd"));
+            command.envs(settings.iter().copied());
             command
                 .args(["--logger=zap", "--log-level=error"])
                 .arg(format!("--name=bench{number}"))

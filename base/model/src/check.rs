@@ -76,6 +76,19 @@ impl Default for CheckDetails {
     }
 }
 
+impl Check {
+    /// Shares the memory of fields that are equal in a similar check, such as its previous version.
+    pub fn share(&mut self, similar: &Check) {
+        self.id.share_with(&similar.id);
+        self.name.share(&similar.name);
+        self.output.share(&similar.output);
+        // Details that differ only in `damping` compare as equal.
+        if self.damping.is_none() && similar.damping.is_none() {
+            self.details.share(&similar.details);
+        }
+    }
+}
+
 impl Deref for Check {
     type Target = CheckDetails;
 
@@ -117,7 +130,7 @@ pub enum Status {
     /// Not usable.
     Critical,
     /// Any other text that a client wrote. Consul stores it and treats it as not passing.
-    Other(Text),
+    Other(Box<Text>),
 }
 
 impl Status {
@@ -127,7 +140,7 @@ impl Status {
             "passing" => Status::Passing,
             "warning" => Status::Warning,
             "critical" => Status::Critical,
-            other => Status::Other(Text::new(other)),
+            other => Status::Other(Box::new(Text::new(other))),
         }
     }
 

@@ -87,7 +87,8 @@ impl Default for InstanceDetails {
 impl Instance {
     /// Shares the memory of fields that are equal in another instance of the service, such as tags.
     pub fn share(&mut self, sibling: &Instance) {
-        self.service.share(sibling.service.text());
+        self.service.share_with(&sibling.service);
+        self.id.share(sibling.id.text());
         if !self.tags.is_empty() && self.tags == sibling.tags {
             self.tags = Arc::clone(&sibling.tags);
         }

@@ -34,6 +34,7 @@ mod rare;
 mod registration;
 mod row;
 mod session;
+mod shared_text;
 mod text;
 mod text_map;
 mod time;

@@ -4,6 +4,7 @@
 //! validates none of them. So a name keeps its original case, and keys use its folded form.
 
 use crate::Text;
+use crate::shared_text::SharedText;
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -140,15 +141,25 @@ impl fmt::Display for Folded {
 }
 
 macro_rules! name {
-    ($(#[$doc:meta])* $name:ident) => {
+    ($(#[$doc:meta])* shared $name:ident) => {
+        name! { $(#[$doc])* $name(SharedText) }
+
+        impl $name {
+            /// Becomes a clone of `known` if both are equal, so that they share one allocation.
+            pub fn share_with(&mut self, known: &$name) {
+                self.0.share_with(&known.0);
+            }
+        }
+    };
+    ($(#[$doc:meta])* $name:ident($text:ty)) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-        pub struct $name(Text);
+        pub struct $name($text);
 
         impl $name {
             /// A name in its original case.
             pub fn new(name: impl Into<Text>) -> $name {
-                $name(name.into())
+                $name(<$text>::from(name.into()))
             }
 
             /// The name in its original case.
@@ -186,7 +197,7 @@ macro_rules! name {
 
         impl From<&str> for $name {
             fn from(name: &str) -> $name {
-                $name(Text::new(name))
+                $name::new(name)
             }
         }
     };
@@ -194,19 +205,19 @@ macro_rules! name {
 
 name! {
     /// The name of a node, unique in its datacenter without regard to case.
-    NodeName
+    shared NodeName
 }
 name! {
     /// The name of a service, common to all its instances.
-    ServiceName
+    shared ServiceName
 }
 name! {
     /// The id of an instance, unique on its node without regard to case.
-    InstanceId
+    InstanceId(Text)
 }
 name! {
     /// The id of a check, unique on its node without regard to case.
-    CheckId
+    shared CheckId
 }
 
 #[cfg(test)]

@@ -100,9 +100,9 @@ mod tests {
     #[test]
     fn rows_without_rare_fields_are_small() {
         let reference_counts = 2 * size_of::<usize>();
-        // The allocator has blocks of 128 and 160 bytes, and none between.
-        assert!(size_of::<Row<Instance>>() + reference_counts <= 160);
-        assert!(size_of::<Row<Check>>() + reference_counts <= 192);
+        // The allocator has blocks of 128, 160 and 192 bytes, and none between.
+        assert!(size_of::<Row<Instance>>() + reference_counts <= 128);
+        assert!(size_of::<Row<Check>>() + reference_counts <= 160);
     }
 
     #[test]

@@ -1,15 +1,22 @@
-//! A small map of texts in one allocation.
+//! A small map of texts in one slice.
 //!
 //! Most rows have one or two entries, for which a tree would take ten times the memory. Maps are rarely
-//! changed, so clones share the allocation.
+//! changed, so clones share the slice. It is behind a second pointer, which takes half the space in a row.
 
 use crate::Text;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// A sorted map from text to text, for the `meta` and tagged addresses of nodes and services.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct TextMap(Arc<[(Text, Text)]>);
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TextMap(Arc<Arc<[(Text, Text)]>>);
+
+impl Default for TextMap {
+    fn default() -> TextMap {
+        static EMPTY: LazyLock<TextMap> = LazyLock::new(|| TextMap(Arc::default()));
+        EMPTY.clone()
+    }
+}
 
 impl TextMap {
     /// A map without entries.
@@ -75,7 +82,7 @@ impl FromIterator<(Text, Text)> for TextMap {
             }
             same
         });
-        TextMap(entries.into())
+        if entries.is_empty() { TextMap::new() } else { TextMap(Arc::new(entries.into())) }
     }
 }
 

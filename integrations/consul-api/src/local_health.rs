@@ -162,7 +162,7 @@ mod tests {
         check(&[("a", Passing)], "passing", 200);
         check(&[("a", Passing), ("b", Warning)], "warning", 429);
         check(&[("a", Critical), ("b", Warning)], "critical", 503);
-        check(&[("a", Other("odd".into()))], "critical", 503);
+        check(&[("a", Other(Box::new("odd".into())))], "critical", 503);
         check(&[("a", Critical), ("_node_maintenance", Critical)], "maintenance", 503);
         check(&[("_service_maintenance:web", Critical), ("a", Passing)], "maintenance", 503);
         check(&[("_node_maintenance_of_mine", Passing)], "passing", 200);

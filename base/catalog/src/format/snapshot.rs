@@ -7,13 +7,12 @@ use super::error::{Fault, SnapshotError};
 use super::frame::{FrameReader, FrameWriter, Table, WHAT, damaged, next_record};
 use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
 use super::{lowest, wire};
-use crate::keys::{CheckKey, NodeKey};
 use crate::restore::Upload;
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::HistoryEntry;
 use crate::{Outcome, View};
-use model::{App, Check, Folded, Index, Instance, NodeName, RequestKey, Tenant, Text, Timestamp};
+use model::{App, Index, Instance, RequestKey, Text, Timestamp};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -256,34 +255,15 @@ impl Loader {
         if end.records == self.records { Ok(()) } else { Err(missing("record")) }
     }
 
-    /// Lets a row share texts and tags with other rows, as rows that are written by entries do.
+    /// Lets a row share texts and tags with other rows, as rows that are written by entries do. The state shares more
+    /// when it inserts the row.
     fn share(&mut self, row: &mut Before) {
         match row {
             Before::Node(key, Some(row)) => key.node.share(row.name.text()),
-            Before::Instance(key, Some(row)) => {
-                let Some(instance) = Arc::get_mut(row).map(|row| &mut row.claim) else { return };
-                self.share_node(key.tenant, &mut key.node, &mut instance.node);
-                key.id.share(instance.id.text());
-                self.share_service(instance);
-            }
-            Before::Check(key, Some(row)) => {
-                let Some(check) = Arc::get_mut(row).map(|row| &mut row.claim) else { return };
-                self.share_node(key.tenant, &mut key.node, &mut check.node);
-                key.id.share(check.id.text());
-                self.share_instance(key, check);
+            Before::Instance(_, Some(row)) => {
+                Arc::get_mut(row).into_iter().for_each(|row| self.share_service(&mut row.claim));
             }
             _ => {}
-        }
-    }
-
-    fn share_node(&self, tenant: Tenant, key: &mut Folded, name: &mut NodeName) {
-        // Short names are inline and cannot be shared.
-        if key.as_str().len() > Text::INLINE {
-            let node_key = NodeKey { tenant, node: key.clone() };
-            if let Some((known_key, node)) = self.state.nodes.get_key_value(&node_key) {
-                name.share(node.name.text());
-                key.share(known_key.node.text());
-            }
         }
     }
 
@@ -299,16 +279,6 @@ impl Loader {
                 let name = instance.service.text().clone();
                 self.services.insert(name, instance.clone());
             }
-        }
-    }
-
-    fn share_instance(&self, key: &CheckKey, check: &mut Check) {
-        let instance = key.node_key().instance(&check.instance);
-        let Some(instance) = self.state.instance(&instance) else { return };
-        check.instance.share(instance.id.text());
-        check.service.share(instance.service.text());
-        if instance.tags == check.service_tags {
-            check.service_tags = Arc::clone(&instance.tags);
         }
     }
 }

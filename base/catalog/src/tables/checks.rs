@@ -71,7 +71,7 @@ impl Tx<'_> {
         let (node, node_row) = self.need_node(&check.node)?;
         let key = node.check(&check.id);
         check.details.shrink();
-        check.node.share(node_row.name.text());
+        check.node.share_with(&node_row.name);
         self.fill_in_service(&node, &mut check)?;
         let old = self.state.check(&key).cloned();
         if let Some(old) = &old {
@@ -86,6 +86,9 @@ impl Tx<'_> {
             if old.instance != check.instance {
                 self.check_changed(&key, old);
             }
+        }
+        if let Some(similar) = old.as_ref().or_else(|| self.state.check_of_sibling(&key, &check)) {
+            check.share(similar);
         }
         let row = self.row(check, old.as_deref());
         self.check_changed(&key, &row);

@@ -60,6 +60,7 @@ pub(crate) mod rig;
 mod rows;
 pub(crate) mod services;
 pub(crate) mod sessions;
+mod sharing;
 pub(crate) mod sorted;
 mod time;
 pub(crate) mod vips;

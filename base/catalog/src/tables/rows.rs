@@ -263,7 +263,8 @@ macro_rules! define {
 
         impl State {
             /// Restores a row.
-            pub(crate) fn restore(&mut self, before: Before) {
+            pub(crate) fn restore(&mut self, mut before: Before) {
+                self.share(&mut before);
                 match before {
                     $(Before::$name(key, row) => <$table>::put(self, &key, row),)*
                 }

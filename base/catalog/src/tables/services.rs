@@ -93,7 +93,7 @@ impl Tx<'_> {
     pub fn put_instance(&mut self, mut instance: Instance) -> Result<(), Rejection> {
         let (node, node_row) = self.need_node(&instance.node)?;
         instance.details.shrink();
-        instance.node.share(node_row.name.text());
+        instance.node.share_with(&node_row.name);
         let key = node.instance(&instance.id);
         let service = ServiceKey::new(self.tenant, &instance.service);
         if let Some(sibling) = self.state.instances_of_service(&service).next() {
@@ -123,7 +123,7 @@ impl Tx<'_> {
             }
         }
         let row = self.row(instance, old.as_deref());
-        self.write_instance(&key, Some(row));
+        self.replace_instance(&key, old, Some(row));
         self.service_changed(&service, true, count);
         self.instances_changed(&key);
         Ok(())
@@ -139,7 +139,16 @@ impl Tx<'_> {
     }
 
     fn write_instance(&mut self, key: &InstanceKey, row: Option<Row<Instance>>) {
-        let old = Instances::get(self.state, key);
+        self.replace_instance(key, Instances::get(self.state, key), row);
+    }
+
+    /// The same if the caller has the previous version already.
+    fn replace_instance(
+        &mut self,
+        key: &InstanceKey,
+        old: Option<Arc<Row<Instance>>>,
+        row: Option<Row<Instance>>,
+    ) {
         self.touched.touch_instance(key, old.clone());
         let row = row.map(Arc::new);
         let task = |row: &Option<Arc<Row<Instance>>>| row.clone().filter(|row| is_task(row));
@@ -182,11 +191,9 @@ impl Tx<'_> {
     /// Updates the indexes of a service: `health` always, `instances` only if `rows` is set. Adds
     /// `instances` to the number of instances.
     pub(crate) fn service_changed(&mut self, key: &ServiceKey, rows: bool, instances: i64) {
-        let mut mark = self.state.services.get(key).copied().unwrap_or(ServiceMark {
-            instances: self.index,
-            health: self.index,
-            count: 0,
-        });
+        let old = self.state.services.get(key).copied();
+        let mut mark =
+            old.unwrap_or(ServiceMark { instances: self.index, health: self.index, count: 0 });
         mark.health = self.index;
         if rows {
             mark.instances = self.index;
@@ -195,7 +202,10 @@ impl Tx<'_> {
         if mark.count == 0 {
             self.state.tables.service_extinct = self.index;
         }
-        self.mark::<Services>(key, (mark.count > 0).then_some(mark));
+        let new = (mark.count > 0).then_some(mark);
+        if new != old {
+            self.replace::<Services>(key, old, new);
+        }
         self.touched.touch(Watch::Service(key.clone()));
     }
 

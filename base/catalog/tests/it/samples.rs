@@ -222,7 +222,7 @@ pub fn check() -> Check {
         node: NodeName::from("Node-1"),
         id: CheckId::from("Web-Http"),
         name: Text::new("answers over HTTP"),
-        status: Status::Other(Text::new("odd")),
+        status: Status::parse("odd"),
         output: Text::new("HTTP GET: 200 OK"),
         instance: InstanceId::from("web-1"),
         service: ServiceName::from("Web"),

@@ -216,7 +216,7 @@ impl<H: Host> BackgroundTask<H> {
         let elapsed_s = took.as_secs_f64();
         info!(index, bytes, log_bytes = covered, elapsed_s, "took a snapshot");
         self.shared.since_snapshot.fetch_sub(covered, Relaxed);
-        self.shared.snapshot_due.store(bytes.max(self.snapshot_log_bytes), Relaxed);
+        self.shared.schedule_snapshot(bytes, self.snapshot_log_bytes);
         let notified = self.raft.trigger().snapshot().await;
         let purged = match self.snapshots.purge_upto() {
             Some(upto) if notified.is_ok() => self.raft.trigger().purge_log(upto).await,

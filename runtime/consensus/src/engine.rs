@@ -126,7 +126,7 @@ pub(crate) async fn run<H: Host>(parts: Parts) -> Result<Consensus, StartError> 
     let formats = Formats { identity: identity.clone(), format_of: parts.format_of };
     let log = LogStore::<H::Runtime>::new(parts.wal, shared.clone(), formats);
     let (meta, size) = parts.recovered.map(|found| (found.meta, found.bytes)).unwrap_or_default();
-    shared.snapshot_due.store(size.max(limits.snapshot_log_bytes), Relaxed);
+    shared.schedule_snapshot(size, limits.snapshot_log_bytes);
     let snapshots = Arc::new(parts.snapshots);
     let machine = Machine::<H>::new(parts.fsm, meta, snapshots.clone(), shared.clone(), &limits);
     let refused = |error: String| StartError::Engine(shared.failed().unwrap_or(error));

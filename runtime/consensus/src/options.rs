@@ -128,8 +128,8 @@ pub struct Limits {
     /// half of this space stays free. If a snapshot needs more than the other half and something
     /// else fills the disk, an operator must free space. A lower value uses more of the disk.
     pub disk_reserve_bytes: u64,
-    /// The size of the log after which a snapshot is taken, unless the last snapshot was larger;
-    /// default 16 MiB.
+    /// The size of the log after which a snapshot is taken, unless a quarter of the last snapshot
+    /// is more; default 16 MiB.
     ///
     /// A lower value makes restarts faster and uses less disk space, but writes more. Each entry
     /// counts its bytes and another 256 for framing and memory.

@@ -197,6 +197,14 @@ impl Shared {
         let _the_sender_lives_in_self = synced.wait_for(|synced| *synced >= index).await;
     }
 
+    /// Sets the size of the log at which a snapshot follows one of `last_bytes`.
+    ///
+    /// It grows with the state, so that snapshots cost each write the same. It stays a quarter of it, because the log's
+    /// index of the entries of two such intervals is in memory, and a restart replays one.
+    pub(crate) fn schedule_snapshot(&self, last_bytes: u64, least_bytes: u64) {
+        self.snapshot_due.store((last_bytes / 4).max(least_bytes), Relaxed);
+    }
+
     /// Adds the size of applied entries, and wakes the background task when a snapshot is due.
     pub(crate) fn count_applied(&self, bytes: u64) {
         let before = self.since_snapshot.fetch_add(bytes, Relaxed);

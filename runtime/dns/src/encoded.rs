@@ -15,6 +15,7 @@
 
 mod chunk;
 mod encoder;
+mod key;
 mod names;
 pub mod node;
 mod parents;

@@ -1,6 +1,6 @@
 //! Lists the records of a zone or of a name, for clients that do not query them by DNS. Hosted zones are not listed.
 
-use crate::encoded::{EncodedView, RecordKinds, Row, ServiceRow, Target};
+use crate::encoded::{Chunk, EncodedView, RecordKinds, Row, ServiceRow, Target};
 use crate::live::Live;
 use crate::naming::Lookup;
 use crate::zone::{Apex, Zone, ZoneMatch};
@@ -72,12 +72,11 @@ fn of_rows(
         _ => service,
     };
     let mut records = Vec::new();
-    for chunk in &service.chunks {
+    for chunk in service.chunks.iter() {
         let served = chunk.served_with(tag);
         let rows = chunk.rows().iter().enumerate().filter(|(at, _)| served >> at & 1 == 1);
         for (_, row) in rows {
-            let srv = chunk.srv_data(row);
-            records.extend(data_of(zone, row, srv).map(|data| ZoneRecord {
+            records.extend(data_of(zone, chunk, row).map(|data| ZoneRecord {
                 name: name.to_owned(),
                 data,
                 instance: row.instance(),
@@ -90,15 +89,16 @@ fn of_rows(
 }
 
 /// The data of a row's address and SRV records.
-fn data_of(zone: &Zone, row: &Row, srv: &[u8]) -> impl Iterator<Item = RecordData> {
+fn data_of(zone: &Zone, chunk: &Chunk, row: &Row) -> impl Iterator<Item = RecordData> {
     let addresses = [row.v4.map(IpAddr::V4), row.v6.map(IpAddr::V6)].into_iter().flatten();
     let has_addresses = row.kinds != RecordKinds::Srv && row.target != Target::Alias;
     let addresses = addresses.filter(move |_| has_addresses).map(RecordData::Address);
     let has_srv = row.kinds != RecordKinds::Addresses && row.target != Target::Nothing;
     let service = has_srv.then(|| {
+        let (srv, labels) = chunk.srv_data(row);
         let number = |at: usize| u16::from_be_bytes([srv[at], srv[at + 1]]);
         let rest = if row.target == Target::Host { &[][..] } else { &zone.apex.wire };
-        let target = dotted(&[&srv[6..], rest].concat());
+        let target = dotted(&[labels, rest].concat());
         RecordData::Service { priority: number(0), weight: number(2), port: number(4), target }
     });
     addresses.chain(service)

@@ -194,7 +194,7 @@ impl Scratch {
     fn select_tagged(&mut self, service: &ServiceRow, tag: u64, want: Want) -> Selected {
         self.clear_masks();
         let mut selected = Selected::default();
-        for chunk in &service.chunks {
+        for chunk in service.chunks.iter() {
             let served = chunk.served_with(Some(tag));
             let wanted = served & chunk.wanted(want);
             selected.served += served.count_ones();
@@ -301,7 +301,7 @@ impl Scratch {
     fn select_different(&mut self, service: &ServiceRow, want: Want) {
         self.undo();
         self.clear_masks();
-        for chunk in &service.chunks {
+        for chunk in service.chunks.iter() {
             let different = chunk.different(want);
             self.total += different.count_ones();
             self.sums.push(self.total);
@@ -341,6 +341,8 @@ fn nth_bit(mut mask: u64, nth: u32) -> u32 {
 /// The records that a response has already. Cleared by incrementing the round, not by writing to the memory.
 #[derive(Debug)]
 pub(crate) struct Seen {
+    /// The first keys. Most responses have no more, and the table is too large to stay in the processor's cache.
+    first: [u128; FIRST],
     keys: Box<[u128]>,
     rounds: Box<[u32]>,
     round: u32,
@@ -350,10 +352,13 @@ pub(crate) struct Seen {
 /// More than twice the most records of a response.
 const SEEN: usize = 16384;
 
+/// The number of keys that are searched in order.
+const FIRST: usize = 8;
+
 impl Seen {
     fn new() -> Seen {
         let (keys, rounds) = (vec![0; SEEN].into(), vec![0; SEEN].into());
-        Seen { keys, rounds, round: 1, entries: 0 }
+        Seen { first: [0; FIRST], keys, rounds, round: 1, entries: 0 }
     }
 
     pub fn clear(&mut self) {
@@ -367,6 +372,14 @@ impl Seen {
 
     /// Adds `key` and returns whether it was new. Returns false for all keys once half of the memory is used.
     pub fn insert(&mut self, key: u128) -> bool {
+        if self.first[..self.entries.min(FIRST)].contains(&key) {
+            return false;
+        }
+        if self.entries < FIRST {
+            self.first[self.entries] = key;
+            self.entries += 1;
+            return true;
+        }
         let folded = (key ^ key >> 64) as u64;
         let mut at = (folded.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 50) as usize;
         while self.rounds[at] == self.round {

@@ -58,7 +58,6 @@ pub struct Sent {
 #[derive(Debug)]
 pub struct Socket {
     socket: UdpSocket,
-    any_address: bool,
 }
 
 /// The packets and responses of one thread.
@@ -71,6 +70,8 @@ pub struct Batch {
     headers: Vec<libc::mmsghdr>,
     vectors: Vec<libc::iovec>,
     received: usize,
+    /// How many slots at the beginning are not prepared for receiving.
+    used: usize,
 }
 
 struct Slot {
@@ -80,8 +81,8 @@ struct Slot {
     answer: usize,
 }
 
-// SAFETY: the raw pointers are in `headers` and `vectors`. They point to heap memory of the same batch, are set
-// again before each system call, and are not used anywhere else.
+// SAFETY: the raw pointers are in `headers` and `vectors`. They point to heap memory of the same batch, which
+// does not move with it, and only system calls use them.
 unsafe impl Send for Batch {}
 
 const NO_PEER: Peer = {
@@ -109,6 +110,7 @@ impl Batch {
             headers: std::iter::repeat_with(header).take(slots).collect(),
             vectors: std::iter::repeat_with(vector).take(slots).collect(),
             received: 0,
+            used: slots,
         }
     }
 
@@ -142,19 +144,21 @@ impl Batch {
         self.slots[slot].peer.ip()
     }
 
-    fn prepare_receive(&mut self, any_address: bool) {
-        for (index, slot) in self.slots.iter_mut().enumerate() {
+    /// Prepares only the slots that were used, because most calls receive few packets.
+    fn prepare_receive(&mut self) {
+        for (index, slot) in self.slots.iter_mut().enumerate().take(self.used) {
             slot.answer = 0;
             let packet = &mut self.packets[index * self.packet_size..][..self.packet_size];
             self.vectors[index].iov_base = packet.as_mut_ptr().cast();
             self.vectors[index].iov_len = packet.len();
             slot.peer.name_length = size_of::<libc::sockaddr_storage>() as libc::socklen_t;
-            slot.peer.control_length = if any_address { size_of::<Control>() } else { 0 };
+            slot.peer.control_length = size_of::<Control>();
             let header = &mut self.headers[index];
             header.msg_len = 0;
             header.msg_hdr.msg_flags = 0;
             point(&mut header.msg_hdr, &mut slot.peer, &mut self.vectors[index]);
         }
+        self.used = 0;
     }
 
     fn take_received(&mut self, count: usize) {
@@ -223,8 +227,8 @@ impl Socket {
     /// Wraps a bound socket. Receiving times out now and then, for systems where [`Socket::stop`] wakes no thread.
     pub(super) fn new(socket: UdpSocket, address: SocketAddr) -> io::Result<Socket> {
         socket.set_read_timeout(Some(Duration::from_secs(3)))?;
-        let socket = Socket { socket, any_address: address.ip().is_unspecified() };
-        if socket.any_address {
+        let socket = Socket { socket };
+        if address.ip().is_unspecified() {
             let (level, option) = match address {
                 SocketAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_PKTINFO),
                 SocketAddr::V6(_) => (libc::IPPROTO_IPV6, libc::IPV6_RECVPKTINFO),
@@ -240,7 +244,7 @@ impl Socket {
 
     /// A second handle to the same socket.
     pub fn try_clone(&self) -> io::Result<Socket> {
-        Ok(Socket { socket: self.socket.try_clone()?, any_address: self.any_address })
+        Ok(Socket { socket: self.socket.try_clone()? })
     }
 
     /// Waits for a packet, then receives all that are queued, up to the number of slots.
@@ -248,7 +252,7 @@ impl Socket {
     /// Returns 0 after half a second without packets, after [`Socket::stop`], or if a signal arrives.
     pub fn receive(&self, batch: &mut Batch) -> io::Result<usize> {
         batch.received = 0;
-        batch.prepare_receive(self.any_address);
+        batch.prepare_receive();
         // SAFETY: `headers` has `slots` elements, which point to buffers, names and control messages of the
         // same batch with their correct lengths. Nothing moves during the call, and `batch` is borrowed
         // exclusively.
@@ -270,6 +274,7 @@ impl Socket {
                 _ => Err(error),
             };
         }
+        batch.used = count as usize;
         // After `stop`, the kernel returns empty packets without a sender.
         let real = batch.headers[..count as usize].iter();
         let real = real.take_while(|header| header.msg_hdr.msg_namelen > 0).count();

@@ -136,7 +136,7 @@ impl<'a> Answer<'a, '_, '_> {
     /// Counts withheld rows and keeps the reason of the first.
     fn count_withheld(&mut self, service: &'a ServiceRow, withheld: impl Fn(&Chunk) -> u64) -> u32 {
         let mut count = 0;
-        for chunk in &service.chunks {
+        for chunk in service.chunks.iter() {
             let mask = withheld(chunk);
             if let (0, Some(row)) = (count, chunk.rows().get(mask.trailing_zeros() as usize)) {
                 self.withheld_reason = chunk.reason(row);

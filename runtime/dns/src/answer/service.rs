@@ -249,12 +249,14 @@ impl<'a> Answer<'a, '_, '_> {
                 self.shorten(limit);
                 break;
             }
-            let data = chunk.srv_data(row);
+            let (numbers, labels) = chunk.srv_data(row);
             let rest = if row.target == Target::Host { &[] } else { self.original_domain() };
             let target_at = self.writer.length() + head + 6;
-            let is_repeated = self.has_glue_of(data, row);
-            let glue = if is_repeated { Glue::NONE } else { self.glue(data, row, target_at) };
-            let size = head + data.len() + rest.len();
+            let is_repeated = self.has_glue_of(labels, row);
+            let glue =
+                if is_repeated { Glue::NONE } else { self.glue(labels.len(), row, target_at) };
+            let data = numbers.len() + labels.len() + rest.len();
+            let size = head + data;
             let fits = size + glue_size + glue.size <= self.writer.room();
             let first = self.scratch.accepted.is_empty();
             if self.scratch.accepted.len() == self.limit.targets {
@@ -266,13 +268,13 @@ impl<'a> Answer<'a, '_, '_> {
                 break;
             }
             let before = self.writer.mark();
-            let parts = [data, rest];
+            let parts = [numbers, labels, rest];
             let owner = Owner::Question;
             if self.writer.record(Section::Answer, owner, rtype::SRV, ttl, &parts).is_err() {
                 self.overflow(Cut::Size);
                 break;
             }
-            plain += whole + FIXED + data.len() + rest.len() + glue.plain;
+            plain += whole + FIXED + data + glue.plain;
             glue_size += if fits { glue.size } else { 0 };
             let accepted =
                 Accepted { at: place, target_at, plain, before, glue: fits, is_repeated };
@@ -296,9 +298,9 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Whether an earlier SRV record has the same target and addresses. Only in zones other than Consul's, in
     /// which instances may share a target. Remembers the glue.
-    fn has_glue_of(&mut self, data: &[u8], row: &Row) -> bool {
+    fn has_glue_of(&mut self, labels: &[u8], row: &Row) -> bool {
         row.target == Target::Labels && {
-            let hash = self.context.encoded.hash((&data[6..], row.v4, row.v6));
+            let hash = self.context.encoded.hash((labels, row.v4, row.v6));
             !self.scratch.notes(GLUE | u128::from(hash))
         }
     }
@@ -318,7 +320,7 @@ impl<'a> Answer<'a, '_, '_> {
     fn repeats_target(&self, service: &ServiceRow, nth: usize) -> bool {
         let target = |accepted: &Accepted| {
             let (chunk, row) = accepted.at.find(service);
-            &chunk.srv_data(row)[6..]
+            chunk.srv_data(row).1
         };
         let same = target(&self.scratch.accepted[nth]);
         let mut before = self.scratch.accepted[..nth].iter();
@@ -363,11 +365,10 @@ impl<'a> Answer<'a, '_, '_> {
         if self.limit.is_small { Cut::SmallAnswer } else { Cut::Size }
     }
 
-    /// Size of a row's glue, if its target is at offset `target_at`.
-    fn glue(&self, data: &[u8], row: &Row, target_at: usize) -> Glue {
+    /// Size of a row's glue, if its target has labels of this length and is at offset `target_at`.
+    fn glue(&self, labels: usize, row: &Row, target_at: usize) -> Glue {
         let Some(any) = row.any() else { return Glue::NONE };
         let domain = self.original_domain().len();
-        let labels = data.len() - 6;
         // A pointer; the labels again where a pointer cannot reach; or the complete name.
         let tail = if self.context.options.compresses { 2 } else { domain };
         let is_near = self.context.options.compresses && target_at < 0x4000;
@@ -417,7 +418,7 @@ impl<'a> Answer<'a, '_, '_> {
             return;
         }
         let (Some(any), false) = (row.any(), accepted.is_repeated) else { return };
-        let owner = Owner::Earlier { at, copy: &chunk.srv_data(row)[6..], suffix: Some(domain) };
+        let owner = Owner::Earlier { at, copy: chunk.srv_data(row).1, suffix: Some(domain) };
         // Its space was reserved, but the glue of an earlier host name may have used it.
         let is_whole = self.put_address(Section::Additional, owner, any, ttl)
             && row.other().is_none_or(|ip| self.put_address(Section::Additional, owner, ip, ttl));

@@ -151,6 +151,15 @@ impl Draft {
         Draft { row, srv, tags, is_served: true, missing: None, ports }
     }
 
+    /// Omits the target from the SRV data if it is the node, whose facts have these labels for all its rows.
+    fn without_node_labels(mut self) -> Draft {
+        let is_node = self.is_served && self.row.target == Target::Node;
+        if is_node && self.srv.get(6..) == Some(&self.row.node.target) {
+            self.srv.truncate(6);
+        }
+        self
+    }
+
     /// Removes and returns the fallback: the row to serve while no instance is healthy.
     pub fn take_fallback(&mut self) -> Option<Draft> {
         self.ports.remove(&Folded::default())
@@ -212,11 +221,11 @@ impl Chunk {
             withheld: None,
             different: None,
         };
-        let mut bytes = Vec::with_capacity(drafts.iter().map(|draft| draft.srv.len()).sum());
+        let mut bytes = Vec::with_capacity(6 * drafts.len());
         let mut tags: Vec<(u64, u64)> = Vec::new();
         let mut rows = Vec::with_capacity(drafts.len());
         for (at, draft) in drafts.into_iter().enumerate() {
-            let Draft { mut row, srv, tags: hashes, is_served, .. } = draft;
+            let Draft { mut row, srv, tags: hashes, is_served, .. } = draft.without_node_labels();
             let bit = 1 << at;
             chunk.put(&row, bit, is_served);
             // 64 rows of at most 6 + 255 bytes: far below 65,536.
@@ -234,7 +243,7 @@ impl Chunk {
     ///
     /// Most changes of a service affect one row, so this does not rebuild the others.
     pub fn with_row(&self, at: usize, draft: Draft) -> Chunk {
-        let Draft { mut row, srv, tags: hashes, is_served, .. } = draft;
+        let Draft { mut row, srv, tags: hashes, is_served, .. } = draft.without_node_labels();
         let (bit, (start, length)) = (1 << at, self.rows[at].srv);
         let (before, rest) = self.bytes.split_at(usize::from(start));
         let bytes = [before, &srv, &rest[usize::from(length)..]].concat();
@@ -349,19 +358,27 @@ impl Chunk {
         &self.rows
     }
 
-    /// The SRV data of a row of this chunk.
-    pub fn srv_data(&self, row: &Row) -> &[u8] {
+    /// The SRV data of a served row of this chunk: priority, weight and port, and the target.
+    pub fn srv_data<'c>(&'c self, row: &'c Row) -> (&'c [u8], &'c [u8]) {
+        match self.stored(row).split_at(6) {
+            (numbers, []) if row.target == Target::Node => (numbers, &row.node.target),
+            whole => whole,
+        }
+    }
+
+    /// The bytes of a row of this chunk.
+    fn stored(&self, row: &Row) -> &[u8] {
         &self.bytes[usize::from(row.srv.0)..][..usize::from(row.srv.1)]
     }
 
     /// The complete host name in wire form that a served row of this chunk has as its address.
     pub fn host_name(&self, row: &Row) -> Option<&[u8]> {
-        (row.target == Target::Host).then(|| &self.srv_data(row)[6..])
+        (row.target == Target::Host).then(|| &self.stored(row)[6..])
     }
 
     /// The complete host name in wire form whose addresses are returned for a served row of this chunk.
     pub fn alias(&self, row: &Row) -> Option<&[u8]> {
-        (row.target == Target::Alias).then(|| &self.srv_data(row)[6..])
+        (row.target == Target::Alias).then(|| &self.stored(row)[6..])
     }
 
     /// The host names of the served rows, with a tag or all; a single one if they are all the same.
@@ -393,7 +410,7 @@ impl Chunk {
 
     /// Why a row of this chunk is withheld.
     pub fn reason(&self, row: &Row) -> &[u8] {
-        self.srv_data(row)
+        self.stored(row)
     }
 
     /// The rows that are served and have the wanted records.
@@ -422,7 +439,7 @@ impl Chunk {
             let tags = self.tags.iter().filter(|(_, mask)| mask >> at & 1 == 1);
             Draft {
                 row: row.clone(),
-                srv: self.srv_data(row).to_vec(),
+                srv: self.stored(row).to_vec(),
                 tags: tags.map(|(hash, _)| *hash).collect(),
                 is_served: self.served >> at & 1 == 1,
                 missing: None,

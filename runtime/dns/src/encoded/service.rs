@@ -10,6 +10,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::num::NonZeroU32;
+use std::ops::Deref;
 use std::sync::Arc;
 
 /// A service's instances, also withheld ones; may be empty.
@@ -19,11 +20,35 @@ pub(crate) struct ServiceRow {
     ttl: u32,
     /// Number of withheld rows.
     pub withheld: u32,
-    pub chunks: Box<[Arc<Chunk>]>,
+    pub chunks: Chunks,
     /// Running totals of the rows in each chunk, so that selecting a row touches only its own chunk. Empty if
     /// there is only one chunk.
     sums: Box<[Sums]>,
     more: Option<Box<More>>,
+}
+
+/// The chunks of a service. Most have one, which a query reaches without a further access to memory.
+#[derive(Debug)]
+pub(crate) enum Chunks {
+    One([Arc<Chunk>; 1]),
+    Other(Box<[Arc<Chunk>]>),
+}
+
+impl From<Vec<Arc<Chunk>>> for Chunks {
+    fn from(chunks: Vec<Arc<Chunk>>) -> Chunks {
+        chunks.try_into().map_or_else(|other: Vec<_>| Chunks::Other(other.into()), Chunks::One)
+    }
+}
+
+impl Deref for Chunks {
+    type Target = [Arc<Chunk>];
+
+    fn deref(&self) -> &[Arc<Chunk>] {
+        match self {
+            Chunks::One(one) => one,
+            Chunks::Other(other) => other,
+        }
+    }
 }
 
 /// Data that few services have.
@@ -140,7 +165,7 @@ impl ServiceRow {
     /// Counts the near and the far rows that have the wanted records, with a tag or all.
     pub fn nearness(&self, tag: Option<u64>, want: Want, enough: NonZeroU32) -> Nearness {
         let mut nearness = Nearness { near: 0, far: 0, enough: enough.get() };
-        for chunk in &self.chunks {
+        for chunk in self.chunks.iter() {
             let wanted = chunk.served_with(tag) & chunk.wanted(want);
             nearness.near += (wanted & chunk.near).count_ones();
             nearness.far += (wanted & !chunk.near).count_ones();

@@ -2,6 +2,7 @@
 
 mod pointers;
 
+use super::key::Key;
 use super::names::{Pointer, Reverse};
 use super::parents::Parents;
 use super::{NodeFacts, QueryFacts, ServiceRow};
@@ -14,7 +15,7 @@ use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-type Map<V> = imbl::GenericHashMap<Box<[u8]>, V, RandomState, DefaultSharedPtr>;
+type Map<V> = imbl::GenericHashMap<Key, V, RandomState, DefaultSharedPtr>;
 
 /// One state of all rows. Cheap to clone: unchanged parts are shared.
 #[derive(Debug, Clone)]
@@ -64,10 +65,6 @@ pub(super) struct NodeEntry {
     pub row: Arc<Row<Node>>,
 }
 
-fn lower(name: &Folded) -> Box<[u8]> {
-    name.as_str().as_bytes().into()
-}
-
 /// Folds a name that is not ASCII as the catalog does; the parser lower-cases ASCII only. Allocates, so the hot
 /// path leaves such queries to the slow path.
 pub(super) fn folded(name: &[u8]) -> Option<Folded> {
@@ -112,7 +109,7 @@ impl SchemeRows {
     }
 
     pub(super) fn put(&mut self, key: &Folded, row: ServiceRow) {
-        let before = self.services.insert(lower(key), Arc::new(row));
+        let before = self.services.insert(key.into(), Arc::new(row));
         if let (None, Some(parents)) = (before, &mut self.parents) {
             parents.add(key);
         }

@@ -1,6 +1,6 @@
 //! Keeps the reverse index and the empty non-terminals up to date as rows change.
 
-use super::{EncodedView, NodeEntry, NodeFacts, Pointer, Reverse, lower};
+use super::{EncodedView, NodeEntry, NodeFacts, Pointer, Reverse};
 use crate::encoded::encoder::{ReadableView, TENANT};
 use catalog::NodeKey;
 use model::{Folded, Instance, Node, Row};
@@ -14,7 +14,7 @@ impl EncodedView {
     /// Adds or replaces a node. Does not update the names of its instances.
     pub(in crate::encoded) fn put_node(&mut self, row: Arc<Row<Node>>, facts: Arc<NodeFacts>) {
         let (node, new) = (facts.key.clone(), plain_address(&row));
-        let before = self.nodes.insert(lower(&node), Arc::new(NodeEntry { facts, row }));
+        let before = self.nodes.insert((&node).into(), Arc::new(NodeEntry { facts, row }));
         if before.is_none() {
             self.parents.add(&node);
         }

@@ -207,14 +207,15 @@ fn check_cache_control(headers: &HeaderMap) -> Result<(), Problem> {
 
 /// The token of a request, from `?token`, `X-Consul-Token` or a bearer token, in this order.
 pub fn token(query: &Query, headers: &HeaderMap) -> Token {
-    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    static TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
+    let header = |name: &HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if let Some(token) = query.given("token") {
         return Token::new(token);
     }
-    if let Some(token) = header("x-consul-token").filter(|token| !token.is_empty()) {
+    if let Some(token) = header(&TOKEN).filter(|token| !token.is_empty()) {
         return Token::new(token);
     }
-    let bearer = header(AUTHORIZATION.as_str()).and_then(|value| value.split_once(' '));
+    let bearer = header(&AUTHORIZATION).and_then(|value| value.split_once(' '));
     match bearer {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Token::new(token.trim()),
         _ => Token::default(),

@@ -41,8 +41,8 @@ struct ParsedCheck {
 
 /// `PUT register`.
 pub async fn register(mut call: Call) -> Result<Answer, Problem> {
-    let json = call.json().await?;
-    let mut given = read(&json)?;
+    // The JSON is freed before the write, while its memory is still in the processor's cache.
+    let mut given = read(&call.json().await?)?;
     call.move_to(&given.datacenter).await?;
     let access = call.access()?;
     validate(&mut given)?;

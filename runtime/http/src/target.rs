@@ -4,9 +4,13 @@
 //! after routing.
 
 use gocompat::url::query_escape;
+use std::string::FromUtf8Error;
 
 /// Decodes percent-encoding; `None` if it is malformed.
 pub fn decode(text: &str, plus_is_blank: bool) -> Option<Vec<u8>> {
+    if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
+        return Some(text.into());
+    }
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
@@ -27,7 +31,11 @@ pub fn decode(text: &str, plus_is_blank: bool) -> Option<Vec<u8>> {
 pub fn is_clean(path: &str) -> bool {
     let Some(path) = path.strip_prefix('/') else { return false };
     let parts = path.strip_suffix('/').unwrap_or(path);
-    path.is_empty() || parts.split('/').all(|part| !matches!(part, "" | "." | ".."))
+    path.is_empty()
+        || parts
+            .as_bytes()
+            .split(|byte| *byte == b'/')
+            .all(|part| !matches!(part, b"" | b"." | b".."))
 }
 
 /// The path without `//`, `.` and `..`. A trailing slash is kept.
@@ -68,7 +76,8 @@ impl Query {
                 return None;
             }
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let text = |raw| Some(String::from_utf8_lossy(&decode(raw, true)?).into_owned());
+            let lossy = |error: FromUtf8Error| String::from_utf8_lossy(error.as_bytes()).into();
+            let text = |raw| Some(String::from_utf8(decode(raw, true)?).unwrap_or_else(lossy));
             pairs.push((text(name)?, text(value)?));
         }
         Some(Query(pairs))

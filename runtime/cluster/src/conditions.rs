@@ -9,7 +9,7 @@ use crate::protocol::conditions::decode;
 use bytes::Bytes;
 use consensus::Server;
 use futures_util::future::join_all;
-use gossip::{Gossip, Notice, NoticeKind};
+use gossip::{Gossip, MEMBERS_MAX, Notice, NoticeKind};
 use net::peers::Obstacle;
 use rutter_core::{Condition, ConditionKind};
 use std::io::ErrorKind;
@@ -111,6 +111,14 @@ pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Condition> {
                 ConditionKind::Loopback,
                 "advertises a loopback address to other machines".to_owned(),
             ),
+            NoticeKind::NoRoom => {
+                let text = format!(
+                    "{own} knows {MEMBERS_MAX} living members, which is the limit of a datacenter, and has rejected the \
+                     node at {address}; stop nodes that are not needed, or use another datacenter"
+                );
+                return ConditionKind::NotJoined
+                    .about(if node.is_empty() { own } else { &node }, text);
+            }
         };
         kind.about(&node, format!("{node} at {address} {what}"))
     };

@@ -3,6 +3,7 @@
 use crate::member::{Status, Tags};
 use crate::options::{Options, Timing};
 use crate::protocol::{Answer, Output, Protocol};
+use crate::publisher::Changes;
 use crate::wire::envelope::{RequestHead, ResponseHead};
 use crate::wire::{DATAGRAM_MAX, SEAL_LENGTH};
 use std::time::Duration;
@@ -29,7 +30,7 @@ fn node(id: u128, started_ms: u64) -> Protocol {
 /// Kinds from 3 let time pass.
 pub fn received(mut bytes: &[u8]) {
     let (mut node, mut other) = (node(1, 1), node(2, 1));
-    let mut now = Duration::ZERO;
+    let (mut now, mut members) = (Duration::ZERO, Changes::new());
     if let Ok(Answer::Return(response)) = node.answer(now, &other.state(Duration::ZERO), true) {
         other.answered(now, &response).expect("both are valid");
     }
@@ -52,10 +53,12 @@ pub fn received(mut bytes: &[u8]) {
                 assert!(datagram.len() + SEAL_LENGTH <= DATAGRAM_MAX, "a datagram is too long");
             }
         }
-        let members = node.take_members().unwrap_or_default();
-        let own = members.iter().find(|member| member.id == 1);
-        assert!(own.is_none_or(|own| own.status != Status::Failed), "a node sees itself as failed");
-        assert!(members.is_empty() || own.is_some(), "a node does not see itself");
+        while !node.take_changes(&mut members) {}
+        let own = members.get("n1").and_then(Option::as_ref).expect("a node sees itself");
+        assert!(
+            own.profile.id == 1 && own.status != Status::Failed,
+            "a node sees itself as failed"
+        );
     }
 }
 

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+/// The most members of a datacenter. Failed and left ones count, but make room for living ones.
+pub const MEMBERS_MAX: usize = 100_000;
+
 /// The longest name of a node, in bytes; also the longest name of a datacenter.
 pub const NAME_MAX: usize = 128;
 

@@ -65,11 +65,15 @@ pub fn start(options: Options, sockets: Sockets) -> Result<Gossip, StartError> {
 
 impl Gossip {
     /// All known members by name, with this node.
+    ///
+    /// With many members, changes are collected for up to 2 s. A list that is held until the next change costs a second one.
     pub fn members(&self) -> watch::Receiver<Arc<Vec<Member>>> {
         self.shell.members()
     }
 
-    /// Exchanges the full state with the node at this address, and so joins its cluster.
+    /// Exchanges the state with the node at this address, and so joins its cluster.
+    ///
+    /// If that node is busy with many others, this one learns the servers and a few members, and the rest within seconds.
     pub async fn join(&self, address: SocketAddr) -> Result<(), JoinError> {
         self.join_expecting(address, &Expected::Anyone).await
     }
@@ -112,7 +116,7 @@ impl Gossip {
     pub fn recall(&self, members: Vec<Member>) {
         let is_valid = |it: &Member| check_name(&it.name).and(check_tags(&it.tags)).is_ok();
         let valid = members.into_iter().filter(is_valid);
-        self.shell.with(|protocol, _| valid.for_each(|member| protocol.recall(member)));
+        self.shell.change(|protocol| valid.for_each(|member| protocol.recall(member)));
     }
 
     /// Leaves all members and forgets them, so that this node can join others without bringing them along.
@@ -128,7 +132,7 @@ impl Gossip {
     /// Publishes other tags for this node.
     pub fn set_tags(&self, tags: Tags) -> Result<(), ProfileError> {
         check_tags(&tags)?;
-        self.shell.with(|protocol, _| protocol.set_tags(tags));
+        self.shell.change(|protocol| protocol.set_tags(tags));
         Ok(())
     }
 
@@ -176,7 +180,7 @@ impl Gossip {
     /// Makes a failed member one that has left, or one that will fail soon. With `prune`, it is forgotten. Returns false
     /// if no member has this name. A living member stays.
     pub fn force_leave(&self, name: &str, prune: bool) -> bool {
-        self.shell.with(|protocol, _| protocol.force_leave(name, prune))
+        self.shell.change(|protocol| protocol.force_leave(name, prune))
     }
 
     /// Announces that this node leaves, and waits until another one has confirmed it, for at most 2 s. Afterwards only

@@ -20,4 +20,7 @@ pub enum NoticeKind {
     DuplicateId,
     /// It advertises a loopback address to another machine.
     Loopback,
+    /// It was rejected, because [`MEMBERS_MAX`](crate::MEMBERS_MAX) members are alive. It is the latest such node; its name
+    /// is empty if only news about it has arrived.
+    NoRoom,
 }

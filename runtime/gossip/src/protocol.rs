@@ -1,11 +1,13 @@
 //! The protocol of gossip without sockets and clock: input and time in, outputs out.
 //!
-//! foca probes members and spreads who is alive. Around it is what it lacks:
+//! foca probes members and spreads who is alive (`detector`). Around it is what it lacks:
 //!
 //! | part | adds |
 //! |---|---|
+//! | `peers` | a table of the members with indexes |
 //! | `learn`, `leave` | names, tags and departures, repeated to others in the free room of foca's datagrams (`queue`) |
-//! | `exchange` | the full state between two nodes, and who may join |
+//! | `exchange`, `state`, `offer` | the state between two nodes, and who may join |
+//! | `members` | what is published, and the limit of members |
 //! | `suspicion`, `health` | Lifeguard: a slow node gives others more time, and needs agreement |
 //! | `clock` | time in which this process did not run does not count |
 //! | `names` | the decision between two nodes of the same name |
@@ -14,61 +16,65 @@
 //! | `fallback` | the probe over TCP |
 //! | `window` | datagrams that were received before are dropped |
 //!
-//! A simulation runs hundreds of these in one thread (`sim`).
+//! A simulation runs thousands of these in one thread (`sim`).
 
 mod clock;
+mod detector;
 mod events;
 mod exchange;
 mod fallback;
 mod health;
+mod index;
 mod learn;
 mod leave;
 mod members;
 mod names;
+mod offer;
+mod peer;
+mod peers;
 mod probes;
 mod queue;
+mod state;
 mod suspicion;
 mod timers;
 mod window;
 
 #[cfg(test)]
-mod sim;
+pub(crate) mod sim;
 
 use crate::introduction::Expected;
-use crate::member::Tags;
+use crate::member::{MEMBERS_MAX, Tags};
+use crate::notice::Notice;
 use crate::options::{Options, Timing};
-use crate::vivaldi::{RoundTrips, Vivaldi};
-use crate::wire::{
-    BODY_MAX, Codec, Datagram, Identity, Malformed, PAYLOAD_MAX, Profile, Reader, Record,
-    read_header, readdress, suspect_instead,
-};
+use crate::vivaldi::Vivaldi;
+use crate::wire::{BODY_MAX, Codec, Datagram, Identity, Malformed, Profile, Record};
 use clock::Clock;
+use detector::{Detector, configuration};
 use events::Events;
-pub(crate) use exchange::{Answer, Rejection, is_rejection, rejection};
-use foca::{AccumulatingRuntime, Foca, Message, NoCustomBroadcast, OwnedNotification};
+pub(crate) use exchange::{Answer, Merge, Rejection, accepted_state, is_rejection, rejection};
+use foca::AccumulatingRuntime;
 use health::Health;
 pub(crate) use members::Report;
 use names::Vote;
+pub(crate) use offer::Offer;
+use peer::Peer;
+use peers::Peers;
 use probes::{Acknowledgement, Probe};
 use queue::{Queue, Topic};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+pub(crate) use state::Draft;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 use suspicion::Suspicion;
 use timers::Timers;
-use window::Window;
 
 /// Monotonic time since the start of the node.
 pub(crate) type Time = Duration;
 
-/// How many members a node remembers. Further ones are ignored.
-const MEMBERS_MAX: usize = 10_000;
-
-/// How many members probe a member that did not respond to this node.
-const INDIRECT_PROBES: usize = 3;
+/// With more peers than this, a datacenter is large: a node then avoids what all nodes would do to one at once.
+const LARGE: usize = 256;
 
 /// What the protocol requests from its shell.
 #[derive(Debug)]
@@ -96,48 +102,31 @@ impl From<Malformed> for Dropped {
     }
 }
 
-/// What is known about another node.
-#[derive(Debug, Default)]
-struct Peer {
-    /// Its latest run; `None` while only other news about it has arrived.
-    run: Option<Identity>,
-    is_up: bool,
-    /// When `is_up` changed.
-    changed: Time,
-    /// Until then, having returned from a failure, it cannot declare others failed.
-    doubted: Time,
-    /// When it is forgotten if it is still down.
-    forgotten: Time,
-    profile: Option<Profile>,
-    /// It has left with this run or a later one.
-    departed: Option<u64>,
-    /// As `departed`, and it is no longer shown.
-    pruned: Option<u64>,
-    /// An operator has declared that it leaves, while it still seemed to be alive. When it fails, it has left; with
-    /// `true`, it is forgotten. Any message of it cancels this.
-    leaves: Option<bool>,
-    window: Window,
-    udp: fallback::Udp,
-    round_trips: RoundTrips,
-    /// Its coordinate at the last probe, between datacenters.
-    coordinate: Option<Box<crate::vivaldi::Coordinate>>,
-}
-
 /// A node's part in the protocol.
 pub(crate) struct Protocol {
-    foca: Foca<Identity, Codec, SmallRng, NoCustomBroadcast>,
+    foca: Detector,
     runtime: AccumulatingRuntime<Identity>,
+    /// How often foca's members were searched for a claim.
+    searches: usize,
+    /// That of foca's last message. It rises with each suspicion that this run refutes.
+    incarnation: u16,
     rng: SmallRng,
     timing: Timing,
     datacenter: String,
     own: Profile,
     /// The generation with which this process began.
     first_generation: u64,
-    peers: BTreeMap<u128, Peer>,
+    peers: Peers,
+    /// [`MEMBERS_MAX`], except in simulations.
+    members_max: usize,
+    /// The latest node for which there was no room, and when.
+    unadmitted: Option<(Time, Notice)>,
     queue: Queue,
+    /// Until then, the full states that were returned have used up their share of time.
+    states_paid: Time,
+    /// How often a peer went up, or began another run.
+    arrivals: usize,
     suspicions: BTreeMap<u128, Suspicion>,
-    /// The lowest incarnation of which this node has not refuted a suspicion.
-    refuted: u16,
     health: Health,
     vote: Option<Vote>,
     events: Events,
@@ -153,8 +142,8 @@ pub(crate) struct Protocol {
     /// The number of the last datagram.
     number: u64,
     is_leaving: bool,
-    /// Whether the published members are outdated.
-    has_changed: bool,
+    /// Whether no members were published yet.
+    is_new: bool,
     outputs: Vec<Output>,
 }
 
@@ -165,25 +154,28 @@ impl Protocol {
         let address = SocketAddr::new(options.advertise.ip(), options.advertise.port());
         let identity = Identity { id: options.id, generation: started_ms, address };
         let config = configuration(&options.timing, 1);
+        let foca = Detector::new(identity, config, SmallRng::from_rng(&mut rng), Codec::default());
+        let mut peers = Peers::new(seed);
+        peers.changed.insert(options.name.to_lowercase());
         let mut timers = Timers::default();
         timers.add_periodic(&options.timing, &mut rng);
         Protocol {
-            foca: Foca::new(identity, config, SmallRng::from_rng(&mut rng), Codec::default()),
+            foca,
             runtime: AccumulatingRuntime::new(),
+            searches: 0,
+            incarnation: 0,
             rng,
             timing: options.timing.clone(),
             datacenter: options.datacenter.clone(),
-            own: Profile {
-                id: options.id,
-                version: started_ms,
-                name: options.name.clone(),
-                tags: options.tags.clone(),
-            },
+            own: Profile::new(options.id, started_ms, options.name.clone(), &options.tags),
             first_generation: started_ms,
-            peers: BTreeMap::new(),
+            peers,
+            members_max: MEMBERS_MAX,
+            unadmitted: None,
+            states_paid: Time::ZERO,
+            arrivals: 0,
             queue: Queue::default(),
             suspicions: BTreeMap::new(),
-            refuted: 0,
             health: Health::default(),
             vote: None,
             events: Events::default(),
@@ -195,9 +187,19 @@ impl Protocol {
             timers,
             number: 0,
             is_leaving: false,
-            has_changed: true,
+            is_new: true,
             outputs: Vec::new(),
         }
+    }
+
+    /// The present run of this node.
+    pub(crate) fn identity(&self) -> Identity {
+        *self.foca.identity()
+    }
+
+    /// See [`LARGE`].
+    pub(crate) fn is_large(&self) -> bool {
+        self.peers.len() > LARGE
     }
 
     /// Takes what the shell has to do.
@@ -207,8 +209,9 @@ impl Protocol {
 
     /// Publishes other tags.
     pub(crate) fn set_tags(&mut self, tags: Tags) {
-        if self.own.tags != tags {
-            self.own.tags = tags;
+        let own = Profile::new(self.own.id, self.own.version, self.own.name.clone(), &tags);
+        if self.own != own {
+            self.own = own;
             self.publish_profile(self.own.version + 1);
             self.settle();
         }
@@ -238,11 +241,12 @@ impl Protocol {
         if datagram.receiver().is_some_and(|id| id != self.own.id) {
             return Ok(None);
         }
-        if let Some(peer) = self.peers.get_mut(&sender.id) {
-            if !peer.window.accept(sender.generation, datagram.number) {
-                return Err(Dropped::Repeated);
-            }
-            self.has_changed |= peer.leaves.take().is_some();
+        let contact = self.peers.contact(sender.id);
+        if contact.is_some_and(|it| !it.window.accept(sender.generation, datagram.number)) {
+            return Err(Dropped::Repeated);
+        }
+        if self.peers.get(sender.id).is_some_and(|peer| peer.absence().leaves.is_some()) {
+            self.peers.update(sender.id, |peer| peer.set_absence(|it| it.leaves = None));
         }
         self.events.join(now);
         let mut coordinate = None;
@@ -255,108 +259,10 @@ impl Protocol {
         }
         let result = match datagram.payload.is_empty() || self.is_leaving {
             true => Ok(()),
-            false => self.probe_message(sender, datagram.payload),
+            false => self.handle_message(sender, datagram.payload),
         };
         self.settle();
         result.map(|()| Acknowledgement::of(datagram.payload, coordinate))
-    }
-
-    /// Gives a message to foca.
-    fn probe_message(&mut self, sender: Identity, payload: &[u8]) -> Result<(), Dropped> {
-        let mut reader = Reader::new(payload);
-        let header = read_header(&mut reader)?;
-        let is_full = self.foca.iter_membership_state().len() >= MEMBERS_MAX;
-        if header.src != sender || is_full && !self.peers.contains_key(&sender.id) {
-            return Err(Dropped::Malformed);
-        }
-        // Without the news about members after the header, no further ones are added.
-        let news = if is_full { reader.rest().len() } else { 0 };
-        let payload = &payload[..payload.len() - news];
-        let own = *self.foca.identity();
-        // After a partition, many members begin a new generation at once. If each ignored messages to its last one, as
-        // foca does, none would learn of the others'.
-        let is_renewed = (header.dst.id, header.dst.address) == (own.id, own.address)
-            && (self.first_generation..own.generation).contains(&header.dst.generation)
-            && header.message != Message::TurnUndead;
-        let payload = if is_renewed { &readdress(payload, own)? } else { payload };
-        if header.dst.id == own.id && header.dst.generation != own.generation {
-            self.meant_for_another_run(header.dst.generation, sender);
-        }
-        if let Message::PingReq { .. } = header.message {
-            self.send(sender, &[], vec![Record::Relayed.encode()]);
-        }
-        // A member that was cut off has declared all others failed, and that is the first news it sends. They get the
-        // time to refute it, as with any suspicion.
-        let has_returned = |peer: &Peer| peer.has_failed() || self.clock.now() < peer.doubted;
-        let is_up = |run: Identity| {
-            self.peers.get(&run.id).is_some_and(|peer| peer.is_up && peer.run == Some(run))
-        };
-        let payload = match self.peers.get(&sender.id).is_some_and(has_returned) {
-            true => &suspect_instead(payload, is_up)?,
-            false => payload,
-        };
-        self.foca.handle_data(payload, &mut self.runtime).map_err(|_| Dropped::Malformed)
-    }
-
-    /// Another node remembers an earlier run of this node, which has restarted.
-    fn meant_for_another_run(&mut self, generation: u64, sender: Identity) {
-        if generation > self.foca.identity().generation {
-            // The wall clock was set back in between.
-            self.renew(generation);
-        } else if !self.has_met(sender.id) && self.timers.may_return(self.clock.now()) {
-            // So it is found again without a configured address.
-            self.outputs
-                .push(Output::Exchange { with: sender.address, expected: Expected::Remembered });
-        }
-    }
-
-    /// Begins a run after `generation`, which others regard as ended.
-    fn renew(&mut self, generation: u64) {
-        let own = *self.foca.identity();
-        if let Some(generation) = generation.max(own.generation).checked_add(1) {
-            let renewed = Identity { generation, ..own };
-            // It fails only for the same identity.
-            let _ = self.foca.change_identity(renewed, &mut self.runtime);
-            // foca probes again only when it learns something.
-            let _ = self.foca.apply_many(std::iter::empty(), false, &mut self.runtime);
-            self.refuted = 0;
-            self.health.worsen(1);
-        }
-    }
-
-    /// Changes what foca knows about members.
-    fn apply(&mut self, member: foca::Member<Identity>, is_news: bool) {
-        // Our codec does not fail on a vector, and foca has no other reason here.
-        let _ = self.foca.apply_many(std::iter::once(member), is_news, &mut self.runtime);
-    }
-
-    /// Handles what foca has requested, until there is nothing more.
-    fn settle(&mut self) {
-        while self.runtime.backlog() > 0 {
-            while let Some(notification) = self.runtime.to_notify() {
-                self.notified(notification);
-            }
-            while let Some((after, timer)) = self.runtime.to_schedule() {
-                self.schedule(after, timer);
-            }
-            while let Some((to, payload)) = self.runtime.to_send() {
-                self.send_message(to, &payload);
-            }
-        }
-        self.set_needed();
-    }
-
-    fn notified(&mut self, notification: OwnedNotification<Identity>) {
-        match notification {
-            OwnedNotification::MemberUp(run) => self.went_up(run),
-            OwnedNotification::MemberDown(run) => self.went_down(run),
-            OwnedNotification::Rename(_, run) => self.restarted(run),
-            OwnedNotification::Rejoin(_) => {
-                self.health.worsen(1);
-                self.outputs.push(Output::Report(Report::Returned));
-            }
-            OwnedNotification::Active | OwnedNotification::Idle | OwnedNotification::Defunct => {}
-        }
     }
 
     /// Sends foca's message, if any, with the first records and as much news as fits.
@@ -390,41 +296,17 @@ impl Protocol {
         }
         self.number += 1;
         let records = records.iter().map(Vec::as_slice).collect();
-        let sender = *self.foca.identity();
+        let sender = self.identity();
         Some(Datagram { sender, number: self.number, records, payload }.encode())
     }
 
     /// How often news is sent before all have it with high probability (memberlist's `retransmitLimit`).
     fn repetitions(&self) -> u32 {
-        repetitions(&self.timing, self.foca.num_members() + 1)
+        repetitions(&self.timing, self.peers.living() + 1)
     }
 }
 
 fn repetitions(timing: &Timing, members: usize) -> u32 {
     let digits = members.checked_ilog10().unwrap_or(0) + 1;
     timing.retransmit_multiplier.max(1).saturating_mul(digits)
-}
-
-/// foca's configuration for this many members, with this node.
-fn configuration(timing: &Timing, members: usize) -> foca::Config {
-    // foca counts down from the number at the time when it learns something; by then, more may have joined.
-    let transmissions = repetitions(timing, members).saturating_mul(2);
-    let transmissions = u8::try_from(transmissions).unwrap_or(u8::MAX);
-    foca::Config {
-        probe_period: timing.probe_period,
-        // The indirect probe needs the rest of the period.
-        probe_rtt: timing.probe_timeout.min(timing.probe_period.mul_f64(0.8)),
-        num_indirect_probes: NonZeroUsize::new(INDIRECT_PROBES).expect("not zero"),
-        max_transmissions: NonZeroU8::new(transmissions).unwrap_or(NonZeroU8::MIN),
-        // Unused: `suspicion` decides.
-        suspect_to_down_after: timing.probe_period,
-        // `Protocol::forget` does it.
-        remove_down_after: None,
-        max_packet_size: NonZeroUsize::new(PAYLOAD_MAX).expect("not zero"),
-        notify_down_members: true,
-        periodic_announce: None,
-        periodic_announce_to_down_members: None,
-        // `Protocol::gossip` does it, when there is news.
-        periodic_gossip: None,
-    }
 }

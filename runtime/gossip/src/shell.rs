@@ -9,6 +9,7 @@ mod counters;
 mod exchange;
 mod exclusion;
 mod keys;
+mod publishing;
 mod report;
 mod requests;
 
@@ -23,10 +24,12 @@ use crate::node::JoinError;
 use crate::notice::Notice;
 use crate::options::{Options, Sockets};
 use crate::protocol::{Dropped, Output, Protocol, Time};
+use crate::publisher::Publisher;
 use crate::seal::Unreadable;
 use crate::vivaldi::Coordinate;
 use crate::wire::DATAGRAM_MAX;
 use counters::Counters;
+use exchange::{Extent, LARGE_MAX};
 use report::{Notices, Rejections};
 use std::collections::BTreeSet;
 use std::io;
@@ -35,7 +38,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::net::UdpSocket;
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::JoinSet;
 
 /// How many datagrams are read before timers are handled.
 const BATCH: usize = 256;
@@ -52,6 +56,12 @@ const ERROR_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Shell {
     protocol: Mutex<Protocol>,
     members: watch::Sender<Arc<Vec<Member>>>,
+    publisher: Mutex<Publisher>,
+    /// The members of a large datacenter have changed.
+    has_changes: Notify,
+    /// The permits for large states. Were both the same, two nodes could wait for each other.
+    large_initiated: Semaphore,
+    large_accepted: Semaphore,
     /// The names of the nodes that are shut out, in lower case.
     excluded: watch::Sender<BTreeSet<String>>,
     coordinate: watch::Sender<Option<Coordinate>>,
@@ -113,11 +123,14 @@ impl Shell {
         let tcp = tokio::net::TcpListener::from_std(sockets.tcp)?;
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let generation = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-        let mut protocol = Protocol::new(options, generation, getrandom::u64()?);
-        let members = protocol.take_members().unwrap_or_default();
+        let protocol = Protocol::new(options, generation, getrandom::u64()?);
         let shell = Arc::new(Shell {
             protocol: Mutex::new(protocol),
-            members: watch::Sender::new(Arc::new(members)),
+            members: watch::Sender::default(),
+            publisher: Mutex::default(),
+            has_changes: Notify::new(),
+            large_initiated: Semaphore::new(LARGE_MAX),
+            large_accepted: Semaphore::new(LARGE_MAX),
             excluded: watch::Sender::default(),
             coordinate: watch::Sender::new(None),
             has_events: Notify::new(),
@@ -139,6 +152,7 @@ impl Shell {
             runtime: runtime.handle().clone(),
         });
         drop(context);
+        shell.publish();
         let (stop, mut is_stopped) = watch::channel(false);
         let (has_ended, ended) = watch::channel(false);
         let node = Arc::clone(&shell);
@@ -149,6 +163,7 @@ impl Shell {
                     // An error means that the last `Gossip` was dropped.
                     _ = is_stopped.wait_for(|is_stopped| *is_stopped) => {}
                     () = node.run() => {}
+                    () = node.publish_at_a_pace() => {}
                     () = exchange::accept(&node, tcp) => {}
                 }
             });
@@ -216,14 +231,18 @@ impl Shell {
         result
     }
 
+    /// The same for an action of the user, who then finds its result among the members.
+    pub(crate) fn change<T>(self: &Arc<Self>, act: impl FnOnce(&mut Protocol) -> T) -> T {
+        let result = self.with(|protocol, _| act(protocol));
+        self.publish();
+        result
+    }
+
     fn handle<T>(self: &Arc<Self>, act: impl FnOnce(&mut Protocol, Time) -> T) -> T {
         let mut protocol = self.lock();
         let result = act(&mut protocol, self.started.elapsed());
         let outputs = protocol.take_outputs();
-        // Within the lock, so that the latest members are published last.
-        if let Some(members) = protocol.take_members() {
-            self.publish(members);
-        }
+        let (has_changes, is_large) = (protocol.has_changes(), protocol.is_large());
         if let Some(coordinate) = protocol.take_coordinate() {
             self.coordinate.send_replace(Some(coordinate));
         }
@@ -231,6 +250,11 @@ impl Shell {
             self.has_events.notify_one();
         }
         drop(protocol);
+        match (has_changes, is_large) {
+            (true, true) => self.has_changes.notify_one(),
+            (true, false) => self.publish(),
+            (false, _) => {}
+        }
         for output in outputs {
             match output {
                 Output::Send { to, datagram } => self.send(to, &datagram),
@@ -307,10 +331,11 @@ impl Shell {
     }
 
     pub(crate) async fn leave(self: &Arc<Self>) {
-        let members = self.with(|protocol, _| protocol.leave());
+        let members = self.change(Protocol::leave);
         let confirmed = async {
             for member in members {
-                if self.exchange(member.address, &Expected::Exactly(member.id)).await.is_ok() {
+                let expected = Expected::Exactly(member.id);
+                if self.exchange(member.address, &expected, Extent::Short).await.is_ok() {
                     return;
                 }
             }
@@ -325,7 +350,9 @@ impl Shell {
 
     pub(crate) fn notices(&self) -> Vec<Notice> {
         let mut notices = self.notices.recent();
-        notices.extend(self.lock().without_udp());
+        let protocol = self.lock();
+        notices.extend(protocol.without_udp());
+        notices.extend(protocol.lack_of_room().cloned());
         notices
     }
 
@@ -337,9 +364,22 @@ impl Shell {
         if !self.is_open() {
             return Err(JoinError::Refused("this node is not open to others".to_owned()));
         }
-        self.exchange(address, expected).await?;
+        // An operator may join two large clusters, and then both learn everything at once.
+        let extent = if *expected == Expected::Anyone { Extent::Full } else { Extent::Short };
+        // On the node's own thread, the steps of the exchange alternate with its datagrams. It ends with this future.
+        let (node, awaited, mut exchange) = (Arc::clone(self), expected.clone(), JoinSet::new());
+        let task = async move { node.exchange(address, &awaited, extent).await };
+        exchange.spawn_on(task, &self.runtime);
+        let result = exchange.join_next().await.and_then(Result::ok);
+        result.ok_or_else(|| io::Error::other("this node stops"))??;
+        if self.lock().is_large() {
+            self.publish_aside().await;
+        }
         // A node that is new, or was down, may have only some of the keys.
         self.compare_keys(address, expected).await;
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

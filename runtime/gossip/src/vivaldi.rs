@@ -109,7 +109,7 @@ fn length(vector: &[f64; DIMENSIONS]) -> f64 {
 }
 
 /// The latest round-trip times to one member.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RoundTrips(VecDeque<Duration>);
 
 impl RoundTrips {

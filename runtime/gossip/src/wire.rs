@@ -9,17 +9,21 @@
 //! | real number | IEEE 754 (8) |
 //! | text | its length (2), UTF-8 |
 
+mod claim;
 mod codec;
 pub(crate) mod envelope;
 mod keys;
+mod profile;
 mod reader;
 mod record;
 mod requests;
 
-pub(crate) use codec::{Codec, Identity, read_header, readdress, suspect_instead};
+pub(crate) use claim::Claim;
+pub(crate) use codec::{Codec, Identity, decode_message, encode_message, read_header};
 pub(crate) use keys::{KeyOperation, KeyRequest, Nonce, decode_keys, encode_keys};
+pub(crate) use profile::Profile;
 pub(crate) use reader::{Malformed, Reader};
-pub(crate) use record::{Profile, Record};
+pub(crate) use record::Record;
 pub(crate) use requests::{UserRequest, decode_answer, encode_answer};
 
 /// The longest datagram, with encryption; below the usual limit of 1,500 bytes for a packet, with room for tunnels.
@@ -56,7 +60,8 @@ pub(crate) struct Datagram<'a> {
 impl<'a> Datagram<'a> {
     /// Writes it. The caller keeps to [`BODY_MAX`].
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(DATAGRAM_MAX);
+        let records: usize = self.records.iter().map(|record| 2 + record.len()).sum();
+        let mut out = Vec::with_capacity(HEAD_MAX + records + self.payload.len());
         self.sender.put(&mut out);
         out.extend(self.number.to_be_bytes());
         out.push(u8::try_from(self.records.len()).expect("each record has at least 2 bytes"));
@@ -89,39 +94,66 @@ impl<'a> Datagram<'a> {
     }
 }
 
-/// What a node knows, for the exchange of the full state.
-#[derive(Debug)]
-pub(crate) struct State {
+/// What a node knows, for the exchange of the state. A copy reads the records again.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct State<'a> {
     /// The node that sent it.
     pub(crate) sender: Identity,
     /// Its datacenter.
-    pub(crate) datacenter: String,
-    /// Everything about all members; first the sender's own profile.
-    pub(crate) records: Vec<Record>,
+    pub(crate) datacenter: &'a str,
+    /// Those that are not read yet; first the sender's own profile.
+    records: Reader<'a>,
 }
 
-impl State {
-    /// Writes it.
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
-        self.sender.put(&mut out);
-        put_text(&mut out, &self.datacenter);
-        for record in &self.records {
-            put_block(&mut out, &record.encode());
-        }
-        out
+impl<'a> State<'a> {
+    /// Reads its beginning.
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<State<'a>, Malformed> {
+        let mut records = Reader::new(bytes);
+        Ok(State { sender: Identity::read(&mut records)?, datacenter: records.text()?, records })
     }
 
-    /// Reads it. Records of unknown kinds are left out.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<State, Malformed> {
-        let mut reader = Reader::new(bytes);
-        let sender = Identity::read(&mut reader)?;
-        let datacenter = reader.text()?.to_owned();
-        let mut records = Vec::new();
-        while !reader.is_empty() {
-            records.extend(Record::decode(reader.block()?)?);
+    /// Reads a record; `None` at the end. Those of unknown kinds are left out.
+    pub(crate) fn next_record(&mut self) -> Result<Option<Record>, Malformed> {
+        while !self.records.is_empty() {
+            if let Some(record) = Record::decode(self.records.block()?)? {
+                return Ok(Some(record));
+            }
         }
-        Ok(State { sender, datacenter, records })
+        Ok(None)
+    }
+}
+
+/// Writes a [`State`].
+#[derive(Debug)]
+pub(crate) struct StateWriter(Vec<u8>);
+
+impl StateWriter {
+    /// Begins one after a prefix.
+    pub(crate) fn new(prefix: &[u8], sender: Identity, datacenter: &str) -> StateWriter {
+        let mut out = prefix.to_vec();
+        sender.put(&mut out);
+        put_text(&mut out, datacenter);
+        StateWriter(out)
+    }
+
+    pub(crate) fn push(&mut self, record: &Record) {
+        self.push_block(|out| record.put(out));
+    }
+
+    pub(crate) fn push_profile(&mut self, profile: &Profile) {
+        self.push_block(|out| record::put_profile(out, profile));
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        self.0
+    }
+
+    fn push_block(&mut self, put: impl FnOnce(&mut Vec<u8>)) {
+        let start = self.0.len() + 2;
+        self.0.extend([0, 0]);
+        put(&mut self.0);
+        let length = u16::try_from(self.0.len() - start).expect("names and tags have limits");
+        self.0[start - 2..start].copy_from_slice(&length.to_be_bytes());
     }
 }
 

@@ -93,7 +93,7 @@ impl Protocol {
         self.events.remember(&event, Age { at: now, was: Duration::ZERO });
         // The first copies are sent at once, so that a series of events usually arrives in its order.
         let record = self.event_record(&event, Duration::ZERO).encode();
-        let members = self.several(self.timing.gossip_members, |peer| peer.is_up);
+        let members = self.peers.several(self.timing.gossip_members, &mut self.rng);
         for member in &members {
             self.send(*member, &[], vec![record.clone()]);
         }
@@ -156,7 +156,7 @@ impl Protocol {
     }
 
     /// The records of all known events, in the order of their times.
-    pub(super) fn event_records(&self) -> impl Iterator<Item = Record> {
+    pub(super) fn event_records(&self) -> impl DoubleEndedIterator<Item = Record> {
         let now = self.clock.last_real();
         self.events.known.iter().map(move |(event, age)| self.event_record(event, age.now(now)))
     }

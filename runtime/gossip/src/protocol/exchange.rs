@@ -1,11 +1,15 @@
-//! The full state, exchanged between two nodes: when one joins, regularly, and with failed members.
+//! The state, exchanged between two nodes: when one joins, regularly, and with failed members.
+//!
+//! The shell checks, merges and writes a state in steps, and handles datagrams in between.
 
-use super::members::RECALLED;
-use super::{Output, Peer, Protocol, Report, Time};
+use super::state::STEP;
+use super::{Draft, Offer, Output, Peer, Protocol, Report, Time};
 use crate::introduction::other_datacenter;
-use crate::wire::{Identity, Malformed, Profile, Record, State};
-use foca::Member;
-use foca::State::{Alive, Down};
+use crate::wire::{Claim, Identity, Malformed, Profile, Record, State};
+
+/// A node is behind another one that knows this many more living members, and at least a 64th more. If an exchange has
+/// brought that many, the next one follows soon.
+const MANY: usize = 32;
 
 /// The first byte of a response.
 const ACCEPTED: u8 = 0;
@@ -20,6 +24,22 @@ pub(crate) enum Answer {
     /// Another node at `holder` uses the name or ID and seems to be alive. If it is not at its address, call
     /// [`Protocol::has_ended`]. Then repeat the call with `is_final`.
     Unless { holder: Identity },
+}
+
+/// The state of a node that was admitted, as far as it is not learned yet.
+#[derive(Debug)]
+pub(crate) struct Merge<'a> {
+    state: State<'a>,
+    /// The [`Protocol::first_generation`] that admitted it.
+    admitted_by: u64,
+    is_alone: bool,
+    is_sender_alone: bool,
+    /// Whether this node knew far fewer members, so that what it learns is news to no other.
+    was_behind: bool,
+    /// If the state is an excerpt, how many living members the sender knows.
+    excerpt_of: Option<usize>,
+    /// How many members it has brought, or new runs of them.
+    arrivals: usize,
 }
 
 /// Why a node was not joined.
@@ -55,169 +75,220 @@ pub(crate) fn is_rejection(response: &[u8]) -> bool {
     response.first() == Some(&REJECTED)
 }
 
-impl Protocol {
-    /// The state of this node, to send to another one.
-    pub(crate) fn state(&mut self, now: Time) -> Vec<u8> {
-        self.advance(now);
-        let own = *self.foca.identity();
-        let mut records = vec![Record::Profile(self.own.clone())];
-        if self.is_leaving {
-            let (id, generation) = (own.id, own.generation);
-            records.push(Record::Departure { id, generation, is_pruned: false });
-        } else {
-            records.push(Record::Member { member: Member::alive(own), down_s: 0 });
+/// The state in the response of a node that has accepted this one.
+pub(crate) fn accepted_state(response: &[u8]) -> Result<&[u8], Rejection> {
+    match response.split_first() {
+        Some((&ACCEPTED, state)) => Ok(state),
+        Some((&REJECTED, reason)) => {
+            Err(Rejection::Refused(String::from_utf8_lossy(reason).into_owned()))
         }
-        // What a record means depends on the profile and departure, so these come first.
-        for (id, peer) in &self.peers {
-            let departure =
-                |generation, is_pruned| Record::Departure { id: *id, generation, is_pruned };
-            records.extend(
-                peer.profile.clone().filter(|it| it.version != RECALLED).map(Record::Profile),
-            );
-            records.extend(peer.departed.map(|generation| departure(generation, false)));
-            records.extend(peer.pruned.map(|generation| departure(generation, true)));
-        }
-        let members = self.foca.iter_membership_state().filter(|member| member.id().id != own.id);
-        records.extend(members.filter_map(|member| {
-            let peer = self.peers.get(&member.id().id)?;
-            let left = peer.forgotten.saturating_sub(self.clock.now());
-            let down = peer.remembered_for(self.timing.remember).saturating_sub(left);
-            let down_s = if peer.is_up { 0 } else { down.as_secs().try_into().unwrap_or(u32::MAX) };
-            Some(Record::Member { member: member.clone(), down_s })
-        }));
-        records.extend(self.event_records());
-        State { sender: own, datacenter: self.datacenter.clone(), records }.encode()
+        Some((&ITSELF, _)) => Err(Rejection::Itself),
+        _ => Err(Rejection::Malformed),
     }
+}
 
-    /// Learns the state of a node that joins or exchanges its state, and returns the response.
+impl From<Malformed> for Rejection {
+    fn from(_: Malformed) -> Rejection {
+        Rejection::Malformed
+    }
+}
+
+impl Protocol {
+    /// Learns the state of a node that joins or exchanges its state, and returns the response, in one step.
     pub(crate) fn answer(
         &mut self,
         now: Time,
         bytes: &[u8],
         is_final: bool,
     ) -> Result<Answer, Malformed> {
+        let mut merge =
+            match self.admit_caller(now, &Offer::checked(bytes, self.identity())?, is_final) {
+                Ok(merge) => merge,
+                Err(answer) => return Ok(answer),
+            };
+        while !self.merge_step(now, &mut merge) {}
+        let draft = self.begin_answer(&merge, || true);
+        Ok(Answer::Return(self.complete(draft)))
+    }
+
+    /// Learns the response of the node to which a state was sent, in one step.
+    pub(crate) fn answered(&mut self, now: Time, bytes: &[u8]) -> Result<(), Rejection> {
+        let offer = Offer::checked(accepted_state(bytes)?, self.identity())?;
+        let mut merge = self.admit_callee(now, &offer)?;
+        while !self.merge_step(now, &mut merge) {}
+        Ok(())
+    }
+
+    /// Admits a node that has sent its state, or returns what happens instead.
+    pub(crate) fn admit_caller<'a>(
+        &mut self,
+        now: Time,
+        offer: &Offer<'a>,
+        is_final: bool,
+    ) -> Result<Merge<'a>, Answer> {
         self.advance(now);
-        let state = State::decode(bytes)?;
-        let sender = state.sender;
-        if sender == *self.foca.identity() {
-            return Ok(Answer::Return(vec![ITSELF]));
+        let sender = offer.state.sender;
+        if sender == self.identity() {
+            return Err(Answer::Return(vec![ITSELF]));
         }
-        if let Err(Conflict { reason, holder }) = self.admit(&state) {
+        if let Err(Conflict { reason, holder }) = self.admit(offer) {
             if let Some(holder) = holder.filter(|_| !is_final) {
-                return Ok(Answer::Unless { holder });
+                return Err(Answer::Unless { holder });
             }
             let response = rejection(&reason);
             let address = sender.address;
             self.outputs.push(Output::Report(Report::Rejected { address, reason }));
-            return Ok(Answer::Return(response));
+            return Err(Answer::Return(response));
         }
-        self.replace_namesakes(&state);
-        self.merge(state);
-        Ok(Answer::Return([&[ACCEPTED], self.state(now).as_slice()].concat()))
+        self.begin_merge(offer).map_err(|reason| Answer::Return(rejection(&reason)))
     }
 
-    /// Learns the response of the node to which [`state`](Self::state) was sent.
-    pub(crate) fn answered(&mut self, now: Time, bytes: &[u8]) -> Result<(), Rejection> {
+    /// Admits a node that has responded with its state.
+    pub(crate) fn admit_callee<'a>(
+        &mut self,
+        now: Time,
+        offer: &Offer<'a>,
+    ) -> Result<Merge<'a>, Rejection> {
         self.advance(now);
-        let (kind, rest) = bytes.split_first().ok_or(Rejection::Malformed)?;
-        match *kind {
-            ACCEPTED => {}
-            REJECTED => return Err(Rejection::Refused(String::from_utf8_lossy(rest).into_owned())),
-            ITSELF => return Err(Rejection::Itself),
-            _ => return Err(Rejection::Malformed),
+        self.admit(offer).map_err(|conflict| Rejection::Refused(conflict.reason))?;
+        let merge = self.begin_merge(offer).map_err(Rejection::Refused)?;
+        if merge.is_alone && merge.excerpt_of.is_none() {
+            self.exchange_soon();
         }
-        let state = State::decode(rest).map_err(|Malformed| Rejection::Malformed)?;
-        if let Err(Conflict { reason, .. }) = self.admit(&state) {
-            return Err(Rejection::Refused(reason));
-        }
-        if self.foca.num_members() == 0 {
-            self.has_joined();
-        }
-        self.replace_namesakes(&state);
-        self.merge(state);
-        Ok(())
+        Ok(merge)
+    }
+
+    /// Begins the response to a caller whose state is merged. It is short unless there is memory for a long one.
+    pub(crate) fn begin_answer(
+        &mut self,
+        merge: &Merge<'_>,
+        has_memory: impl FnOnce() -> bool,
+    ) -> Draft {
+        let own = self.peers.living() + 1;
+        let needs_all = merge.excerpt_of.is_none_or(|living| is_far_below(living, own));
+        self.begin_response(&[ACCEPTED], merge.state.sender.id, || needs_all && has_memory())
     }
 
     /// The address of this run rejects connections or belongs to another node, so the run has ended.
     pub(crate) fn has_ended(&mut self, now: Time, run: Identity) {
         self.advance(now);
-        if self.peers.get(&run.id).is_some_and(|peer| peer.is_up && peer.run == Some(run)) {
-            self.apply(Member::down(run), true);
+        if self.living(run.id) == Some(run) {
+            self.apply(Claim::down(run), true);
             self.settle();
         }
+    }
+
+    /// Whether this node knows far fewer living members than these.
+    pub(super) fn is_behind(&self, living: usize) -> bool {
+        is_far_below(self.peers.living() + 1, living)
+    }
+
+    /// Makes room for the sender, or returns why there is none.
+    fn begin_merge<'a>(&mut self, offer: &Offer<'a>) -> Result<Merge<'a>, String> {
+        let name = offer.profile.as_ref().map_or("", |profile| &profile.name);
+        let is_alone = self.peers.living() == 0;
+        offer.profile.iter().for_each(|profile| self.replace_namesakes(profile));
+        if !self.make_room(offer.state.sender, name) {
+            return Err(format!(
+                "{} knows {} living members, which is the limit of a datacenter; stop nodes that are not needed, or use \
+                 another datacenter",
+                self.own.name, self.members_max
+            ));
+        }
+        self.events.join(self.clock.last_real());
+        Ok(Merge {
+            state: offer.state,
+            admitted_by: self.first_generation,
+            is_alone,
+            is_sender_alone: offer.others == 0,
+            was_behind: self.is_behind(offer.living()),
+            excerpt_of: offer.excerpt_of,
+            arrivals: 0,
+        })
+    }
+
+    /// Learns some more records. Returns whether that was all.
+    pub(crate) fn merge_step(&mut self, now: Time, merge: &mut Merge<'_>) -> bool {
+        self.advance(now);
+        if merge.admitted_by != self.first_generation {
+            return true;
+        }
+        let (before, mut is_done) = (self.arrivals, false);
+        let last_search = self.searches + self.searches_in_step();
+        for _ in 0..STEP {
+            // The offer was checked, so there is no error.
+            let Ok(Some(record)) = merge.state.next_record() else {
+                is_done = true;
+                break;
+            };
+            self.merge_record(merge, record);
+            if self.searches >= last_search {
+                break;
+            }
+        }
+        merge.arrivals += self.arrivals - before;
+        match merge.excerpt_of {
+            Some(living) if is_done && self.is_behind(living) => self.catch_up_with(living),
+            // Many members join or restart just now, faster than datagrams spread it.
+            _ if is_done && merge.arrivals >= MANY.max(self.peers.len() / 64) => {
+                self.exchange_soon()
+            }
+            _ => {}
+        }
+        self.settle();
+        is_done
     }
 
     /// A node without any living member was probably cut off itself, so the failures that it has seen do not count against
     /// what the other one knows. Otherwise the return of one agent would make all members begin a new generation.
-    fn merge(&mut self, state: State) {
-        self.events.join(self.clock.last_real());
-        let is_other_living = |record: &Record| match record {
-            Record::Member { member, .. } => member.state() != Down && *member.id() != state.sender,
-            _ => false,
-        };
-        let is_sender_alone = !state.records.iter().any(is_other_living);
-        let is_alone = self.foca.num_members() == 0;
-        for record in state.records {
-            if let Record::Member { member, .. } = &record {
-                let peer = self.peers.get(&member.id().id);
-                let is_up = member.id() == self.foca.identity() || peer.is_some_and(|it| it.is_up);
-                match member.state() == Down {
-                    true if is_up && is_sender_alone => continue,
-                    false if is_alone && peer.is_some_and(Peer::has_failed) => self.revive(member),
-                    _ => {}
+    fn merge_record(&mut self, merge: &Merge<'_>, record: Record) {
+        let sender = merge.state.sender;
+        let about = match &record {
+            Record::Member { member, .. } => {
+                let (run, peer) = (member.run, self.peers.get(member.run.id));
+                let is_up = run == self.identity() || peer.is_some_and(Peer::is_up);
+                if !member.is_up() && is_up && merge.is_sender_alone {
+                    return;
                 }
+                let has_failed = peer.is_some_and(|it| it.has_failed() && it.run() == Some(run));
+                if member.is_up() && merge.is_alone && has_failed {
+                    self.revive(Claim::alive(run, member.incarnation));
+                }
+                Some(run.id)
             }
-            self.learn(record, state.sender, false);
-            self.settle();
-        }
-    }
-
-    /// Takes back the failure of this run of a member, which is final for foca unless it forgets the member.
-    fn revive(&mut self, member: &Member<Identity>) {
-        // It fails only for probes.
-        let _ = self.foca.handle_timer(foca::Timer::RemoveDown(*member.id()), &mut self.runtime);
-        // As news, it replaces the failure that foca has yet to send.
-        self.apply(Member::new(*member.id(), member.incarnation(), Alive), true);
+            Record::Profile(Profile { id, .. }) | Record::Departure { id, .. } => Some(*id),
+            _ => None,
+        };
+        self.learn(record, sender, about.is_some_and(|id| id == sender.id || !merge.was_behind));
     }
 
     /// Whether the sender may join. Its name and its ID must not belong to another living node, as in Consul.
-    fn admit(&self, state: &State) -> Result<(), Conflict> {
-        let State { sender, datacenter, records } = state;
-        let own = *self.foca.identity();
-        if *datacenter != self.datacenter {
+    fn admit(&self, offer: &Offer<'_>) -> Result<(), Conflict> {
+        let (State { sender, datacenter, .. }, own) = (offer.state, self.identity());
+        if datacenter != self.datacenter {
             return Err(other_datacenter(datacenter, &self.datacenter).into());
         }
-        let profiles = records.iter().filter_map(|record| match record {
-            Record::Profile(profile) => Some(profile),
-            _ => None,
-        });
-        // Under its former name, this node is no other node.
-        let lives_elsewhere = records.iter().any(|record| match record {
-            Record::Member { member, .. } if member.id().id == own.id => {
-                member.state() != Down && member.id().address != own.address
-            }
-            _ => false,
-        });
-        for profile in profiles {
-            let is_sender = profile.id == sender.id;
-            if profile.id == own.id
-                && (is_sender || lives_elsewhere && !is_same(&profile.name, &self.own.name))
-            {
+        if let Some(profile) = &offer.profile {
+            if profile.id == own.id {
                 return Err(self.id_conflict(profile, &self.own.name, own).into());
             }
             // A node that has ended may return at another address, and also with another name.
-            let known = self.peers.get(&profile.id).filter(|peer| is_sender && peer.is_up);
-            if let Some((run, known)) = known.and_then(|peer| peer.run.zip(peer.profile.as_ref()))
+            let name = self.peers.get(sender.id).and_then(Peer::name);
+            if let Some((run, name)) = self.living(sender.id).zip(name)
                 && run.address != sender.address
             {
-                let reason = self.id_conflict(profile, &known.name, run);
+                let reason = self.id_conflict(profile, name, run);
                 return Err(Conflict { reason, holder: Some(run) });
             }
-            if is_sender {
-                self.admit_name(profile, *sender)?;
-            }
+            self.admit_name(profile, sender)?;
         }
-        Ok(())
+        // Under its former name, this node is no other node.
+        match &offer.own_profile {
+            Some(profile) if offer.lives_elsewhere && !is_same(&profile.name, &self.own.name) => {
+                Err(self.id_conflict(profile, &self.own.name, own).into())
+            }
+            _ => Ok(()),
+        }
     }
 
     fn id_conflict(&self, newcomer: &Profile, name: &str, run: Identity) -> String {
@@ -230,7 +301,7 @@ impl Protocol {
     }
 
     fn admit_name(&self, profile: &Profile, sender: Identity) -> Result<(), Conflict> {
-        let own = *self.foca.identity();
+        let own = self.identity();
         let conflict = |holder: Identity| {
             let (name, id, address) = (&profile.name, uuid(holder.id), holder.address);
             format!(
@@ -241,8 +312,8 @@ impl Protocol {
         if is_same(&profile.name, &self.own.name) {
             return Err(conflict(own).into());
         }
-        let holder = self.namesakes(profile).find(|peer| peer.is_up);
-        match holder.and_then(|peer| peer.run) {
+        let holder = self.namesakes(profile).find(|peer| peer.is_up());
+        match holder.and_then(Peer::run) {
             Some(run) if run.address != sender.address => {
                 Err(Conflict { reason: conflict(run), holder: Some(run) })
             }
@@ -252,19 +323,20 @@ impl Protocol {
 
     /// Other nodes with this name.
     fn namesakes<'a>(&'a self, profile: &'a Profile) -> impl Iterator<Item = &'a Peer> {
-        let others = self.peers.iter().filter(|(id, _)| **id != profile.id);
-        others.map(|(_, peer)| peer).filter(|peer| peer.is_named(&profile.name))
+        self.peers.named(&profile.name).filter(|peer| peer.id != profile.id)
     }
 
     /// Forgets the nodes whose name the sender has taken over: their data was deleted, or they were replaced.
-    fn replace_namesakes(&mut self, state: &State) {
-        let Some(Record::Profile(profile)) = state.records.first() else { return };
-        let replaced: Vec<Identity> = self.namesakes(profile).filter_map(|peer| peer.run).collect();
+    fn replace_namesakes(&mut self, profile: &Profile) {
+        let replaced: Vec<Identity> = self.namesakes(profile).filter_map(Peer::run).collect();
         for run in replaced {
-            self.learn_departure(run.id, run.generation, true);
-            self.settle();
+            self.learn_departure(run.id, run.generation, true, true);
         }
     }
+}
+
+fn is_far_below(living: usize, other: usize) -> bool {
+    living + MANY.max(living / 64) <= other
 }
 
 /// Names are compared without case.

@@ -6,6 +6,7 @@
 //!
 //! Source: memberlist, `probeNode`, the fallback to TCP.
 
+use super::peer::Contact;
 use super::timers::Timer;
 use super::{Output, Protocol, Report, Time};
 use crate::notice::{Notice, NoticeKind};
@@ -20,7 +21,7 @@ const CONFIRMATIONS: u8 = 3;
 const REPORTED_TIME: Duration = Duration::from_secs(60);
 
 /// Whether a member responds over UDP.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Udp {
     /// The last probe, until the member has acknowledged any over UDP.
     unanswered: Option<Vec<u8>>,
@@ -37,7 +38,7 @@ impl Udp {
 impl Protocol {
     /// Repeats the last probe of a member over TCP, unless it was acknowledged.
     pub(super) fn probe_over_tcp(&mut self, member: Identity) {
-        let ping = self.peers.get(&member.id).and_then(|peer| peer.udp.unanswered.clone());
+        let ping = self.peers.contact(member.id).and_then(|it| it.udp.unanswered.clone());
         if let Some(datagram) = ping.and_then(|ping| self.datagram(member, &ping, Vec::new())) {
             self.outputs.push(Output::Probe { member, datagram });
         }
@@ -62,33 +63,40 @@ impl Protocol {
     pub(crate) fn probe_answered(&mut self, now: Time, member: Identity, response: &[u8]) {
         let handled = decode_datagrams(response).map(|it| self.handle_datagram(now, it));
         let has_responded = handled.flatten().flatten().count() > 0;
-        let Some(peer) = self.peers.get_mut(&member.id).filter(|_| has_responded) else { return };
-        if peer.udp.unanswered.is_some() && !std::mem::replace(&mut peer.udp.is_confirming, true) {
+        let Some(Contact { udp, .. }) = self.peers.contact(member.id) else { return };
+        if has_responded
+            && udp.unanswered.is_some()
+            && !std::mem::replace(&mut udp.is_confirming, true)
+        {
             self.confirm_lack_of_udp(member.id, CONFIRMATIONS);
         }
     }
 
     /// Probes a member over UDP once more, or reports it if none of these probes is `left`.
     pub(super) fn confirm_lack_of_udp(&mut self, id: u128, left: u8) {
-        let now = self.clock.now();
-        let Some(peer) = self.peers.get_mut(&id).filter(|it| it.udp.is_confirming) else { return };
-        let run = peer.run.filter(|_| peer.is_up && !self.suspicions.contains_key(&id));
-        peer.udp.is_confirming = left > 0 && peer.is_up;
-        if let Some((run, ping)) = peer.run.zip(peer.udp.unanswered.clone()).filter(|_| left > 0) {
+        let (now, living) = (self.clock.now(), self.living(id));
+        let Some(Contact { udp, .. }) = self.peers.contact(id) else { return };
+        if !udp.is_confirming {
+            return;
+        }
+        let run = living.filter(|_| !self.suspicions.contains_key(&id));
+        udp.is_confirming = left > 0 && living.is_some();
+        if let Some((run, ping)) = living.zip(udp.unanswered.clone()).filter(|_| left > 0) {
             self.send(run, &ping, Vec::new());
             self.set(self.timing.probe_period, Timer::Udp(id, left - 1));
         } else if let Some(run) = run {
-            let before = std::mem::replace(&mut peer.udp.reported_until, now + REPORTED_TIME);
+            let before = std::mem::replace(&mut udp.reported_until, now + REPORTED_TIME);
             self.outputs.extend(self.report(run, Report::NoUdp).filter(|_| before <= now));
         }
     }
 
     /// The members that respond only over TCP.
     pub(crate) fn without_udp(&self) -> Vec<Notice> {
-        let peers = self.peers.values();
-        let reported = peers.filter(|it| it.is_up && it.udp.reported_until > self.clock.now());
+        let is_reported = |contact: &Contact| contact.udp.reported_until > self.clock.now();
+        let living = self.peers.iter().filter(|peer| peer.is_up());
+        let reported = living.filter(|peer| peer.contact.as_deref().is_some_and(is_reported));
         let notices = reported.filter_map(|peer| {
-            let (node, address) = (peer.profile.as_ref()?.name.clone(), peer.run?.address);
+            let (node, address) = (peer.name()?.to_owned(), peer.run()?.address);
             Some(Notice { kind: NoticeKind::NoUdp, node, address })
         });
         notices.collect()

@@ -1,10 +1,10 @@
-//! News about members: who publishes what, who is suspected, who has left.
+//! News about members: who publishes what, who is alive, who is suspected, who has left.
 
 use super::members::Report;
 use super::timers::Timer;
-use super::{MEMBERS_MAX, Output, Peer, Protocol, Suspicion, Topic};
-use crate::wire::{Identity, Profile, Record};
-use foca::State;
+use super::{Output, Peer, Protocol, Suspicion, Topic};
+use crate::wire::{Claim, Identity, Profile, Record};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long news about a node is kept that no member has confirmed to exist.
@@ -13,45 +13,37 @@ const UNCONFIRMED_TIME: Duration = Duration::from_secs(60);
 /// For how many periods of gossip a member that has returned from a failure may still repeat news from that time.
 const RETURN_PERIODS: u32 = 100;
 
-impl Peer {
-    /// How long it is remembered while it is down: the time that it advertises, otherwise the usual one.
-    pub(super) fn remembered_for(&self, usual: Duration) -> Duration {
-        let advertised = || {
-            self.profile
-                .as_ref()?
-                .tags
-                .get(crate::REMEMBER_TAG)?
-                .strip_suffix('s')?
-                .parse::<u32>()
-                .ok()
-        };
-        advertised().map_or(usual, |seconds| Duration::from_secs(seconds.into()))
-    }
-}
+/// In a large datacenter, for how many periods before its time limit all nodes notify a suspected member.
+const REMINDER_PERIODS: u32 = 3;
 
 impl Protocol {
     /// What is known about a node, which may be nothing yet; `None` if too many are known.
-    pub(super) fn peer(&mut self, id: u128) -> Option<&mut Peer> {
-        self.timers.needs_care = true;
-        let is_full = self.peers.len() >= MEMBERS_MAX && !self.peers.contains_key(&id);
-        let forgotten = self.clock.now() + UNCONFIRMED_TIME;
-        let unknown = || Peer { forgotten, ..Peer::default() };
-        (!is_full && id != self.own.id).then(|| self.peers.entry(id).or_insert_with(unknown))
+    pub(super) fn peer(&mut self, id: u128) -> Option<&Peer> {
+        if id != self.own.id && !self.is_full() && self.peers.get(id).is_none() {
+            self.peers.insert(id, self.clock.now() + UNCONFIRMED_TIME);
+            self.timers.needs_care = true;
+        }
+        self.peers.get(id)
     }
 
-    /// Learns a record of a datagram, which is news, or of the full state.
+    /// Learns a record of a datagram or of a state. News is repeated to others.
     pub(super) fn learn(&mut self, record: Record, sender: Identity, is_news: bool) {
         match record {
-            Record::Profile(profile) => self.learn_profile(profile),
+            Record::Profile(profile) => self.learn_profile(profile, is_news),
             Record::Departure { id, generation, is_pruned } => {
-                self.learn_departure(id, generation, is_pruned);
+                self.learn_departure(id, generation, is_pruned, is_news);
+            }
+            Record::Suspicion { id, generation, incarnation, from } if id == self.own.id => {
+                self.learn_own_suspicion(generation, incarnation, from, sender);
             }
             Record::Suspicion { id, generation, incarnation, from } => {
-                self.learn_suspicion(id, generation, incarnation, from);
+                if let Some(run) = self.living(id).filter(|run| run.generation == generation) {
+                    self.learn_suspicion(run, incarnation, from);
+                }
             }
-            Record::Member { member, down_s } => self.learn_member(member, down_s, sender),
+            Record::Member { member, down_s } => self.learn_member(member, down_s, sender, is_news),
             Record::Contested { generation } => {
-                if generation == self.foca.identity().generation && !self.is_leaving {
+                if generation == self.identity().generation && !self.is_leaving {
                     self.outputs.push(Output::Report(Report::Returned));
                     self.renew(generation);
                 }
@@ -59,180 +51,221 @@ impl Protocol {
             Record::Relayed => self.health.probe_relayed(),
             Record::NameQuery { name } => self.name_query(name, sender),
             Record::NameHolder { name, id } => self.name_holder(&name, id, sender),
+            Record::ProfileQuery if self.living(sender.id).is_some() => {
+                self.send(sender, &[], vec![Record::Profile(self.own.clone()).encode()]);
+            }
             Record::Event { event, age, datacenter } if datacenter == self.datacenter => {
                 self.learn_event(event, age, is_news);
             }
-            Record::Event { .. } | Record::Coordinate(_) | Record::Receiver(_) => {}
+            Record::ProfileQuery
+            | Record::Event { .. }
+            | Record::Coordinate(_)
+            | Record::Receiver(_)
+            | Record::Excerpt { .. } => {}
         }
     }
 
     /// Repeats this node's profile to others, as a new version.
     pub(super) fn publish_profile(&mut self, version: u64) {
         self.own.version = version;
-        self.queue.push(Topic::Profile(self.own.id), &Record::Profile(self.own.clone()));
-        self.has_changed = true;
+        self.queue.push(Topic::Profile(self.own.id), Record::Profile(self.own.clone()).encode());
+        self.peers.changed.insert(self.own.name.to_lowercase());
     }
 
-    fn learn_profile(&mut self, profile: Profile) {
-        if profile.id == self.own.id {
+    fn learn_profile(&mut self, profile: Profile, is_news: bool) {
+        let (id, is_large) = (profile.id, self.is_large());
+        if id == self.own.id {
             // An earlier run has published it; the clock was set back since.
             if profile.version >= self.own.version && profile != self.own && !self.is_leaving {
                 self.publish_profile(profile.version.saturating_add(1));
             }
             return;
         }
-        let Some(peer) = self.peer(profile.id) else { return };
-        if peer.profile.as_ref().is_some_and(|known| known.version >= profile.version) {
+        let Some(peer) = self.peer(id) else { return };
+        let known = peer.profile.as_deref();
+        if known.is_some_and(|known| known.version >= profile.version) {
             return;
         }
-        let joined = (peer.is_up && peer.profile.is_none()).then_some(peer.run).flatten();
-        peer.profile = Some(profile.clone());
-        self.has_changed = true;
-        self.queue.push(Topic::Profile(profile.id), &Record::Profile(profile));
+        let joined = peer.run().filter(|_| peer.is_up() && known.is_none());
+        // Each restart makes a new version. Thousands of them would displace other news for minutes.
+        let is_repeated = is_large && known.is_some_and(|known| known.has_content_of(&profile));
+        if is_news && !is_repeated {
+            self.queue.push(Topic::Profile(id), Record::Profile(profile.clone()).encode());
+        }
+        self.peers.update(id, |peer| peer.profile = Some(Arc::new(profile)));
+        self.timers.needs_care = true;
         self.outputs.extend(joined.and_then(|run| self.report(run, Report::Joined)));
     }
 
     /// A node has left, with this run or an earlier one.
-    pub(super) fn learn_departure(&mut self, id: u128, generation: u64, is_pruned: bool) {
+    pub(super) fn learn_departure(
+        &mut self,
+        id: u128,
+        generation: u64,
+        is_pruned: bool,
+        is_news: bool,
+    ) {
         if id == self.own.id {
-            if !self.is_leaving && generation >= self.foca.identity().generation {
+            if !self.is_leaving && generation >= self.identity().generation {
                 self.renew(generation);
             }
             return;
         }
         let Some(peer) = self.peer(id) else { return };
-        let known = if is_pruned { &mut peer.pruned } else { &mut peer.departed };
-        if known.is_some_and(|known| known >= generation) {
+        let (known, was_up) = (peer.absence(), peer.is_up());
+        if Some(generation) <= if is_pruned { known.pruned } else { known.departed } {
             return;
         }
-        *known = Some(generation);
-        peer.departed = peer.departed.max(Some(generation));
-        let run = peer.run.filter(|run| run.generation <= generation);
-        let was_up = peer.is_up;
-        self.has_changed = true;
-        self.queue.push(Topic::Departure(id), &Record::Departure { id, generation, is_pruned });
+        let run = peer.run().filter(|run| run.generation <= generation);
+        self.peers.update(id, |peer| {
+            peer.set_absence(|absence| {
+                absence.departed = known.departed.max(Some(generation));
+                absence.pruned = if is_pruned { Some(generation) } else { known.pruned };
+            });
+        });
+        if is_news {
+            let record = Record::Departure { id, generation, is_pruned };
+            self.queue.push(Topic::Departure(id), record.encode());
+        }
         match run {
             // Others conclude the same from the departure; foca's news alone would mean a failure.
-            Some(run) if was_up => self.apply(foca::Member::down(run), false),
+            Some(run) if was_up => self.apply(Claim::down(run), false),
             Some(run) => self.outputs.extend(self.report(run, Report::Left)),
             None => {}
         }
     }
 
     /// The state of a member as another node sees it.
-    fn learn_member(&mut self, member: foca::Member<Identity>, down_s: u32, sender: Identity) {
-        let run = *member.id();
-        let own = *self.foca.identity();
-        if run.id == own.id {
+    fn learn_member(&mut self, member: Claim, down_s: u32, sender: Identity, is_news: bool) {
+        let run = member.run;
+        if run.id == self.own.id {
             if self.is_leaving {
                 // What others conclude from that needs no answer.
-            } else if run == own {
-                self.apply(member, true);
-            } else if run.generation >= own.generation {
+            } else if run == self.identity() {
+                self.refute(member);
+            } else if run.generation >= self.identity().generation {
                 self.renew(run.generation);
             }
             return;
         }
-        let is_news = self.foca.num_members() > 0;
+        if member.is_up() {
+            return self.apply(Claim::alive(run, member.incarnation), is_news);
+        }
         let (now, remember) = (self.clock.now(), self.timing.remember);
         let Some(peer) = self.peer(run.id) else { return };
-        if member.state() != State::Down {
-            self.apply(foca::Member::new(run, member.incarnation(), State::Alive), is_news);
-        } else if peer.is_up && peer.run == Some(run) {
+        if peer.is_up() && peer.run() == Some(run) {
             // It may have been cut off from the sender only. If it lives, it begins a new generation, which the sender
             // accepts; otherwise it does not refute the suspicion.
             let contested = Record::Contested { generation: run.generation };
             self.send(run, &[], vec![contested.encode()]);
-            self.learn_suspicion(run.id, run.generation, member.incarnation(), sender.id);
-        } else if peer.run.is_none_or(|known| known.generation < run.generation) {
+            self.learn_suspicion(run, member.incarnation, sender.id);
+        } else if peer.run().is_none_or(|known| known.generation < run.generation) {
             let left =
                 peer.remembered_for(remember).saturating_sub(Duration::from_secs(down_s.into()));
-            if left.is_zero() {
-                return;
+            if !left.is_zero() {
+                self.apply(member, false);
+                self.forget_at(run.id, now + left);
             }
-            (peer.run, peer.changed, peer.forgotten) = (Some(run), now, now + left);
-            self.has_changed = true;
-            self.apply(member, false);
+        }
+    }
+
+    /// Notes foca's entry of a member. If it has gone up or down, foca reports that next.
+    pub(super) fn copy_claim(&mut self, claim: Claim) {
+        let (run, now) = (claim.run, self.clock.now());
+        let doubted = now + self.timing.gossip_period * RETURN_PERIODS;
+        let Some(peer) = self.peer(run.id) else { return };
+        let (known, was_up, has_profile) = (peer.run(), peer.is_up(), peer.profile.is_some());
+        self.peers.update(run.id, |peer| {
+            peer.set_claim(claim, now);
+            if known != Some(run) {
+                peer.set_absence(|absence| absence.leaves = None);
+            }
+            if known.is_some() && !was_up && claim.is_up() {
+                peer.set_absence(|absence| absence.doubted = doubted);
+            }
+        });
+        self.arrivals += usize::from(claim.is_up() && (!was_up || known != Some(run)));
+        if known.is_none() && has_profile && !claim.is_up() {
+            self.remember(run.id);
         }
     }
 
     pub(super) fn went_up(&mut self, run: Identity) {
-        let (now, period) = (self.clock.now(), self.timing.gossip_period);
-        let Some(peer) = self.peer(run.id) else { return };
-        if peer.run.is_some() && !peer.is_up {
-            peer.doubted = now + period * RETURN_PERIODS;
-        }
-        (peer.run, peer.is_up, peer.changed) = (Some(run), true, now);
-        let has_left = peer.departed >= Some(run.generation);
-        self.has_changed = true;
-        if has_left {
-            self.apply(foca::Member::down(run), false);
+        let departed = self.peers.update(run.id, |peer| {
+            peer.set_absence(|absence| absence.forgotten = Duration::ZERO);
+            peer.absence().departed
+        });
+        self.timers.needs_care = true;
+        if departed.flatten() >= Some(run.generation) {
+            self.apply(Claim::down(run), false);
         } else {
             self.outputs.extend(self.report(run, Report::Joined));
         }
     }
 
     pub(super) fn went_down(&mut self, run: Identity) {
-        let (now, remember) = (self.clock.now(), self.timing.remember);
         self.suspicions.remove(&run.id);
-        let Some(peer) = self.peer(run.id) else { return };
-        (peer.run, peer.is_up, peer.changed) = (Some(run), false, now);
-        peer.forgotten = now + peer.remembered_for(remember);
-        let has_left = peer.departed >= Some(run.generation);
-        let leaves = peer.leaves.take();
-        self.has_changed = true;
-        if let Some(is_pruned) = leaves.filter(|_| !has_left) {
-            return self.learn_departure(run.id, run.generation, is_pruned);
+        self.remember(run.id);
+        let Some(known) = self.peers.get(run.id).map(Peer::absence) else { return };
+        self.peers.update(run.id, |peer| peer.set_absence(|absence| absence.leaves = None));
+        let has_left = known.departed >= Some(run.generation);
+        if let Some(is_pruned) = known.leaves.filter(|_| !has_left) {
+            return self.learn_departure(run.id, run.generation, is_pruned, true);
         }
         let report = if has_left { Report::Left } else { Report::Failed };
         self.outputs.extend(self.report(run, report));
     }
 
-    /// A later run of the member was found. If it was down, [`went_up`](Self::went_up) follows.
-    pub(super) fn restarted(&mut self, run: Identity) {
-        if let Some(peer) = self.peer(run.id) {
-            (peer.run, peer.leaves) = (Some(run), None);
-            self.has_changed = true;
+    /// Whether this run is suspected with this incarnation.
+    fn is_suspected(&self, about: Identity, incarnation: u16) -> bool {
+        self.claim(about.id) == Some(Claim::suspect(about, incarnation))
+    }
+
+    /// The member `from` suspects a run of this node.
+    fn learn_own_suspicion(
+        &mut self,
+        generation: u64,
+        incarnation: u16,
+        from: u128,
+        sender: Identity,
+    ) {
+        if self.is_leaving {
+            // Its departure ends the suspicion.
+        } else if generation == self.identity().generation {
+            self.refute(Claim::suspect(self.identity(), incarnation));
+            self.send_own_claim(sender);
+        } else if from != sender.id {
+            // The sender only repeats it, and may know better by now.
+        } else if generation < self.identity().generation && self.living(sender.id).is_some() {
+            self.send_own_claim(sender);
+        } else {
+            self.meant_for_another_run(generation, sender);
         }
     }
 
-    /// The incarnation of a member that foca suspects.
-    fn suspected(&self, about: Identity) -> Option<u16> {
-        let mut members = self.foca.iter_membership_state();
-        let member = members.find(|member| *member.id() == about)?;
-        (member.state() == State::Suspect).then(|| member.incarnation())
+    /// Each node that notifies this one of a suspicion gets a response, so no refutation has to outrun other news.
+    fn send_own_claim(&mut self, to: Identity) {
+        let member = Claim::alive(self.identity(), self.incarnation);
+        self.send(to, &[], vec![Record::Member { member, down_s: 0 }.encode()]);
     }
 
-    /// Another member suspects this one.
-    fn learn_suspicion(&mut self, id: u128, generation: u64, incarnation: u16, from: u128) {
-        let own = *self.foca.identity();
-        if id == own.id {
-            if generation == own.generation && !self.is_leaving {
-                if incarnation >= self.refuted {
-                    self.refuted = incarnation.saturating_add(1);
-                    self.health.worsen(1);
-                }
-                // foca refutes it, and sends that to a few members at once.
-                self.apply(foca::Member::new(own, incarnation, State::Suspect), true);
-            }
+    /// The member `from` suspects another one.
+    fn learn_suspicion(&mut self, about: Identity, incarnation: u16, from: u128) {
+        self.apply(Claim::suspect(about, incarnation), false);
+        self.suspect(about, incarnation, from);
+    }
+
+    /// Begins the time limit of a suspected member, or adds one that agrees.
+    pub(super) fn suspect(&mut self, about: Identity, incarnation: u16, from: u128) {
+        if !self.is_suspected(about, incarnation) {
             return;
         }
-        let run = self.peers.get(&id).and_then(|peer| peer.run.filter(|_| peer.is_up));
-        let Some(run) = run.filter(|run| run.generation == generation) else { return };
-        self.apply(foca::Member::new(run, incarnation, State::Suspect), false);
-        if self.suspected(run) == Some(incarnation) {
-            self.suspect(run, incarnation, from);
-        }
-    }
-
-    /// Begins to suspect a member, or adds one that agrees.
-    pub(super) fn suspect(&mut self, about: Identity, incarnation: u16, from: u128) {
         let known = self.suspicions.get_mut(&about.id);
         let known = known.filter(|old| old.about == about && old.incarnation == incarnation);
         let is_news = match known {
             Some(suspicion) => suspicion.confirm(from),
             None => {
-                let members = self.foca.num_members() + 1;
+                let members = self.peers.living() + 1;
                 let timing = &self.timing;
                 let size = (members, timing.suspicion_multiplier, timing.probe_period);
                 let new = Suspicion::new(about, incarnation, from, self.clock.now(), size);
@@ -243,7 +276,7 @@ impl Protocol {
         };
         if is_news {
             let record = self.suspicion_record(about, incarnation, from);
-            self.queue.push(Topic::Suspicion(about.id, from), &record);
+            self.queue.push(Topic::Suspicion(about.id, from), record.encode());
         }
     }
 
@@ -257,16 +290,21 @@ impl Protocol {
         if suspicion.about != about || suspicion.incarnation != incarnation {
             return;
         }
-        let (now, deadline) = (self.clock.now(), suspicion.deadline());
-        if self.suspected(about) != Some(incarnation) {
+        let (left, period) =
+            (suspicion.deadline().saturating_sub(self.clock.now()), self.timing.probe_period);
+        // Thousands of nodes learn of a suspicion, and nearly all of its refutation long before the limit.
+        let is_reminded = !self.is_large()
+            || suspicion.is_shared_by(self.own.id)
+            || left <= period * REMINDER_PERIODS;
+        if !self.is_suspected(about, incarnation) {
             self.suspicions.remove(&about.id);
-        } else if deadline <= now {
-            self.suspicions.remove(&about.id);
-            self.apply(foca::Member::new(about, incarnation, State::Down), true);
+        } else if left.is_zero() {
+            self.apply(Claim { incarnation, ..Claim::down(about) }, true);
         } else {
-            let after = self.timing.probe_period.min(deadline - now);
-            self.set(after, Timer::Suspicion(about, incarnation));
-            self.send(about, &[], Vec::new());
+            self.set(period.min(left), Timer::Suspicion(about, incarnation));
+            if is_reminded {
+                self.send(about, &[], Vec::new());
+            }
         }
     }
 }

@@ -4,7 +4,7 @@
 //! network. Then each of both requests from all members which of them they know by that name. The one with fewer of them
 //! leaves (serf, `resolveNodeConflict`).
 
-use super::{Output, Protocol, Report, Time};
+use super::{Output, Peer, Protocol, Report, Time};
 use crate::wire::{Identity, Record};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,23 +32,25 @@ impl Protocol {
     }
 
     fn begin_vote(&mut self) {
-        let mut living = self.peers.values().filter(|peer| peer.is_up);
-        let rival = living.find(|peer| peer.is_named(&self.own.name)).and_then(|peer| peer.run);
+        let rival = self.holder(&self.own.name);
         let Some(rival) = rival.filter(|_| !self.is_leaving) else { return };
         let ends = self.clock.now() + VOTE_TIME;
         self.vote = Some(Vote { rival, ends, holders: BTreeMap::new() });
         let query = Record::NameQuery { name: self.own.name.clone() }.encode();
-        let voters = self.peers.values().filter(|peer| peer.is_up).filter_map(|peer| peer.run);
+        let voters = self.peers.iter().filter(|peer| peer.is_up()).filter_map(Peer::run);
         for voter in voters.filter(|voter| voter.id != rival.id).collect::<Vec<_>>() {
             self.send(voter, &[], vec![query.clone()]);
         }
     }
 
+    /// The living peer that has had this name for longest.
+    pub(super) fn holder(&self, name: &str) -> Option<Identity> {
+        self.peers.named(name).filter(|peer| peer.is_up()).min_by_key(|peer| peer.changed())?.run()
+    }
+
     /// Another node requests who has this name.
     pub(super) fn name_query(&mut self, name: String, sender: Identity) {
-        let named = self.peers.values().filter(|peer| peer.is_up && peer.is_named(&name));
-        let holder = named.min_by_key(|peer| peer.changed).and_then(|peer| peer.run);
-        if let Some(holder) = holder {
+        if let Some(holder) = self.holder(&name) {
             let response = Record::NameHolder { name, id: holder.id };
             self.send(sender, &[], vec![response.encode()]);
         }
@@ -57,7 +59,7 @@ impl Protocol {
     pub(super) fn name_holder(&mut self, name: &str, id: u128, sender: Identity) {
         if let Some(vote) = &mut self.vote
             && name == self.own.name
-            && self.peers.contains_key(&sender.id)
+            && self.peers.get(sender.id).is_some()
         {
             vote.holders.insert(sender.id, id);
         }
@@ -65,11 +67,11 @@ impl Protocol {
 
     fn end_vote(&mut self) {
         let Some(Vote { rival, holders, .. }) = self.vote.take() else { return };
-        let own = *self.foca.identity();
+        let own = self.identity();
         let votes = |id| holders.values().filter(|holder| **holder == id).count();
         // If the members do not decide it, the node that has started earlier keeps its name.
         let rank = |run: Identity| (votes(run.id), std::cmp::Reverse((run.generation, run.id)));
-        let is_rival = self.peers.get(&rival.id).is_some_and(|peer| peer.is_up);
+        let is_rival = self.living(rival.id).is_some();
         if is_rival && rank(own) < rank(rival) {
             self.outputs.push(Output::Report(Report::NameLost { address: rival.address }));
             self.leave();

@@ -44,14 +44,20 @@ impl Protocol {
     /// Sends a message of foca.
     pub(super) fn send_message(&mut self, to: Identity, payload: &[u8]) {
         let mut records = Vec::new();
-        match read_header(&mut Reader::new(payload)).map(|header| header.message) {
-            Ok(Message::Ping(number)) => {
+        let Ok(header) = read_header(&mut Reader::new(payload)) else { return };
+        if header.src == self.identity() && header.src_incarnation > self.incarnation {
+            // foca has refuted a suspicion.
+            self.incarnation = header.src_incarnation;
+            self.health.worsen(1);
+        }
+        match header.message {
+            Message::Ping(number) => {
                 self.probe = Some(Probe { member: to, number, sent: self.clock.last_real() });
-                if let Some(peer) = self.peers.get_mut(&to.id) {
-                    peer.udp.probed(payload);
+                if let Some(contact) = self.peers.contact(to.id) {
+                    contact.udp.probed(payload);
                 }
             }
-            Ok(Message::Ack(_)) => {
+            Message::Ack(_) => {
                 let own = self.vivaldi.as_ref().map(|it| Record::Coordinate(it.own).encode());
                 // News about members may have filled the datagram.
                 let fits =
@@ -65,8 +71,8 @@ impl Protocol {
 
     /// Handles an acknowledgement that came over UDP, after foca.
     pub(super) fn measure(&mut self, Acknowledgement { header, coordinate }: Acknowledgement) {
-        if let Some(peer) = self.peers.get_mut(&header.src.id) {
-            peer.udp = Default::default();
+        if let Some(contact) = self.peers.contact(header.src.id) {
+            contact.udp = Default::default();
         }
         let is_acknowledged = |probe: &mut Probe| {
             header.message == Message::Ack(probe.number)
@@ -79,10 +85,10 @@ impl Protocol {
         if round_trip <= self.timing.probe_timeout
             && let Some(other) = coordinate.filter(Coordinate::is_valid)
             && let Some(vivaldi) = &mut self.vivaldi
-            && let Some(peer) = self.peers.get_mut(&probe.member.id)
+            && let Some(contact) = self.peers.contact(probe.member.id)
         {
-            vivaldi.update(&other, peer.round_trips.add(round_trip));
-            peer.coordinate = self.is_wan.then(|| Box::new(other));
+            vivaldi.update(&other, contact.round_trips.add(round_trip));
+            contact.coordinate = self.is_wan.then(|| Box::new(other));
             self.has_moved = true;
         }
     }
@@ -91,7 +97,7 @@ impl Protocol {
     pub(crate) fn coordinates(&self) -> std::collections::BTreeMap<u128, Coordinate> {
         self.peers
             .iter()
-            .filter_map(|(id, peer)| Some((*id, **peer.coordinate.as_ref()?)))
+            .filter_map(|peer| Some((peer.id, **peer.contact.as_ref()?.coordinate.as_ref()?)))
             .collect()
     }
 }

@@ -1,6 +1,6 @@
 //! News that is still to be repeated to other members, in the free room of datagrams.
 
-use crate::wire::Record;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// What a piece of news is about; a newer one replaces the older one.
@@ -12,49 +12,103 @@ pub(super) enum Topic {
     Suspicion(u128, u128),
 }
 
-/// How many pieces of news a datagram has at most; its format has one byte for all records.
-const TAKEN_MAX: usize = 200;
+/// How many pieces of news wait at most (Serf's `MaxQueueDepth`). Beyond it, the one that was sent most often is dropped;
+/// exchanges of the state make up for it.
+const QUEUED_MAX: usize = 4096;
 
-#[derive(Debug)]
-struct News {
-    bytes: Vec<u8>,
-    sent: u32,
-}
+/// How many pieces of news are considered for a datagram; its format has one byte for the number of records.
+const CONSIDERED_MAX: usize = 200;
+
+/// How many pieces that do not fit are passed over in search of a shorter one.
+const SKIPPED_MAX: usize = 16;
+
+/// How often a piece was sent, and its number: of those sent least often, the newest is first.
+type Rank = (u32, Reverse<u64>);
 
 /// At most one piece of news for each topic.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    news: BTreeMap<Topic, News>,
+    news: BTreeMap<Rank, (Topic, Vec<u8>)>,
+    ranks: BTreeMap<Topic, Rank>,
+    count: u64,
 }
 
 impl Queue {
-    pub(super) fn push(&mut self, topic: Topic, record: &Record) {
-        self.news.insert(topic, News { bytes: record.encode(), sent: 0 });
+    pub(super) fn push(&mut self, topic: Topic, bytes: Vec<u8>) {
+        self.remove(topic);
+        if self.news.len() == QUEUED_MAX
+            && let Some((_, (last, _))) = self.news.pop_last()
+        {
+            self.ranks.remove(&last);
+        }
+        self.count += 1;
+        self.insert((0, Reverse(self.count)), topic, bytes);
+    }
+
+    fn remove(&mut self, topic: Topic) {
+        if let Some(rank) = self.ranks.remove(&topic) {
+            self.news.remove(&rank);
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.news.is_empty()
     }
 
-    /// Takes what fits into `room` bytes, those first that were sent least often. What was sent `limit` times is
-    /// removed.
+    /// Takes what fits into `room` bytes, each piece after its length, those first that were sent least often. What
+    /// was sent `limit` times is removed.
     pub(super) fn take(&mut self, mut room: usize, limit: u32) -> Vec<Vec<u8>> {
-        let mut order: Vec<_> = self.news.iter().map(|(topic, news)| (news.sent, *topic)).collect();
-        order.sort_unstable();
-        let mut taken = Vec::new();
-        for (_, topic) in order {
-            let Some(news) = self.news.get_mut(&topic) else { continue };
-            let length = news.bytes.len() + 2;
-            if length > room || taken.len() == TAKEN_MAX {
-                continue;
-            }
-            room -= length;
-            news.sent += 1;
-            match news.sent >= limit {
-                true => taken.extend(self.news.remove(&topic).map(|news| news.bytes)),
-                false => taken.push(news.bytes.clone()),
+        let (mut chosen, mut skipped) = (Vec::new(), 0);
+        for (rank, (_, bytes)) in self.news.iter().take(CONSIDERED_MAX) {
+            match room.checked_sub(bytes.len() + 2) {
+                Some(left) => {
+                    room = left;
+                    chosen.push(*rank);
+                }
+                None if skipped == SKIPPED_MAX => break,
+                None => skipped += 1,
             }
         }
-        taken
+        let send = |(sent, number): Rank| {
+            let (topic, bytes) = self.news.remove(&(sent, number))?;
+            match sent + 1 < limit {
+                true => self.insert((sent + 1, number), topic, bytes.clone()),
+                false => drop(self.ranks.remove(&topic)),
+            }
+            Some(bytes)
+        };
+        chosen.into_iter().filter_map(send).collect()
+    }
+
+    fn insert(&mut self, rank: Rank, topic: Topic, bytes: Vec<u8>) {
+        self.ranks.insert(topic, rank);
+        self.news.insert(rank, (topic, bytes));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_sent_least_often_is_first_and_then_the_newest() {
+        let mut queue = Queue::default();
+        for (id, text) in [(1, "old"), (2, "b"), (3, "too long"), (1, "a")] {
+            queue.push(Topic::Profile(id), text.into());
+        }
+        let taken = [3, 3, 6, 6].map(|room| queue.take(room, 2).concat());
+        assert_eq!(taken, ["a", "b", "ab", ""].map(Vec::from));
+        assert!(!queue.is_empty());
+    }
+
+    #[test]
+    fn a_full_queue_drops_what_was_sent_most_often() {
+        let mut queue = Queue::default();
+        (1..QUEUED_MAX).for_each(|id| queue.push(Topic::Profile(id as u128), vec![1]));
+        queue.push(Topic::Profile(0), vec![0]);
+        assert_eq!(queue.take(3, 9), [[0]]);
+        queue.push(Topic::Departure(0), vec![1]);
+        assert_eq!((queue.news.len(), queue.ranks.len()), (QUEUED_MAX, QUEUED_MAX));
+        assert!(queue.news.values().all(|(_, bytes)| *bytes == [1]));
     }
 }

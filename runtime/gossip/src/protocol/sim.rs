@@ -2,14 +2,20 @@
 
 mod agents;
 mod coordinates;
+mod costs;
 mod events;
 mod faults;
 mod joining;
+mod limit;
 mod networks;
+mod restarts;
 mod scale;
 mod thousands;
 
-use super::{Answer, Output, Protocol, Rejection, Report, Time};
+pub(crate) use costs::state_of_many;
+pub(crate) use thousands::setting;
+
+use super::{Answer, Offer, Output, Peer, Protocol, Rejection, Report, Time};
 use crate::member::{Status, Tags};
 use crate::options::{Options, Timing};
 use crate::wire::Identity;
@@ -22,6 +28,9 @@ use std::time::Duration;
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
+/// With fewer peers, each step of a node is followed by [`check_copies`].
+const COMPARED_MAX: usize = 8;
+
 /// A node of the simulation; its index is also part of its default name, ID and address.
 struct Node {
     options: Options,
@@ -33,6 +42,8 @@ struct Node {
     ticks_at: Time,
     /// How often it woke for a timer.
     ticks: u64,
+    /// How many responses had its full state.
+    full_states: usize,
     reports: Vec<Report>,
 }
 
@@ -91,6 +102,7 @@ struct World {
     /// When any node declared the one at this address failed.
     declared: Vec<(Time, SocketAddr)>,
     traffic: Traffic,
+    members_max: usize,
 }
 
 /// What all nodes have sent.
@@ -107,7 +119,7 @@ fn address(index: usize) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(ip), 8301)
 }
 
-fn options(index: usize) -> Options {
+pub(crate) fn options(index: usize) -> Options {
     Options {
         name: format!("node-{index}"),
         id: index as u128 + 1,
@@ -119,6 +131,21 @@ fn options(index: usize) -> Options {
         is_wan: false,
         is_open: true,
         timing: Timing::default(),
+    }
+}
+
+/// Whether a response has a full state. An excerpt says so at its beginning.
+fn is_full(response: &[u8], own: Identity) -> bool {
+    let offer = super::accepted_state(response).ok().and_then(|it| Offer::new(it, own).ok());
+    offer.is_some_and(|mut offer| offer.check_step().is_ok() && offer.excerpt_of.is_none())
+}
+
+/// The table of peers has exactly foca's entries.
+fn check_copies(protocol: &Protocol) {
+    let entries = protocol.foca.iter_membership_state();
+    assert_eq!(entries.len(), protocol.peers.iter().filter_map(Peer::claim).count());
+    for entry in entries {
+        assert_eq!(protocol.claim(entry.id().id), Some(entry.into()));
     }
 }
 
@@ -147,6 +174,7 @@ impl World {
             joined: BTreeMap::new(),
             declared: Vec::new(),
             traffic: Traffic::default(),
+            members_max: crate::MEMBERS_MAX,
         }
     }
 
@@ -168,7 +196,8 @@ impl World {
 
     fn node(&mut self, options: Options) -> Node {
         let wall_ms = self.wall_ms + u64::try_from(self.now.as_millis()).unwrap();
-        let protocol = Protocol::new(&options, wall_ms, self.rng.random());
+        let mut protocol = Protocol::new(&options, wall_ms, self.rng.random());
+        protocol.members_max = self.members_max;
         Node {
             options,
             protocol,
@@ -177,6 +206,7 @@ impl World {
             stalled: Duration::ZERO,
             ticks_at: Time::MAX,
             ticks: 0,
+            full_states: 0,
             reports: Vec::new(),
         }
     }
@@ -197,6 +227,11 @@ impl World {
     fn with<T>(&mut self, index: usize, act: impl FnOnce(&mut Protocol, Time) -> T) -> T {
         let node = &mut self.nodes[index];
         let result = act(&mut node.protocol, self.now - node.started);
+        if node.protocol.peers.len() < COMPARED_MAX {
+            check_copies(&node.protocol);
+        }
+        // Nothing is published here.
+        node.protocol.peers.changed.clear();
         for output in node.protocol.take_outputs() {
             match output {
                 Output::Send { to, datagram } => self.send(index, to, datagram),
@@ -259,12 +294,20 @@ impl World {
 
     fn join(&mut self, index: usize, with: usize) {
         self.joined.remove(&index);
-        self.exchange(index, self.nodes[with].options.advertise);
+        let to = self.nodes[with].options.advertise;
+        let node = &mut self.nodes[index];
+        let draft = node.protocol.begin_join(self.now - node.started, to);
+        let state = node.protocol.complete(draft);
+        self.request(index, to, state);
     }
 
     fn exchange(&mut self, from: usize, to: SocketAddr) {
         let node = &mut self.nodes[from];
         let state = node.protocol.state(self.now - node.started);
+        self.request(from, to, state);
+    }
+
+    fn request(&mut self, from: usize, to: SocketAddr, state: Vec<u8>) {
         self.traffic.count_state(&state);
         let at = self.now + self.delay();
         self.schedule(at, Event::Request { from, to, state });
@@ -337,6 +380,8 @@ impl World {
                 }
                 if let Some(response) = self.answer(index, &state) {
                     self.traffic.count_state(&response);
+                    let node = &mut self.nodes[index];
+                    node.full_states += usize::from(is_full(&response, node.protocol.identity()));
                     let at = self.now + self.delay();
                     self.schedule(at, Event::Response { from: index, to: from, response });
                 }

@@ -46,6 +46,10 @@ impl Suspicion {
         self.from.len() <= self.needed && self.from.insert(from)
     }
 
+    pub(super) fn is_shared_by(&self, member: u128) -> bool {
+        self.from.contains(&member)
+    }
+
     /// When the member is declared failed.
     pub(super) fn deadline(&self) -> Time {
         let highest = if self.needed == 0 { 1.0 } else { HIGHEST };

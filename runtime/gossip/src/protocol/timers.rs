@@ -1,12 +1,14 @@
 //! What happens at a certain time.
 
-use super::{INDIRECT_PROBES, Output, Peer, Protocol, Time, configuration};
+use super::detector::INDIRECT_PROBES;
+use super::{Output, Peer, Protocol, Time};
 use crate::introduction::Expected;
+use crate::member::Status;
 use crate::options::Timing;
-use crate::wire::Identity;
+use crate::wire::{Identity, Record};
 use rand::RngExt;
 use rand::rngs::SmallRng;
-use rand::seq::SliceRandom;
+use rand::seq::IteratorRandom;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -15,6 +17,24 @@ const EXCHANGE_MEMBERS: usize = 32;
 
 /// How long after joining the state is exchanged again, at most.
 const JOINED_TIME: Duration = Duration::from_secs(4);
+
+/// For each member, how much longer a node waits before an exchange outside of the period: 2.5 s more with 10,000.
+const MEMBER_PAUSE: Duration = Duration::from_micros(250);
+
+/// How many exchanges a node tries in order to catch up with another one that knows more members.
+const CATCH_UP_ATTEMPTS: u8 = 8;
+
+/// The longest time between those: the user must not take a part of the members for all.
+const CATCH_UP_TIME: Duration = Duration::from_secs(8);
+
+/// The same as [`MEMBER_PAUSE`] for an exchange because a profile is missing.
+const NAMELESS_PAUSE: Duration = Duration::from_millis(4);
+
+/// With so many claims, foca leaves little room in its datagrams, and other news gets its own.
+const CROWDING_CLAIMS: usize = 24;
+
+/// How many members are queried for their profiles at a time.
+const QUERIED_MAX: usize = 32;
 
 /// How soon after news about members it is checked whether profiles are missing or names clash, and how often while they
 /// do.
@@ -31,7 +51,7 @@ pub(super) enum Timer {
     Gossip,
     /// Exchange the full state with any member.
     Exchange,
-    /// The same once, soon after joining: others may have joined at the same time.
+    /// The same once, soon after joining: others may have joined at the same time. Also while this node is behind.
     ExchangeAgain,
     /// Try failed members again.
     Reconnect,
@@ -49,6 +69,12 @@ pub(super) struct Timers {
     set: BTreeMap<(Time, u64), Timer>,
     count: u64,
     returned: Option<Time>,
+    /// Whether [`Timer::ExchangeAgain`] is set.
+    is_exchanging: bool,
+    /// How many living members another node knows, and how many more attempts are made to learn them.
+    behind: Option<(usize, u8)>,
+    /// Until then, a missing profile is no reason for another exchange.
+    repaired: Time,
     /// Whether [`Timer::Gossip`] is set.
     is_gossiping: bool,
     /// The key of [`Timer::Care`], if it is set.
@@ -117,7 +143,7 @@ impl Protocol {
                 Timer::Foca(timer) => self.foca_timer(timer),
                 Timer::Gossip => self.gossip(),
                 Timer::Exchange => self.exchange_with_any(),
-                Timer::ExchangeAgain => self.exchange(),
+                Timer::ExchangeAgain => self.exchange_again(),
                 Timer::Reconnect => self.reconnect(),
                 Timer::Care => self.care(),
                 Timer::Suspicion(about, incarnation) => self.judge(about, incarnation),
@@ -127,52 +153,38 @@ impl Protocol {
         }
     }
 
-    /// This node was alone, and has just joined others.
-    pub(super) fn has_joined(&mut self) {
-        let after = JOINED_TIME.mul_f64(self.rng.random_range(0.5..1.0));
-        self.set(after, Timer::ExchangeAgain);
+    /// Exchanges the state with any member soon.
+    pub(super) fn exchange_soon(&mut self) {
+        if !std::mem::replace(&mut self.timers.is_exchanging, true) {
+            let longest = match self.timers.behind {
+                Some((living, _)) => (JOINED_TIME + times(MEMBER_PAUSE, living)).min(CATCH_UP_TIME),
+                None => JOINED_TIME + times(MEMBER_PAUSE, self.peers.living()),
+            };
+            let after = longest.mul_f64(self.rng.random_range(0.5..1.0));
+            self.set(after, Timer::ExchangeAgain);
+        }
+    }
+
+    /// Another node knows so many living members, and has sent only some of them.
+    pub(super) fn catch_up_with(&mut self, living: usize) {
+        if self.timers.behind.is_none_or(|(known, _)| known < living) {
+            self.timers.behind = Some((living, CATCH_UP_ATTEMPTS));
+        }
+        self.exchange_soon();
+    }
+
+    fn exchange_again(&mut self) {
+        self.timers.is_exchanging = false;
+        let behind = self.timers.behind.take();
+        if let Some((living, attempts)) = behind.filter(|it| self.is_behind(it.0) && it.1 > 1) {
+            self.timers.behind = Some((living, attempts - 1));
+            self.exchange_soon();
+        }
+        self.exchange();
     }
 
     pub(super) fn set(&mut self, after: Duration, timer: Timer) {
         self.timers.add(self.clock.now() + after, timer);
-    }
-
-    /// Sets a timer of foca. A probe takes longer if this node is not healthy.
-    pub(super) fn schedule(&mut self, after: Duration, timer: foca::Timer<Identity>) {
-        let after = match timer {
-            foca::Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
-                self.health.probe_ended(true);
-                self.suspect(member_id, incarnation, self.own.id);
-                // Over a slow link without UDP, it learns of the suspicion only in this way.
-                self.probe_over_tcp(member_id);
-                return;
-            }
-            foca::Timer::SendIndirectProbe { .. } => {
-                // The next probe begins, so the last one has not failed.
-                self.health.probe_ended(false);
-                self.health.probe_began();
-                after * self.health.factor()
-            }
-            foca::Timer::ProbeRandomMember(_) => after * self.health.factor(),
-            _ => after,
-        };
-        self.set(after, Timer::Foca(timer));
-    }
-
-    fn foca_timer(&mut self, timer: foca::Timer<Identity>) {
-        if self.is_leaving {
-            return;
-        }
-        let is_indirect = matches!(timer, foca::Timer::SendIndirectProbe { .. });
-        if let foca::Timer::SendIndirectProbe { probed_id, .. } = timer {
-            self.probe_over_tcp(probed_id);
-        }
-        // Errors mean that this probe is skipped; foca has set the next timer.
-        let result = self.foca.handle_timer(timer, &mut self.runtime);
-        debug_assert!(result.is_ok(), "{result:?}");
-        if is_indirect {
-            (0..self.runtime.backlog()).for_each(|_| self.health.probe_requested());
-        }
     }
 
     /// The member has responded. foca needs the timer of the indirect probe all the same, but need not wake for it.
@@ -185,11 +197,11 @@ impl Protocol {
         }
     }
 
-    /// Sets the timers that are needed only while there are other nodes, or news for them.
-    pub(super) fn set_needed(&mut self) {
-        let has_news =
-            !self.queue.is_empty() || self.events.unsent() > 0 || self.foca.updates_backlog() > 0;
-        if has_news && self.foca.num_members() > 0 && !self.timers.is_gossiping {
+    /// Follows foca, and sets the timers that are needed only while there are other nodes, or news for them.
+    pub(super) fn settle(&mut self) {
+        self.follow_foca();
+        let has_news = !self.queue.is_empty() || self.events.unsent() > 0 || self.has_claims();
+        if has_news && self.peers.living() > 0 && !self.timers.is_gossiping {
             self.timers.is_gossiping = true;
             self.set(self.timing.gossip_period, Timer::Gossip);
         }
@@ -198,23 +210,29 @@ impl Protocol {
         }
     }
 
+    fn has_claims(&self) -> bool {
+        self.foca.updates_backlog() > 0 && !self.is_leaving
+    }
+
     /// Sends news to a few members: foca's, with ours in the free room, or only ours.
     fn gossip(&mut self) {
         self.timers.is_gossiping = false;
-        if self.foca.updates_backlog() > 0 && !self.is_leaving {
+        if self.has_claims() {
             for _ in 0..self.timing.gossip_members.div_ceil(INDIRECT_PROBES) {
                 // It fails only if our codec does, which has room for a header.
                 let _ = self.foca.gossip(&mut self.runtime);
             }
-            return;
+            if self.foca.updates_backlog() < CROWDING_CLAIMS {
+                return;
+            }
         }
-        for member in self.several(self.timing.gossip_members, |peer| peer.is_up) {
+        for member in self.peers.several(self.timing.gossip_members, &mut self.rng) {
             self.send(member, &[], Vec::new());
         }
     }
 
     fn exchange_with_any(&mut self) {
-        let members = self.foca.num_members() + 1;
+        let members = self.peers.living() + 1;
         let periods = match members > EXCHANGE_MEMBERS {
             true => (members / EXCHANGE_MEMBERS).ilog2() + 2,
             false => 1,
@@ -224,7 +242,7 @@ impl Protocol {
     }
 
     fn exchange(&mut self) {
-        if let Some(member) = self.any(|peer| peer.is_up) {
+        if let Some(member) = self.peers.several(1, &mut self.rng).pop() {
             self.exchange_with(member);
         }
     }
@@ -233,10 +251,11 @@ impl Protocol {
     /// in a small datacenter more often.
     fn reconnect(&mut self) {
         self.set(self.timing.reconnect_period, Timer::Reconnect);
-        let failed = self.peers.values().filter(|peer| peer.has_failed()).count();
-        let alive = self.foca.num_members() + 1;
+        let failed = self.peers.count(Status::Failed);
+        let alive = self.peers.living() + 1;
         if self.rng.random_range(0..alive) < failed.saturating_mul(3)
-            && let Some(member) = self.any(Peer::has_failed)
+            && let Some(peer) = self.peers.down().filter(|it| it.has_failed()).choose(&mut self.rng)
+            && let Some(member) = peer.run()
         {
             self.exchange_with(member);
         }
@@ -244,48 +263,45 @@ impl Protocol {
 
     fn care(&mut self) {
         self.timers.care = None;
-        let config = configuration(&self.timing, self.foca.num_members() + 1);
-        self.foca.set_config(config).expect("only the number of transmissions differs");
-        if let Some(member) = self.without_profile() {
-            self.exchange_with(member);
-        }
+        self.configure();
+        self.complete_profiles();
         self.forget_old();
         self.care_for_name();
-        let is_unsettled =
-            |peer: &Peer| peer.is_up && (peer.profile.is_none() || peer.is_named(&self.own.name));
-        self.timers.needs_care |= self.vote.is_some() || self.peers.values().any(is_unsettled);
-        let down = self.peers.values().filter(|peer| !peer.is_up);
-        if let Some(first) = down.map(|peer| peer.forgotten).min() {
-            self.timers.care_by(first.max(self.clock.now() + CARE_PERIOD));
+        self.timers.needs_care |= self.vote.is_some()
+            || self.peers.nameless().next().is_some()
+            || self.holder(&self.own.name).is_some();
+        if let Some(first) = self.peers.down().next() {
+            self.timers.care_by(first.absence().forgotten.max(self.clock.now() + CARE_PERIOD));
         }
     }
 
-    /// A member of which only the address is known: the news about it was lost.
-    fn without_profile(&mut self) -> Option<Identity> {
-        let settled = self.clock.now().checked_sub(CARE_PERIOD)?;
-        self.any(|peer| peer.is_up && peer.profile.is_none() && peer.changed <= settled)
+    /// Requests the profiles of members of which only the address is known: the news about them was lost.
+    ///
+    /// Earlier versions do not respond to that, and thousands may be missing. So the state is exchanged too, but the larger it
+    /// is, the later and the more rarely.
+    fn complete_profiles(&mut self) {
+        let now = self.clock.now();
+        let nameless = self.peers.nameless().filter(|peer| peer.changed() + CARE_PERIOD <= now);
+        let chosen: Vec<&Peer> = nameless.sample(&mut self.rng, QUERIED_MAX);
+        let pause = times(NAMELESS_PAUSE, self.peers.len()).max(CARE_PERIOD);
+        let overdue = chosen.iter().filter(|peer| peer.changed() + pause <= now);
+        let overdue = overdue.choose(&mut self.rng).and_then(|peer| peer.run());
+        for run in chosen.into_iter().filter_map(Peer::run).collect::<Vec<_>>() {
+            self.send(run, &[], vec![Record::ProfileQuery.encode()]);
+        }
+        if let Some(member) = overdue.filter(|_| self.timers.repaired <= now) {
+            self.timers.repaired = now + pause.mul_f64(self.rng.random_range(0.5..1.0));
+            self.exchange_with(member);
+        }
     }
 
     fn exchange_with(&mut self, member: Identity) {
-        let profile = self.peers.get(&member.id).and_then(|peer| peer.profile.as_ref());
-        let expected =
-            Expected::Member(member.id, profile.map(|it| it.name.clone()).unwrap_or_default());
+        let name = self.peers.get(member.id).and_then(Peer::name).unwrap_or_default();
+        let expected = Expected::Member(member.id, name.to_owned());
         self.outputs.push(Output::Exchange { with: member.address, expected });
     }
+}
 
-    /// A random node among these.
-    fn any(&mut self, matches: impl Fn(&Peer) -> bool) -> Option<Identity> {
-        self.several(1, matches).pop()
-    }
-
-    /// Up to `count` random nodes among these.
-    pub(super) fn several(
-        &mut self,
-        count: usize,
-        matches: impl Fn(&Peer) -> bool,
-    ) -> Vec<Identity> {
-        let peers = self.peers.values().filter(|peer| matches(peer));
-        let mut runs: Vec<Identity> = peers.filter_map(|peer| peer.run).collect();
-        runs.partial_shuffle(&mut self.rng, count).0.to_vec()
-    }
+fn times(time: Duration, members: usize) -> Duration {
+    time.saturating_mul(u32::try_from(members).unwrap_or(u32::MAX))
 }

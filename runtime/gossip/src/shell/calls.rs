@@ -4,7 +4,7 @@ use super::Shell;
 use crate::introduction::{Expected, Introduction, Meeting, Mismatch};
 use crate::notice::{Notice, NoticeKind};
 use crate::seal::Ring;
-use crate::stream::{ReadError, Side, read, write};
+use crate::stream::{Allowance, ReadError, Side, read, write};
 use crate::wire::Identity;
 use crate::wire::envelope::{READS_ENVELOPES, RequestHead, ResponseHead, encode_probe};
 use std::io;
@@ -48,26 +48,40 @@ impl Shell {
         }
     }
 
-    /// Sends a request, which is made when the connection stands.
+    /// Sends a short request.
     pub(super) async fn call(
         self: &Arc<Self>,
-        (to, expected): (SocketAddr, &Expected),
+        to: (SocketAddr, &Expected),
         ring: &Ring,
         request: impl FnOnce() -> Vec<u8>,
+    ) -> Result<Response, CallError> {
+        self.call_within(&Allowance::new(&self.large_initiated), to, ring, async { request() })
+            .await
+    }
+
+    /// Sends a request, which is made when the connection is established.
+    pub(super) async fn call_within(
+        self: &Arc<Self>,
+        allowance: &Allowance<'_>,
+        (to, expected): (SocketAddr, &Expected),
+        ring: &Ring,
+        request: impl Future<Output = Vec<u8>>,
     ) -> Result<Response, CallError> {
         self.admit_address(to).map_err(io::Error::other)?;
         let (mut stream, challenge) = self.connect(to).await?;
         let sent = RequestHead { caller: self.introduction(), expected: expected.clone() };
         let request = match challenge.starts_with(READS_ENVELOPES) {
-            true => sent.wrap(&request()),
+            true => sent.wrap(&request.await),
             false => {
                 check_reachable(&sent.caller, to).map_err(io::Error::other)?;
-                request()
+                request.await
             }
         };
-        write(&mut stream, ring, &challenge, Side::Initiator, &request).await?;
-        let response = read(&mut stream, ring, &challenge, Side::Acceptor).await?;
-        let (head, response) = ResponseHead::split(&response).map_err(io::Error::other)?;
+        write(&mut stream, ring, (&challenge, Side::Initiator), allowance, &request).await?;
+        drop(request);
+        let mut response = read(&mut stream, ring, (&challenge, Side::Acceptor), allowance).await?;
+        let (head, rest) = ResponseHead::split(&response).map_err(io::Error::other)?;
+        response.drain(..response.len() - rest.len());
         if let Some(head) = &head {
             self.note_own_id(&head.callee);
             let absent = expected.id().filter(|id| *id != head.callee.id);
@@ -80,7 +94,7 @@ impl Shell {
             let meeting = self.meeting(&sent, head);
             meeting.check().map_err(|it| CallError::Mismatch(it, meeting.explain(it)))?;
         }
-        Ok((head, response.to_vec()))
+        Ok((head, response))
     }
 
     /// The head of the response to a caller at `from`, and why its request must not be handled.

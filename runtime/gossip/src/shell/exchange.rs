@@ -6,11 +6,13 @@ use super::counters::Counters;
 use crate::introduction::{Expected, Mismatch};
 use crate::node::JoinError;
 use crate::notice::NoticeKind;
-use crate::protocol::{Answer, Protocol, Rejection, is_rejection, rejection};
+use crate::protocol::{
+    Answer, Draft, Merge, Offer, Rejection, accepted_state, is_rejection, rejection,
+};
 use crate::seal::Ring;
-use crate::stream::{ReadError, STATE_MAX, Side, read, write};
+use crate::stream::{Allowance, ReadError, STATE_MAX, Side, read, write};
 use crate::wire::envelope::{RequestHead, decode_probe};
-use crate::wire::{Identity, KeyRequest, UserRequest};
+use crate::wire::{Identity, KeyRequest, Malformed, UserRequest};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,10 +20,8 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::yield_now;
 use tokio::time::timeout;
-
-/// The limit for a whole exchange (Consul's `TCPTimeout`).
-const EXCHANGE_TIME: Duration = Duration::from_secs(10);
 
 /// How long a node that uses the name of a newcomer may take to respond.
 const HOLDER_TIME: Duration = Duration::from_secs(1);
@@ -32,6 +32,18 @@ const OPENING_TIME: Duration = Duration::from_secs(2);
 /// How many exchanges other nodes can begin at the same time. Further ones wait.
 const ACCEPTED_MAX: usize = 32;
 
+/// How many of those can have a large state, and how many of those that this node begins. Further ones wait, or get an
+/// excerpt.
+pub(super) const LARGE_MAX: usize = 4;
+
+/// How much of its state a node sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Extent {
+    Full,
+    /// An excerpt, if the datacenter is large.
+    Short,
+}
+
 /// The beginning of the error if one node cannot read the other.
 const KEYS_DIFFER: &str = "the gossip keys (-encrypt) of both nodes differ";
 
@@ -41,7 +53,7 @@ impl Shell {
         if self.is_open() {
             let node = Arc::clone(self);
             self.runtime.spawn(async move {
-                match node.exchange(with, &expected).await {
+                match node.exchange(with, &expected, Extent::Full).await {
                     Ok(()) | Err(JoinError::Itself) => {}
                     Err(JoinError::Refused(reason)) => {
                         node.rejections.rejected_by(with, &reason);
@@ -62,22 +74,23 @@ impl Shell {
         self: &Arc<Self>,
         with: SocketAddr,
         expected: &Expected,
+        extent: Extent,
     ) -> Result<(), JoinError> {
+        let allowance = Allowance::new(&self.large_initiated);
         let attempts = async {
-            match self.initiate(with, expected).await {
+            match self.initiate((with, expected), extent, &allowance).await {
                 // One of both may have missed a change of the keys.
                 Err(JoinError::Refused(why)) if why.starts_with(KEYS_DIFFER) => {
                     match self.compare_keys(with, expected).await {
-                        true => self.initiate(with, expected).await,
+                        true => self.initiate((with, expected), extent, &allowance).await,
                         false => Err(JoinError::Refused(why)),
                     }
                 }
                 result => result,
             }
         };
-        let result = timeout(EXCHANGE_TIME, attempts).await;
-        let result =
-            result.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()));
+        let result = allowance.limit(attempts).await;
+        let result = result.unwrap_or_else(|| Err(io::Error::from(io::ErrorKind::TimedOut).into()));
         Counters::add(match result {
             Ok(()) | Err(JoinError::Itself) => &self.counters.exchanges,
             Err(_) => &self.counters.failed_exchanges,
@@ -87,11 +100,22 @@ impl Shell {
 
     async fn initiate(
         self: &Arc<Self>,
-        with: SocketAddr,
-        expected: &Expected,
+        (with, expected): (SocketAddr, &Expected),
+        extent: Extent,
+        allowance: &Allowance<'_>,
     ) -> Result<(), JoinError> {
         let ring = self.keys.ring();
-        let response = self.call((with, expected), &ring, || self.with(Protocol::state)).await;
+        let state = async {
+            if extent == Extent::Full && self.lock().is_large() {
+                allowance.enlarge().await;
+            }
+            let draft = self.with(|protocol, now| match extent {
+                Extent::Full => protocol.begin_state(now),
+                Extent::Short => protocol.begin_join(now, with),
+            });
+            self.complete(draft).await
+        };
+        let response = self.call_within(allowance, (with, expected), &ring, state).await;
         let (head, response) = response.map_err(|error| match error {
             CallError::Read(ReadError::Io(error)) => of_connection(error),
             CallError::Read(ReadError::Unreadable(reason)) => {
@@ -110,28 +134,55 @@ impl Shell {
             // If a node with this ID lives there, both learn of each other from the introductions.
             self.begin_probe(Identity { id: self.options.id, generation: 0, address }, Vec::new());
         }
-        self.with(|protocol, now| protocol.answered(now, &response)).map_err(|rejection| {
-            match rejection {
-                Rejection::Malformed => JoinError::Refused("invalid response".to_owned()),
-                Rejection::Refused(reason) if reason.is_empty() => JoinError::Refused(format!(
-                    "{KEYS_DIFFER}: the other lacks this node's primary key"
-                )),
-                Rejection::Refused(reason) => JoinError::Refused(reason),
-                Rejection::Itself => JoinError::Itself,
-            }
+        self.learn_response(&response).await.map_err(|rejection| match rejection {
+            Rejection::Malformed => JoinError::Refused("invalid response".to_owned()),
+            Rejection::Refused(reason) if reason.is_empty() => JoinError::Refused(format!(
+                "{KEYS_DIFFER}: the other lacks this node's primary key"
+            )),
+            Rejection::Refused(reason) => JoinError::Refused(reason),
+            Rejection::Itself => JoinError::Itself,
         })
     }
 
+    async fn learn_response(self: &Arc<Self>, response: &[u8]) -> Result<(), Rejection> {
+        let offer = self.check(accepted_state(response)?).await?;
+        let mut merge = self.with(|protocol, now| protocol.admit_callee(now, &offer))?;
+        self.merge(&mut merge).await;
+        Ok(())
+    }
+
+    /// Checks a state. This and the next two let the thread respond to probes between their steps.
+    async fn check<'a>(&self, state: &'a [u8]) -> Result<Offer<'a>, Malformed> {
+        let mut offer = Offer::new(state, self.lock().identity())?;
+        while !offer.check_step()? {
+            yield_now().await;
+        }
+        Ok(offer)
+    }
+
+    async fn merge(self: &Arc<Self>, merge: &mut Merge<'_>) {
+        while !self.with(|protocol, now| protocol.merge_step(now, merge)) {
+            yield_now().await;
+        }
+    }
+
+    async fn complete(&self, mut draft: Draft) -> Vec<u8> {
+        while !self.lock().write_step(&mut draft) {
+            yield_now().await;
+        }
+        draft.into_bytes()
+    }
+
     async fn accepted(self: &Arc<Self>, stream: TcpStream, from: SocketAddr) {
-        let result = timeout(EXCHANGE_TIME, self.respond(stream, from)).await;
-        match result {
-            Ok(Ok(())) => Counters::add(&self.counters.exchanges),
-            Ok(Err(ReadError::Unreadable(reason))) => self.unreadable(from, reason),
-            Ok(Err(error)) => {
+        let allowance = Allowance::new(&self.large_accepted);
+        match allowance.limit(self.respond(stream, from, &allowance)).await {
+            Some(Ok(())) => Counters::add(&self.counters.exchanges),
+            Some(Err(ReadError::Unreadable(reason))) => self.unreadable(from, reason),
+            Some(Err(error)) => {
                 Counters::add(&self.counters.failed_exchanges);
                 tracing::debug!(%from, %error, "cannot exchange the state");
             }
-            Err(_) => Counters::add(&self.counters.failed_exchanges),
+            None => Counters::add(&self.counters.failed_exchanges),
         }
     }
 
@@ -147,10 +198,11 @@ impl Shell {
         self: &Arc<Self>,
         stream: TcpStream,
         from: SocketAddr,
+        allowance: &Allowance<'_>,
     ) -> Result<(), ReadError> {
         let (mut stream, challenge, refusal) = self.accept(stream, from).await?;
         let stream = &mut stream;
-        let state = read(stream, &self.keys.ring(), &challenge, Side::Initiator).await;
+        let state = read(stream, &self.keys.ring(), (&challenge, Side::Initiator), allowance).await;
         // A result does not matter: it is checked below.
         let _ = timeout(OPENING_TIME, self.is_open.subscribe().wait_for(|is_open| *is_open)).await;
         let mut ring = self.keys.ring();
@@ -164,14 +216,14 @@ impl Shell {
             }
             Ok(message) => {
                 let response;
-                (response, ring) = self.answer_message(message, from).await?;
+                (response, ring) = self.answer_message(message, from, allowance).await?;
                 response
             }
             // It cannot read this either, but from that it knows which key is missing.
             Err(ReadError::Unreadable(_)) => rejection(""),
             Err(_) => return state.map(drop),
         };
-        write(stream, &ring, &challenge, Side::Acceptor, &response).await?;
+        write(stream, &ring, (&challenge, Side::Acceptor), allowance, &response).await?;
         stream.shutdown().await?;
         // With unread bytes, the system would discard the response.
         let _closed = tokio::io::copy(&mut stream.take(STATE_MAX), &mut tokio::io::sink()).await;
@@ -183,14 +235,15 @@ impl Shell {
         self: &Arc<Self>,
         message: &[u8],
         from: SocketAddr,
+        allowance: &Allowance<'_>,
     ) -> io::Result<(Vec<u8>, Arc<Ring>)> {
         let (head, request) = RequestHead::split(message).map_err(io::Error::other)?;
-        let Some(head) = head else { return self.answer_request(request).await };
+        let Some(head) = head else { return self.answer_request(request, allowance).await };
         let ((mut own, refusal), caller) = (self.greet(&head, from), &head.caller);
         if let Some(reason) = refusal {
             return Ok((own.wrap(&rejection(&reason)), self.keys.ring()));
         }
-        let (response, ring) = self.answer_request(request).await?;
+        let (response, ring) = self.answer_request(request, allowance).await?;
         if !is_rejection(&response) {
             self.notices.end(&caller.name, caller.address);
             return Ok((own.wrap(&response), ring));
@@ -203,7 +256,11 @@ impl Shell {
         Ok((own.wrap(&response), ring))
     }
 
-    async fn answer_request(self: &Arc<Self>, request: &[u8]) -> io::Result<(Vec<u8>, Arc<Ring>)> {
+    async fn answer_request(
+        self: &Arc<Self>,
+        request: &[u8],
+        allowance: &Allowance<'_>,
+    ) -> io::Result<(Vec<u8>, Arc<Ring>)> {
         let response = match decode_probe(request) {
             Some(probe) => self.with(|protocol, now| protocol.answer_probe(now, probe)),
             None if KeyRequest::is_one(request) => return self.answer_keys(request).await,
@@ -212,32 +269,39 @@ impl Shell {
                 let ring = self.keys.ring();
                 return Ok((self.answer_user(request).await?, ring));
             }
-            None => self.answer(request).await?,
+            None => self.answer(request, allowance).await?,
         };
         Ok((response, self.keys.ring()))
     }
 
-    async fn answer(self: &Arc<Self>, state: &[u8]) -> io::Result<Vec<u8>> {
-        let answer = |node: &Arc<Self>, is_final| {
-            let answer = node.with(|protocol, now| protocol.answer(now, state, is_final));
-            answer.map_err(io::Error::other)
-        };
-        match answer(self, false)? {
-            Answer::Return(response) => Ok(response),
-            Answer::Unless { holder } => {
-                // The call itself notices another node at the address. Silence proves nothing.
-                let probed = timeout(HOLDER_TIME, self.probe(holder, &[])).await;
-                if let Ok(Err(CallError::Read(ReadError::Io(error)))) = probed
-                    && error.kind() == io::ErrorKind::ConnectionRefused
-                {
-                    self.with(|protocol, now| protocol.has_ended(now, holder));
-                }
-                match answer(self, true)? {
-                    Answer::Return(response) => Ok(response),
-                    Answer::Unless { .. } => Err(io::Error::other("undecided")),
-                }
+    async fn answer(
+        self: &Arc<Self>,
+        state: &[u8],
+        allowance: &Allowance<'_>,
+    ) -> io::Result<Vec<u8>> {
+        let offer = self.check(state).await.map_err(io::Error::other)?;
+        let admit =
+            |is_final| self.with(|protocol, now| protocol.admit_caller(now, &offer, is_final));
+        let mut admitted = admit(false);
+        if let Err(Answer::Unless { holder }) = admitted {
+            // The call itself notices another node at the address. Silence proves nothing.
+            let probed = timeout(HOLDER_TIME, self.probe(holder, &[])).await;
+            if let Ok(Err(CallError::Read(ReadError::Io(error)))) = probed
+                && error.kind() == io::ErrorKind::ConnectionRefused
+            {
+                self.with(|protocol, now| protocol.has_ended(now, holder));
             }
+            admitted = admit(true);
         }
+        let mut merge = match admitted {
+            Ok(merge) => merge,
+            Err(Answer::Return(response)) => return Ok(response),
+            Err(Answer::Unless { .. }) => return Err(io::Error::other("undecided")),
+        };
+        self.merge(&mut merge).await;
+        let draft =
+            self.with(|protocol, _| protocol.begin_answer(&merge, || allowance.try_enlarge()));
+        Ok(self.complete(draft).await)
     }
 }
 

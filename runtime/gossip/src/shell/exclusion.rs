@@ -1,7 +1,7 @@
 //! Nodes that are shut out count as left, and get no connection in either direction. So they receive no new key.
 
 use super::Shell;
-use crate::{Member, Status};
+use crate::Status;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,19 +9,9 @@ use std::sync::Arc;
 impl Shell {
     /// Replaces the names, which are in lower case.
     pub(crate) fn exclude(&self, names: BTreeSet<String>) {
-        if self.excluded.send_replace(names.clone()) != names {
-            let protocol = self.lock();
-            self.publish(protocol.members());
-        }
-    }
-
-    /// Publishes the members. The caller holds the lock of the protocol.
-    pub(super) fn publish(&self, mut members: Vec<Member>) {
-        if !self.excluded.borrow().is_empty() {
-            let excluded = members.iter_mut().filter(|it| self.admit(&it.name).is_err());
-            excluded.for_each(|member| member.status = Status::Left);
-        }
-        self.members.send_replace(Arc::new(members));
+        let old = self.excluded.send_replace(names.clone());
+        self.lock().republish(old.symmetric_difference(&names).cloned());
+        self.publish();
     }
 
     /// Checks that the node with this name is not shut out.

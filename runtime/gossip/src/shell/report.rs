@@ -105,6 +105,11 @@ impl Rejections {
                     error!(%address, reason, "a node was not allowed to join");
                 }
             }
+            Report::Full(limit) => error!(
+                limit,
+                "the limit of members is reached, and further nodes are rejected; stop nodes that are not needed, or use \
+                 another datacenter"
+            ),
             Report::NameLost { address } => error!(
                 %address,
                 "most members know another node by the name of this one, which leaves; choose another name"

@@ -1,5 +1,6 @@
 //! The identity of a running node, and foca's messages in our format.
 
+use super::Claim;
 use super::reader::{Malformed, Reader};
 use bytes::{Buf, BufMut};
 use foca::{Header, Member, Message, State};
@@ -80,10 +81,7 @@ impl foca::Codec<Identity> for Codec {
         header: &Header<Identity>,
         buf: impl BufMut,
     ) -> Result<(), Malformed> {
-        header.src.put(&mut self.written);
-        self.written.extend(header.src_incarnation.to_be_bytes());
-        header.dst.put(&mut self.written);
-        put_message(&header.message, &mut self.written);
+        put_header(header, &mut self.written);
         self.flush(buf)
     }
 
@@ -126,42 +124,39 @@ pub(crate) fn read_header(reader: &mut Reader<'_>) -> Result<Header<Identity>, M
     })
 }
 
-/// A message of foca in which those failed members that `is_doubted` selects are only suspected.
-pub(crate) fn suspect_instead(
-    payload: &[u8],
-    is_doubted: impl Fn(Identity) -> bool,
-) -> Result<Vec<u8>, Malformed> {
-    let (mut reader, mut changed) = (Reader::new(payload), payload.to_vec());
-    read_header(&mut reader)?;
-    // After the header, foca writes the number of members and then each one; the state is its last byte.
-    for _ in 0..reader.u16().unwrap_or(0) {
-        let member = read_member(&mut reader)?;
-        if member.state() == State::Down && is_doubted(*member.id()) {
-            changed[payload.len() - reader.rest().len() - 1] = SUSPECT;
-        }
+fn put_header(header: &Header<Identity>, out: &mut Vec<u8>) {
+    header.src.put(out);
+    out.extend(header.src_incarnation.to_be_bytes());
+    header.dst.put(out);
+    put_message(&header.message, out);
+}
+
+/// Reads a message of foca. After the header, it may have the number of claims and then each one.
+pub(crate) fn decode_message(payload: &[u8]) -> Result<(Header<Identity>, Vec<Claim>), Malformed> {
+    let mut reader = Reader::new(payload);
+    let header = read_header(&mut reader)?;
+    let count = if reader.is_empty() { 0 } else { reader.u16()? };
+    let claims = (0..count).map(|_| Claim::read(&mut reader)).collect::<Result<_, _>>()?;
+    if reader.is_empty() { Ok((header, claims)) } else { Err(Malformed) }
+}
+
+/// Writes such a message.
+pub(crate) fn encode_message(header: &Header<Identity>, claims: &[Claim]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_header(header, &mut out);
+    if !claims.is_empty() {
+        out.extend(u16::try_from(claims.len()).expect("they are of one datagram").to_be_bytes());
+        claims.iter().for_each(|claim| claim.put(&mut out));
     }
-    Ok(changed)
+    out
 }
-
-/// A message of foca with another receiver.
-pub(crate) fn readdress(payload: &[u8], to: Identity) -> Result<Vec<u8>, Malformed> {
-    let (mut reader, mut changed) = (Reader::new(payload), Vec::new());
-    Identity::read(&mut reader)?.put(&mut changed);
-    changed.extend(reader.u16()?.to_be_bytes());
-    Identity::read(&mut reader)?;
-    to.put(&mut changed);
-    changed.extend(reader.rest());
-    Ok(changed)
-}
-
-const SUSPECT: u8 = 1;
 
 pub(super) fn put_member(member: &Member<Identity>, out: &mut Vec<u8>) {
     member.id().put(out);
     out.extend(member.incarnation().to_be_bytes());
     out.push(match member.state() {
         State::Alive => 0,
-        State::Suspect => SUSPECT,
+        State::Suspect => 1,
         State::Down => 2,
     });
 }
@@ -170,7 +165,7 @@ pub(super) fn read_member(reader: &mut Reader<'_>) -> Result<Member<Identity>, M
     let (id, incarnation) = (Identity::read(reader)?, reader.u16()?);
     let state = match reader.u8()? {
         0 => State::Alive,
-        SUSPECT => State::Suspect,
+        1 => State::Suspect,
         2 => State::Down,
         _ => return Err(Malformed),
     };

@@ -1,25 +1,11 @@
 //! News about members. A datagram has those that fit; an exchange of the state has them all.
 
-use super::codec::{Identity, put_member, read_member};
 use super::reader::{Malformed, Reader};
-use super::{put_block, put_text};
+use super::{Claim, Profile, put_block, put_text};
 use crate::event::{EVENT_MAX, Event};
-use crate::member::{Tags, check_name, check_tags};
+use crate::member::check_name;
 use crate::vivaldi::Coordinate;
 use std::time::Duration;
-
-/// What a node publishes about itself.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Profile {
-    /// The node's ID.
-    pub(crate) id: u128,
-    /// A newer version replaces an older one.
-    pub(crate) version: u64,
-    /// Its name.
-    pub(crate) name: String,
-    /// Its tags.
-    pub(crate) tags: Tags,
-}
 
 /// News about a member.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,9 +23,9 @@ pub(crate) enum Record {
     /// A node did not respond to a probe. Each member that finds this sends its own record, so that it can be seen how
     /// many agree.
     Suspicion { id: u128, generation: u64, incarnation: u16, from: u128 },
-    /// The state of a member. Only in an exchange.
+    /// The state of a member. In a datagram, only that of the sender.
     Member {
-        member: foca::Member<Identity>,
+        member: Claim,
         /// For how many seconds it has been down.
         down_s: u32,
     },
@@ -61,24 +47,27 @@ pub(crate) enum Record {
     },
     /// The coordinate of the sender, which may be invalid. Only beside the acknowledgement of a probe.
     Coordinate(Coordinate),
-    /// The ID of the node that a datagram is for. It comes first, unless a message of foca names that node.
+    /// The ID of the node that a datagram is for. It comes first, unless foca's message names that node.
     Receiver(u128),
+    /// The sender lacks the receiver's profile.
+    ProfileQuery,
+    /// This state has only some of the members.
+    Excerpt {
+        /// How many living members the sender knows, with itself.
+        living: u32,
+    },
 }
 
 impl Record {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
+        self.put(&mut out);
+        out
+    }
+
+    pub(super) fn put(&self, out: &mut Vec<u8>) {
         match self {
-            Record::Profile(Profile { id, version, name, tags }) => {
-                out.push(1);
-                out.extend(id.to_be_bytes());
-                out.extend(version.to_be_bytes());
-                put_text(&mut out, name);
-                for (key, value) in tags {
-                    put_text(&mut out, key);
-                    put_text(&mut out, value);
-                }
-            }
+            Record::Profile(profile) => put_profile(out, profile),
             Record::Departure { id, generation, is_pruned } => {
                 out.push(2);
                 out.extend(id.to_be_bytes());
@@ -94,7 +83,7 @@ impl Record {
             }
             Record::Member { member, down_s } => {
                 out.push(4);
-                put_member(member, &mut out);
+                member.put(out);
                 out.extend(down_s.to_be_bytes());
             }
             Record::Contested { generation } => {
@@ -104,30 +93,32 @@ impl Record {
             Record::Relayed => out.push(6),
             Record::NameQuery { name } => {
                 out.push(7);
-                put_text(&mut out, name);
+                put_text(out, name);
             }
             Record::NameHolder { name, id } => {
                 out.push(8);
-                put_text(&mut out, name);
+                put_text(out, name);
                 out.extend(id.to_be_bytes());
             }
-            Record::Event { event, age, datacenter } => {
-                put_event(&mut out, event, *age, datacenter)
-            }
-            Record::Coordinate(coordinate) => put_coordinate(&mut out, coordinate),
+            Record::Event { event, age, datacenter } => put_event(out, event, *age, datacenter),
+            Record::Coordinate(coordinate) => put_coordinate(out, coordinate),
             Record::Receiver(id) => {
                 out.push(11);
                 out.extend(id.to_be_bytes());
             }
+            Record::ProfileQuery => out.push(12),
+            Record::Excerpt { living } => {
+                out.push(13);
+                out.extend(living.to_be_bytes());
+            }
         }
-        out
     }
 
     /// Reads a record; `None` if its kind is unknown, from a newer version.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Option<Record>, Malformed> {
         let mut reader = Reader::new(bytes);
         Ok(Some(match reader.u8()? {
-            1 => Record::Profile(read_profile(&mut reader)?),
+            1 => Record::Profile(Profile::read(&mut reader)?),
             2 => Record::Departure {
                 id: reader.u128()?,
                 generation: reader.u64()?,
@@ -139,7 +130,7 @@ impl Record {
                 incarnation: reader.u16()?,
                 from: reader.u128()?,
             },
-            4 => Record::Member { member: read_member(&mut reader)?, down_s: reader.u32()? },
+            4 => Record::Member { member: Claim::read(&mut reader)?, down_s: reader.u32()? },
             5 => Record::Contested { generation: reader.u64()? },
             6 => Record::Relayed,
             7 => Record::NameQuery { name: read_name(&mut reader)? },
@@ -147,6 +138,8 @@ impl Record {
             9 => read_event(&mut reader)?,
             10 => Record::Coordinate(read_coordinate(&mut reader)?),
             11 => Record::Receiver(reader.u128()?),
+            12 => Record::ProfileQuery,
+            13 => Record::Excerpt { living: reader.u32()? },
             _ => return Ok(None),
         }))
     }
@@ -158,14 +151,9 @@ fn read_name(reader: &mut Reader<'_>) -> Result<String, Malformed> {
     Ok(name.to_owned())
 }
 
-fn read_profile(reader: &mut Reader<'_>) -> Result<Profile, Malformed> {
-    let (id, version, name) = (reader.u128()?, reader.u64()?, read_name(reader)?);
-    let mut tags = Tags::new();
-    while !reader.is_empty() {
-        tags.insert(reader.text()?.to_owned(), reader.text()?.to_owned());
-    }
-    check_tags(&tags).map_err(|_| Malformed)?;
-    Ok(Profile { id, version, name, tags })
+pub(super) fn put_profile(out: &mut Vec<u8>, profile: &Profile) {
+    out.push(1);
+    profile.put(out);
 }
 
 fn put_event(out: &mut Vec<u8>, event: &Event, age: Duration, datacenter: &str) {

@@ -16,18 +16,21 @@ fn identities() -> impl Strategy<Value = Identity> {
     )
 }
 
-fn members() -> impl Strategy<Value = foca::Member<Identity>> {
+fn members() -> impl Strategy<Value = Claim> {
     let states =
         prop_oneof![Just(foca::State::Alive), Just(foca::State::Suspect), Just(foca::State::Down)];
-    (identities(), any::<u16>(), states)
-        .prop_map(|(id, incarnation, state)| foca::Member::new(id, incarnation, state))
+    (identities(), any::<u16>(), states).prop_map(|(run, incarnation, state)| Claim {
+        run,
+        incarnation,
+        state,
+    })
 }
 
 fn records() -> impl Strategy<Value = Record> {
     let tags = prop::collection::btree_map("\\PC{0,5}", "\\PC{0,5}", 0..10);
     let profiles =
         (any::<(u128, u64)>(), "\\PC{1,20}", tags).prop_map(|((id, version), name, tags)| {
-            Record::Profile(Profile { id, version, name, tags })
+            Record::Profile(Profile::new(id, version, name, &tags))
         });
     prop_oneof![
         profiles,
@@ -42,6 +45,8 @@ fn records() -> impl Strategy<Value = Record> {
         (members(), any::<u32>()).prop_map(|(member, down_s)| Record::Member { member, down_s }),
         any::<u64>().prop_map(|generation| Record::Contested { generation }),
         Just(Record::Relayed),
+        Just(Record::ProfileQuery),
+        any::<u32>().prop_map(|living| Record::Excerpt { living }),
         any::<(u64, u64, Vec<u8>)>().prop_map(|(time, micros, content)| Record::Event {
             event: crate::Event { time, content },
             age: std::time::Duration::from_micros(micros),
@@ -61,17 +66,20 @@ proptest! {
         sender in identities(),
         records in prop::collection::vec(records(), 0..10),
     ) {
-        let state = State { sender, datacenter: "dc1".into(), records };
-        let read = State::decode(&state.encode()).unwrap();
-        prop_assert_eq!((read.sender, read.datacenter, read.records),
-                        (state.sender, state.datacenter, state.records));
+        let mut writer = StateWriter::new(&[], sender, "dc1");
+        records.iter().for_each(|record| writer.push(record));
+        let bytes = writer.into_bytes();
+        let mut state = State::decode(&bytes).unwrap();
+        let read: Vec<_> = std::iter::from_fn(|| state.next_record().unwrap()).collect();
+        prop_assert_eq!((state.sender, state.datacenter, read), (sender, "dc1", records));
     }
 
     #[test]
     fn any_bytes_are_read_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
-        let _ = State::decode(&bytes);
+        let _ = State::decode(&bytes).map(|mut state| state.next_record());
         let _ = Record::decode(&bytes);
         let _ = Codec::default().decode_header(bytes.as_slice());
+        let _ = decode_message(&bytes);
         if let Ok(datagram) = Datagram::decode(&bytes) {
             prop_assert_eq!(datagram.encode(), bytes);
         }
@@ -80,8 +88,8 @@ proptest! {
     #[test]
     fn a_member_is_read_as_it_was_written(member in members()) {
         let mut bytes = Vec::new();
-        Codec::default().encode_member(&member, &mut bytes).unwrap();
-        prop_assert_eq!(Codec::default().decode_member(bytes.as_slice()).unwrap(), member);
+        Codec::default().encode_member(&member.into(), &mut bytes).unwrap();
+        prop_assert_eq!(Codec::default().decode_member(bytes.as_slice()).unwrap(), member.into());
     }
 }
 
@@ -91,7 +99,7 @@ fn the_longest_profile_fits_into_a_datagram() {
     let tags: Tags =
         (10..10 + TAG_COUNT_MAX).map(|key| (key.to_string(), "v".repeat(length))).collect();
     crate::member::check_tags(&tags).unwrap();
-    let profile = Profile { id: 1, version: 1, name: "n".repeat(NAME_MAX), tags };
+    let profile = Profile::new(1, 1, "n".repeat(NAME_MAX), &tags);
     let record = Record::Profile(profile).encode();
     let member = Identity { id: 1, generation: 1, address: "[::1]:1".parse().unwrap() };
     let mut ping = Vec::new();

@@ -27,7 +27,7 @@ fn agents_find_servers_that_return_after_an_hour() {
         // They have no address to join.
         world.run_until("converged", 65, World::is_converged);
         world.run(120 * SECOND);
-        let failed = |node: &Node| node.protocol.peers.values().any(|peer| peer.has_failed());
+        let failed = |node: &Node| node.protocol.peers.iter().any(|peer| peer.has_failed());
         assert!(!world.nodes.iter().any(failed), "their earlier IDs are not tried any more");
     }
 }

@@ -3,8 +3,10 @@
 //! `cargo xtask bench gossip` runs the same with `RUTTER_GOSSIP_MEMBERS` and `RUTTER_GOSSIP_SECONDS`, and prints the figures.
 
 use super::*;
+use crate::protocol::peers::Peers;
 use crate::protocol::timers::{Timer, Timers};
-use crate::wire::{Profile, SEAL_LENGTH};
+use crate::wire::{Claim, SEAL_LENGTH};
+use std::sync::Arc;
 
 /// How many members are killed at the same time.
 const KILLED: usize = 5;
@@ -12,20 +14,36 @@ const KILLED: usize = 5;
 /// The headers of IPv4 and UDP.
 const HEADERS: usize = 28;
 
-/// About what an agent's tags add to a state for each member. They are counted and not simulated, which would take
-/// a gigabyte for a thousand members.
-const TAGS: usize = 200;
+/// The first members are servers.
+pub(super) const SERVERS: usize = 3;
+
+/// About what an agent publishes.
+pub(super) fn agent_tags(index: usize) -> Tags {
+    let (role, id) = (if index < SERVERS { "consul" } else { "node" }, format!("{index:036}"));
+    let own = [("role", role), ("dc", "dc1"), ("id", &id), ("build", "1.22.0:0123abcd")];
+    let usual =
+        [("vsn", "2"), ("vsn_min", "2"), ("vsn_max", "3"), ("segment", ""), ("ap", "default")];
+    own.into_iter().chain(usual).map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
 
 impl World {
     /// Members that know each other, without the time that their joins would take. Their timers are spread evenly.
-    fn settled(seed: u64, members: usize) -> World {
-        let mut world = World::new(seed);
+    ///
+    /// Each has its own foca and table of peers. Only the profiles in them, which never change in place, are shared.
+    pub(super) fn settled(seed: u64, members: usize) -> World {
+        let (mut world, mut all) = (World::new(seed), Peers::new(seed));
         for index in 0..members {
             world.now = SECOND.mul_f64(index as f64 / members as f64);
-            world.start(Options { tags: Tags::new(), ..options(index) });
+            world.start(Options { tags: agent_tags(index), ..options(index) });
+            let protocol = &world.nodes[index].protocol;
+            let (identity, own) = (protocol.identity(), &protocol.own);
+            all.insert(own.id, Time::ZERO);
+            all.update(own.id, |peer| {
+                peer.set_claim(Claim::alive(identity, 0), Time::ZERO);
+                peer.profile = Some(Arc::new(own.clone()));
+            });
         }
-        let known = |node: &Node| (*node.protocol.foca.identity(), node.protocol.own.clone());
-        let all: Vec<(_, Profile)> = world.nodes.iter().map(known).collect();
+        all.changed.clear();
         let Timing { exchange_period, reconnect_period, .. } = Timing::default();
         let exchange_period = exchange_period * ((members / 32).ilog2() + 2);
         for index in 0..members {
@@ -33,12 +51,15 @@ impl World {
             protocol.timers = Timers::default();
             protocol.timers.add(exchange_period.mul_f64(phase), Timer::Exchange);
             protocol.timers.add(reconnect_period.mul_f64(phase), Timer::Reconnect);
-            for (run, profile) in all.iter().filter(|(run, _)| run.id != all[index].0.id) {
-                protocol.apply(foca::Member::alive(*run), false);
-                protocol.settle();
-                protocol.peers.get_mut(&run.id).unwrap().profile = Some(profile.clone());
+            protocol.peers = all.clone();
+            protocol.peers.remove(protocol.own.id);
+            let mut runtime = foca::AccumulatingRuntime::new();
+            let claims = protocol.peers.iter().filter_map(Peer::claim).map(Claim::into);
+            protocol.foca.apply_many(claims, false, &mut runtime).unwrap();
+            while let Some((after, timer)) = runtime.to_schedule() {
+                protocol.schedule(after, timer);
             }
-            assert!(protocol.take_outputs().is_empty() && protocol.queue.is_empty());
+            protocol.configure();
             world.wake(index);
         }
         world
@@ -46,12 +67,12 @@ impl World {
 
     /// What a member has sent in a second since then, in bytes: by UDP and by TCP. Begins a new count.
     fn take_rates(&mut self, since: Time) -> (usize, usize) {
-        let Traffic { datagrams, datagram_bytes, states, state_bytes } =
+        let Traffic { datagrams, datagram_bytes, state_bytes, .. } =
             std::mem::take(&mut self.traffic);
         let (members, milliseconds) = (self.nodes.len(), (self.now - since).as_millis() as usize);
         let rate = |bytes: usize| bytes * 1000 / members / milliseconds;
         let udp = rate(datagram_bytes + datagrams * (SEAL_LENGTH + HEADERS));
-        (udp, rate(state_bytes + states * members * TAGS))
+        (udp, rate(state_bytes))
     }
 
     /// When members declared this one failed, in order.
@@ -64,7 +85,7 @@ impl World {
     }
 }
 
-fn setting(name: &str, default: u32) -> u32 {
+pub(crate) fn setting(name: &str, default: u32) -> u32 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 

@@ -258,9 +258,11 @@ impl Runner {
         }
         if schedule.members <= now {
             let done = self.follow_members(unknown).await.is_ok();
-            schedule.members = now + if done { unknown.period() } else { RETRY };
+            schedule.members = if done { unknown.due() } else { now + RETRY };
             if done {
                 self.ready.send_replace(true);
+            } else {
+                unknown.invalidate();
             }
         }
         if schedule.tombstones <= now {

@@ -10,6 +10,9 @@
 //!
 //! Members of other clusters have no rows.
 //!
+//! After a change among many members, only the servers and the changed ones are compared with the catalog. All are
+//! compared in each period, after a failed write, and when a member is forgotten.
+//!
 //! Source: Consul, "Leader reconciliation": `handleAliveMember`, `handleFailedMember`, `handleLeftMember`.
 
 use super::members::{
@@ -23,6 +26,7 @@ use consensus::Consensus;
 use gossip::{Member, Status};
 use model::{CheckId, Folded, Node, NodeName, Owner, Row, ServiceName, Tenant, Text};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -31,6 +35,9 @@ use tracing::warn;
 
 /// How long a new leader waits for a node of the catalog that is no member, as after a restart of all servers.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
+
+/// Up to this many members, all are compared after each change. That also repairs rows that were deregistered.
+const FEW: usize = 256;
 
 /// The members whose rows the leader maintains.
 pub(crate) struct MemberSync {
@@ -80,12 +87,52 @@ pub(crate) struct Unknown {
     since: BTreeMap<Folded, Instant>,
     /// Nodes that were members during this leader's term. Gossip has forgotten those that are missing now.
     seen: BTreeSet<Folded>,
+    /// The members for which nothing was left to write, in their order.
+    compared: Vec<Digest>,
+    /// Until then, only changed members are compared.
+    valid_until: Option<Instant>,
+}
+
+/// The hashes of a member's name, and of the rest that its rows depend on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Digest {
+    name: u64,
+    state: u64,
+}
+
+impl Digest {
+    fn of(member: &Member) -> Digest {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let tags = (member.tags.get("id"), is_client(member));
+        let state = hasher.hash_one((tags, member.address, member.status as u8));
+        Digest { name: hasher.hash_one(&member.name), state }
+    }
 }
 
 impl Unknown {
-    /// When to compare the catalog with the members again, if nothing changes.
-    pub fn period(&self) -> Duration {
-        if self.since.is_empty() { PERIOD } else { UNKNOWN_FOR }
+    /// When to compare the catalog with all members again, if nothing changes.
+    pub fn due(&self) -> Instant {
+        self.valid_until.unwrap_or_else(Instant::now)
+    }
+
+    /// Makes the next comparison one of all members.
+    pub fn invalidate(&mut self) {
+        self.valid_until = None;
+    }
+
+    /// The members that are servers, new, or changed since the last call; `None` if all have to be compared.
+    fn changed<'m>(&mut self, members: &'m [Member], now: Instant) -> Option<Vec<&'m Member>> {
+        let before =
+            std::mem::replace(&mut self.compared, members.iter().map(Digest::of).collect());
+        let (mut before, mut changed) = (before.into_iter().peekable(), Vec::new());
+        for (member, digest) in members.iter().zip(&self.compared) {
+            if before.next_if(|it| it.name == digest.name) != Some(*digest) || !is_client(member) {
+                changed.push(member);
+            }
+        }
+        // Otherwise a member is gone.
+        (before.next().is_none() && self.valid_until.is_some_and(|end| now < end))
+            .then_some(changed)
     }
 }
 
@@ -140,10 +187,16 @@ impl MemberSync {
     pub fn expected(&self, view: &View, unknown: &mut Unknown, now: Instant) -> Held<Expected> {
         let members = self.now();
         let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
-        let mut expected = compare(&self.own_row(), &members, cluster, view)?;
+        if let Some(changed) = unknown.changed(&members, now).filter(|_| members.len() > FEW) {
+            unknown.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
+            return compare(&self.own_row(), changed, &members, cluster, view);
+        }
+        let mut expected = compare(&self.own_row(), members.iter(), &members, cluster, view)?;
         let own = self.own.node.name.fold();
         let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
         add_unknown(&mut expected, &known.collect(), view, unknown, (now, self.forgotten_after))?;
+        let period = if unknown.since.is_empty() { PERIOD } else { UNKNOWN_FOR };
+        unknown.valid_until = Some(now + period);
         Ok(expected)
     }
 
@@ -154,27 +207,28 @@ impl MemberSync {
             return false;
         }
         let members = self.members.borrow();
-        let member = members.iter().find(|member| Folded::new(&member.name) == name);
+        let member = || members.iter().find(|member| Folded::new(&member.name) == name);
         match node.id {
             Some(id) => {
-                Some(id) == server.node.id && member.is_none_or(|one| one.status != Status::Alive)
+                Some(id) == server.node.id && member().is_none_or(|one| one.status != Status::Alive)
             }
             // The removal of a former name was interrupted.
-            None => member.is_none(),
+            None => member().is_none(),
         }
     }
 }
 
-/// Compares the catalog with the members that may be in this cluster.
-fn compare(
+/// Compares the catalog with those of the chosen members that may be in this cluster.
+fn compare<'m>(
     own: &ServerRow,
+    chosen: impl IntoIterator<Item = &'m Member>,
     members: &[Member],
     cluster: Option<u128>,
     view: &View,
 ) -> Held<Expected> {
     let mut expected = Expected { alive: vec![own.clone()], ..Expected::default() };
     let own = own.node.name.fold();
-    for member in members.iter().filter(|member| Folded::new(&member.name) != own) {
+    for member in chosen.into_iter().filter(|member| Folded::new(&member.name) != own) {
         let tags = ServerTags::of(member);
         let is_foreign = |tags: &ServerTags| tags.cluster.is_some() && tags.cluster != cluster;
         if tags.as_ref().map_or(!is_client(member), is_foreign) {
@@ -317,7 +371,8 @@ mod tests {
     fn check(names: &[&str], status: Status, cluster: u128, expected: &str) {
         let catalog = catalog(names);
         let members = [member("b", status, cluster)];
-        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        let found = compare(&server("a"), &members, &members, Some(CLUSTER), &catalog.view())
+            .expect("held");
         let alive = found.alive.iter().skip(1).map(|row| format!("alive {}", row.node.name));
         let failed = found.failed.iter().map(|name| format!("failed {name}"));
         let gone = found.gone.iter().map(|name| format!("gone {name}"));
@@ -349,7 +404,8 @@ mod tests {
             Member { tags, ..member(name, status, CLUSTER) }
         };
         let members: Vec<Member> = agents.iter().map(client).collect();
-        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        let found = compare(&server("a"), &members, &members, Some(CLUSTER), &catalog.view())
+            .expect("held");
         let alive = found.agents.iter().map(|one| match &one.former {
             Some(former) => format!("{former} renamed {}", one.node.name),
             None => format!("alive {}", one.node.name),
@@ -370,11 +426,36 @@ mod tests {
     }
 
     #[test]
+    fn only_changed_agents_are_compared_until_one_is_gone_or_the_period_ends() {
+        let (began, mut unknown) = (Instant::now(), Unknown::default());
+        unknown.valid_until = Some(began + PERIOD);
+        let mut changed = |names: &str, after: Duration| {
+            // A capital letter is a failed agent, and `s` a server.
+            let listed = |name: char| {
+                let status = if name.is_uppercase() { Status::Failed } else { Status::Alive };
+                let mut member = member(&name.to_lowercase().to_string(), status, CLUSTER);
+                member.tags.extend((name != 's').then(|| ("role".into(), "node".into())));
+                member
+            };
+            let members: Vec<Member> = names.chars().map(listed).collect();
+            let changed = unknown.changed(&members, began + after)?;
+            Some(changed.iter().map(|it| it.name.as_str()).collect::<String>())
+        };
+        let rows =
+            [("bds", Some("bds")), ("bds", Some("s")), ("abcDs", Some("acds")), ("acDs", None)];
+        for (names, expected) in rows {
+            assert_eq!(changed(names, Duration::ZERO).as_deref(), expected, "{names}");
+        }
+        assert_eq!(changed("acDs", PERIOD), None);
+    }
+
+    #[test]
     fn a_failed_member_is_written_once() {
         let catalog = catalog(&["a", "b"]);
         catalog.write_as(Owner::leader(), vec![fail(&"b".into())]);
         let members = [member("b", Status::Failed, CLUSTER)];
-        let found = compare(&server("a"), &members, Some(CLUSTER), &catalog.view()).expect("held");
+        let found = compare(&server("a"), &members, &members, Some(CLUSTER), &catalog.view())
+            .expect("held");
         assert!(found.failed.is_empty());
     }
 

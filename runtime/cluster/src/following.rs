@@ -6,6 +6,7 @@
 use crate::addresses::Addresses;
 use crate::bootstrap::{Candidate, Step, next_step};
 use crate::joining::{Attempt, FIRST_PAUSE, pauses};
+use crate::local_state::MEMBERS_MAX;
 use crate::members::Members;
 use crate::tags::{ServerTags, server_address, servers};
 use gossip::{Gossip, Member, Status};
@@ -29,7 +30,7 @@ const PERIOD: Duration = Duration::from_secs(10);
 /// Follows the members for ever.
 pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Addresses>) {
     let (mut members, mut leadership) = (gossip.members(), this.consensus.leadership());
-    let (mut last_step, mut is_reported) = (None, false);
+    let (mut last_step, mut is_reported, mut remembered) = (None, false, Remembered::default());
     loop {
         let now = Arc::clone(&members.borrow_and_update());
         if !is_reported && this.port.is_closed() && gossip.counts().dropped_closed > 0 {
@@ -41,7 +42,11 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
         }
         addresses.update(&now);
         this.publish();
-        remember(&this, &now).await;
+        if let Some(others) = remembered.update(&this.own.name, &now) {
+            let this = Arc::clone(&this);
+            // An error means that the process ends.
+            let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;
+        }
         let status = this.consensus.status();
         let is_waiting = status.cluster_id.is_none();
         if is_waiting {
@@ -58,11 +63,13 @@ pub(crate) async fn follow(this: Arc<Members>, gossip: Gossip, addresses: Arc<Ad
             }
             last_step = Some(step);
         }
+        // Gossip changes a list in place that nobody holds.
+        drop(now);
         tokio::select! {
             changed = members.changed() => if changed.is_err() { return },
             changed = leadership.changed() => {
                 if changed.is_err() { return }
-                report_leader(&leadership.borrow_and_update(), &now);
+                report_leader(&leadership.borrow_and_update(), &members.borrow());
             }
             () = sleep(if this.identity.load().cluster.is_none() { WAITING_PERIOD } else { PERIOD }) => {}
         }
@@ -85,6 +92,7 @@ pub(crate) async fn search(
         let has_leader = leadership.borrow_and_update().leader.is_some();
         if has_leader && (now.len() > 1 || !has_addresses) {
             this.search.end();
+            drop(now);
             if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
                 return;
             }
@@ -99,6 +107,7 @@ pub(crate) async fn search(
         );
         attempt
             .add_members(servers(&now).map(|(it, _)| it).filter(|it| it.status == Status::Failed));
+        drop(now);
         if !std::mem::take(&mut is_first) {
             attempt.add_configured(&configured).await;
         }
@@ -147,22 +156,22 @@ async fn found(this: &Members, servers: &[Candidate]) {
     }
 }
 
-/// Stores the addresses of the other members, so that this server finds them after a restart.
-async fn remember(this: &Arc<Members>, members: &[Member]) {
-    let Some(others) = to_remember(&this.own.name, members) else { return };
-    let this = Arc::clone(this);
-    // An error means that the process ends.
-    let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;
-}
+/// The addresses that a node has stored, so that it finds the other members after a restart.
+#[derive(Debug, Default)]
+pub(crate) struct Remembered(Option<Vec<SocketAddr>>);
 
-/// The addresses of the other members, servers first; `None` after a restart, when they are not known yet.
-pub(crate) fn to_remember(own: &str, members: &[Member]) -> Option<Vec<SocketAddr>> {
-    let others = members.iter().filter(|member| {
-        member.name != own && matches!(member.status, Status::Alive | Status::Failed)
-    });
-    let (servers, agents): (Vec<_>, Vec<_>) = others.partition(|one| ServerTags::of(one).is_some());
-    let addresses = servers.into_iter().chain(agents).map(|member| member.address);
-    (members.len() > 1).then(|| addresses.collect())
+impl Remembered {
+    /// The addresses to store, servers first; `None` if they are the same, or after a restart not known yet.
+    pub fn update(&mut self, own: &str, members: &[Member]) -> Option<Vec<SocketAddr>> {
+        let others = members.iter().filter(|member| {
+            member.name != own && matches!(member.status, Status::Alive | Status::Failed)
+        });
+        let servers = others.clone().filter(|one| ServerTags::of(one).is_some());
+        let agents = others.filter(|one| ServerTags::of(one).is_none());
+        let new: Vec<_> = servers.chain(agents).take(MEMBERS_MAX).map(|it| it.address).collect();
+        let is_new = members.len() > 1 && self.0.as_ref() != Some(&new);
+        is_new.then(|| self.0.insert(new).clone())
+    }
 }
 
 /// Logs which other server leads. This one logs its own election when it takes up the duties.

@@ -9,12 +9,14 @@
 //! All addresses are tried in each attempt, and names are resolved again for it.
 //!
 //! Servers are often started together, so the first attempts follow each other sooner than the configured interval.
-//! Only one attempt in each interval counts for the configured maximum.
+//! Only one attempt in each interval counts for the configured maximum. The pauses are shortened at random, because
+//! thousands of agents may have been started together.
 //!
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
 use crate::federation::order::datacenter;
 use algorithms::Backoff;
+use algorithms::backoff::Jitter;
 use futures_util::future::join_all;
 use gossip::{Expected, Gossip, JoinError, Member};
 use rutter_core::Join;
@@ -201,7 +203,7 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
         if Instant::now() >= counts_at {
             // A client agent may be about to move to the other cluster.
             attempts += u32::from(attempt.foreign.is_empty());
-            counts_at = Instant::now() + join.interval;
+            counts_at = Instant::now() + join.interval + Jitter::default().below(join.interval / 8);
             let reason = attempt.problems.join("; ");
             if join.max_attempts > 0 && attempts >= join.max_attempts {
                 let wan = if pool == Pool::Wan { "-wan" } else { "" };
@@ -211,7 +213,7 @@ pub(crate) async fn join(gossip: &Gossip, join: &Join, pool: Pool) -> Result<(),
             }
             warn!(reason, retry_s = join.interval.as_secs_f64(), "no node could be joined");
         }
-        sleep_until(counts_at.min(Instant::now() + pause.step())).await;
+        sleep_until(counts_at.min(Instant::now() + pause.next_wait())).await;
     }
     Ok(())
 }

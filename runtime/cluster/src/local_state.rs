@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tracing::warn;
 
 /// The most addresses that are remembered.
-const MEMBERS_MAX: usize = 64;
+pub(crate) const MEMBERS_MAX: usize = 64;
 
 /// The most servers of other datacenters that are remembered.
 const MAX_WAN_MEMBERS: usize = 2048;

@@ -1,7 +1,7 @@
 //! The members of the datacenter as a client agent knows them.
 
 use super::Shared;
-use crate::following::to_remember;
+use crate::following::Remembered;
 use crate::joining::SearchState;
 use crate::local_state::LocalState;
 use crate::network::OwnIdentity;
@@ -64,13 +64,16 @@ impl ClientMembers {
     pub async fn follow(self: Arc<Self>, surroundings: watch::Sender<Surroundings>) {
         let (mut members, mut own) = (self.gossip.members(), self.shared.own.subscribe());
         let mut cluster = self.shared.cluster.subscribe();
+        let mut remembered = Remembered::default();
         cluster.mark_changed();
         loop {
             let now = Arc::clone(&members.borrow_and_update());
             let registered = own.borrow_and_update().registered;
             let new = Surroundings { members: now.len(), registered };
             surroundings.send_if_modified(|old| std::mem::replace(old, new) != new);
-            if let Some(others) = to_remember(self.shared.node.name.as_str(), &now) {
+            let others = remembered.update(self.shared.node.name.as_str(), &now);
+            drop(now);
+            if let Some(others) = others {
                 let this = Arc::clone(&self);
                 // An error means that the process ends.
                 let _ = tokio::task::spawn_blocking(move || this.kept.set_members(&others)).await;

@@ -7,7 +7,7 @@ use super::members::ClientMembers;
 use super::servers::has_living;
 use crate::joining::{Attempt, FIRST_PAUSE, most_common, pauses};
 use crate::tags::servers;
-use algorithms::backoff::jittered;
+use algorithms::backoff::{Jitter, jittered};
 use gossip::{Expected, JoinError, Status};
 use rutter_core::Join;
 use std::net::SocketAddr;
@@ -22,6 +22,9 @@ const MAX_REMEMBERED: usize = 8;
 /// How long an agent waits for its own servers if another cluster has at most half of the configured addresses. They
 /// may only be restarting, and one address outdated.
 const MOVE_DELAY: Duration = Duration::from_secs(20);
+
+/// For each member, over how much more time the attempts of all agents are spread: 5 s with 10,000.
+const MEMBER_SPREAD: Duration = Duration::from_micros(500);
 
 /// How often an agent says that the leader does not register it.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -48,7 +51,7 @@ impl ClientMembers {
                 }
                 (pause, lost_at, warned_at) = (pauses(&configured), Instant::now(), Instant::now());
                 // Not all agents join at once.
-                sleep(jittered(FIRST_PAUSE)).await;
+                sleep(self.spread(FIRST_PAUSE)).await;
                 continue;
             }
             if self.search_once(given.replace(&configured), &remembered, lost_at).await {
@@ -60,14 +63,20 @@ impl ClientMembers {
             }
             pause.step();
             tokio::select! {
-                () = sleep(jittered(pause.peek(0))) => {}
+                () = sleep(self.spread(pause.peek(0))) => {}
                 // A server that responds again is joined soon, but not by all agents at once.
                 _ = contact.changed() => {
                     pause.reset();
-                    sleep(jittered(FIRST_PAUSE)).await;
+                    sleep(self.spread(FIRST_PAUSE)).await;
                 }
             }
         }
+    }
+
+    /// A random pause of about this length, and longer in a large datacenter.
+    fn spread(&self, pause: Duration) -> Duration {
+        let members = u32::try_from(self.now().len()).unwrap_or(u32::MAX);
+        jittered(pause) + Jitter::default().below(MEMBER_SPREAD * members)
     }
 
     /// Makes one attempt. Returns whether another cluster is at the configured addresses.
@@ -77,9 +86,9 @@ impl ClientMembers {
         remembered: &[SocketAddr],
         lost_at: Instant,
     ) -> bool {
-        let (members, mut attempt) = (self.now(), Attempt::default());
+        let mut attempt = Attempt::default();
         attempt.add_members(
-            servers(&members).map(|(it, _)| it).filter(|it| it.status != Status::Left),
+            servers(&self.now()).map(|(it, _)| it).filter(|it| it.status != Status::Left),
         );
         if attempt.targets.is_empty() {
             attempt.add_remembered(remembered.iter().copied().take(MAX_REMEMBERED));

@@ -4,6 +4,7 @@ use super::*;
 use crate::member::{NAME_MAX, TAG_COUNT_MAX, TAGS_MAX, Tags};
 use foca::Codec as _;
 use proptest::prelude::*;
+use rand::SeedableRng;
 use std::net::SocketAddr;
 
 fn identities() -> impl Strategy<Value = Identity> {
@@ -83,6 +84,22 @@ proptest! {
         if let Ok(datagram) = Datagram::decode(&bytes) {
             prop_assert_eq!(datagram.encode(), bytes);
         }
+    }
+
+    #[test]
+    fn a_claim_adds_nothing_exactly_if_foca_ignores_it(
+        claims in prop::array::uniform2((members(), 0..2u64, 1..3u16, 0..3u16)),
+    ) {
+        let [known, new] = claims.map(|(claim, generation, port, incarnation)| {
+            let run = Identity { id: 1, generation, address: ([10, 0, 0, 1], port).into() };
+            Claim { run, incarnation, ..claim }
+        });
+        let (own, rng) = (Identity { id: 2, ..known.run }, rand::rngs::SmallRng::seed_from_u64(1));
+        let mut foca = foca::Foca::new(own, foca::Config::simple(), rng, Codec::default());
+        let claims = [known.into(), new.into()].into_iter();
+        foca.apply_many(claims, false, foca::AccumulatingRuntime::new()).unwrap();
+        let entry = foca.iter_membership_state().next().map(Claim::from);
+        prop_assert_eq!(new.adds_nothing_to(&known), entry == Some(known));
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod limit;
 mod networks;
 mod restarts;
 mod scale;
+mod stand_ins;
 mod thousands;
 
 pub(crate) use costs::state_of_many;
@@ -27,6 +28,9 @@ use std::time::Duration;
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
+
+/// The address of node 0.
+const FIRST_IP: u32 = 0x0A00_0000;
 
 /// With fewer peers, each step of a node is followed by [`check_copies`].
 const COMPARED_MAX: usize = 8;
@@ -82,6 +86,7 @@ struct World {
     now: Time,
     rng: SmallRng,
     nodes: Vec<Node>,
+    stand_ins: Vec<stand_ins::StandIn>,
     /// The last node that was started at an address.
     addresses: BTreeMap<SocketAddr, usize>,
     events: BTreeMap<(Time, u64), Event>,
@@ -115,7 +120,7 @@ struct Traffic {
 }
 
 fn address(index: usize) -> SocketAddr {
-    let ip = Ipv4Addr::from(0x0A00_0000 + u32::try_from(index).unwrap());
+    let ip = Ipv4Addr::from(FIRST_IP + u32::try_from(index).unwrap());
     SocketAddr::new(IpAddr::V4(ip), 8301)
 }
 
@@ -162,6 +167,7 @@ impl World {
             now: Duration::ZERO,
             rng: SmallRng::seed_from_u64(seed),
             nodes: Vec::new(),
+            stand_ins: Vec::new(),
             addresses: BTreeMap::new(),
             events: BTreeMap::new(),
             count: 0,
@@ -280,8 +286,10 @@ impl World {
 
     fn send(&mut self, from: usize, to: SocketAddr, bytes: Vec<u8>) {
         assert!(bytes.len() + crate::wire::SEAL_LENGTH <= crate::wire::DATAGRAM_MAX);
-        self.traffic.datagrams += 1;
-        self.traffic.datagram_bytes += bytes.len();
+        if from < self.nodes.len() {
+            self.traffic.datagrams += 1;
+            self.traffic.datagram_bytes += bytes.len();
+        }
         if self.rng.random_bool(self.doubled) {
             let at = self.now + self.delay();
             self.schedule(at, Event::Datagram { from, to, bytes: bytes.clone() });
@@ -328,6 +336,7 @@ impl World {
     fn step(&mut self) {
         let ((at, _), event) = self.events.pop_first().expect("nodes always have timers");
         self.now = self.now.max(at);
+        let Some(event) = self.offer_to_stand_in(event) else { return };
         let node = match &event {
             Event::Tick(node)
             | Event::Response { to: node, .. }

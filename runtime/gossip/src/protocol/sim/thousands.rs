@@ -1,11 +1,13 @@
 //! A thousand members or more that have known each other for long: their traffic, and failures under loss.
 //!
 //! `cargo xtask bench gossip` runs the same with `RUTTER_GOSSIP_MEMBERS` and `RUTTER_GOSSIP_SECONDS`, and prints the figures.
+//! With `RUTTER_GOSSIP_NODES`, only so many members are real state machines. These know all members, and the figures are
+//! theirs. The others are `stand_ins`.
 
 use super::*;
 use crate::protocol::peers::Peers;
 use crate::protocol::timers::{Timer, Timers};
-use crate::wire::{Claim, SEAL_LENGTH};
+use crate::wire::{Claim, Profile, SEAL_LENGTH};
 use std::sync::Arc;
 
 /// How many members are killed at the same time.
@@ -31,22 +33,33 @@ impl World {
     ///
     /// Each has its own foca and table of peers. Only the profiles in them, which never change in place, are shared.
     pub(super) fn settled(seed: u64, members: usize) -> World {
+        World::with_stand_ins(seed, members, members)
+    }
+
+    /// The same, where only the first members are nodes.
+    fn with_stand_ins(seed: u64, members: usize, nodes: usize) -> World {
         let (mut world, mut all) = (World::new(seed), Peers::new(seed));
         for index in 0..members {
-            world.now = SECOND.mul_f64(index as f64 / members as f64);
-            world.start(Options { tags: agent_tags(index), ..options(index) });
-            let protocol = &world.nodes[index].protocol;
-            let (identity, own) = (protocol.identity(), &protocol.own);
-            all.insert(own.id, Time::ZERO);
-            all.update(own.id, |peer| {
-                peer.set_claim(Claim::alive(identity, 0), Time::ZERO);
-                peer.profile = Some(Arc::new(own.clone()));
+            let options = Options { tags: agent_tags(index), ..options(index) };
+            let (run, profile) = if index < nodes {
+                world.now = SECOND.mul_f64(index as f64 / nodes as f64);
+                world.start(options);
+                let protocol = &world.nodes[index].protocol;
+                (protocol.identity(), protocol.own.clone())
+            } else {
+                world.add_stand_in();
+                (stand_ins::run_of(index), Profile::new(options.id, 1, options.name, &options.tags))
+            };
+            all.insert(run.id, Time::ZERO);
+            all.update(run.id, |peer| {
+                peer.set_claim(Claim::alive(run, 0), Time::ZERO);
+                peer.profile = Some(Arc::new(profile));
             });
         }
         all.changed.clear();
         let Timing { exchange_period, reconnect_period, .. } = Timing::default();
         let exchange_period = exchange_period * ((members / 32).ilog2() + 2);
-        for index in 0..members {
+        for index in 0..nodes {
             let (phase, protocol) = (world.rng.random::<f64>(), &mut world.nodes[index].protocol);
             protocol.timers = Timers::default();
             protocol.timers.add(exchange_period.mul_f64(phase), Timer::Exchange);
@@ -92,8 +105,18 @@ pub(crate) fn setting(name: &str, default: u32) -> u32 {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_thousand_members_under_loss_find_the_killed_ones_and_no_others() {
-    let members = setting("RUTTER_GOSSIP_MEMBERS", 1000) as usize;
-    let mut world = World::settled(1, members);
+    let members = setting("RUTTER_GOSSIP_MEMBERS", 1000);
+    check(members as usize, setting("RUTTER_GOSSIP_NODES", members) as usize);
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_hundred_nodes_among_stand_ins_do_the_same() {
+    check(1000, 100);
+}
+
+fn check(members: usize, nodes: usize) {
+    let mut world = World::with_stand_ins(1, members, nodes);
     let began = world.now;
     world.run(4 * SECOND);
     let quiet = world.take_rates(began);
@@ -102,7 +125,7 @@ fn a_thousand_members_under_loss_find_the_killed_ones_and_no_others() {
     world.loss = 0.05;
     (0..KILLED).for_each(|index| world.kill(index));
     let is_known =
-        |world: &World| (0..KILLED).all(|of| world.declarations(of).len() >= members - KILLED);
+        |world: &World| (0..KILLED).all(|of| world.declarations(of).len() >= nodes - KILLED);
     world.run_until("all know of the failures", 60, is_known);
     let failing = world.take_rates(killed_at);
     let known_at = world.now;
@@ -116,9 +139,16 @@ fn a_thousand_members_under_loss_find_the_killed_ones_and_no_others() {
         (times[KILLED / 2], times[KILLED - 1])
     };
     let (first, last) = (times(<[Time]>::first), times(<[Time]>::last));
-    let false_ones =
-        world.declared.iter().filter(|(_, of)| world.running_at(*of).is_some()).count();
+    let killed = Vec::from_iter((0..KILLED).map(address));
+    let false_ones = world.declared.iter().filter(|(_, of)| !killed.contains(of)).count();
     println!("{members} members, of which {KILLED} are killed at 5 % loss");
+    if nodes < members {
+        println!("  {nodes} are real state machines that know all members; the figures are theirs");
+        println!(
+            "  {} are stand-ins that probe, respond and pass news on, but suspect only killed members and declare none failed",
+            members - nodes
+        );
+    }
     println!("  until the first member knows: median {:.1} s, longest {:.1} s", first.0, first.1);
     println!("  until all know: median {:.1} s, longest {:.1} s", last.0, last.1);
     println!("  living members declared failed: {false_ones} in {:.0?}", world.now - killed_at);

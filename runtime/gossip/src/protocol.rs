@@ -294,10 +294,15 @@ impl Protocol {
         if payload.is_empty() && records.len() == 1 {
             return None;
         }
+        Some(self.numbered(payload, &records))
+    }
+
+    /// The next datagram, with exactly this content.
+    fn numbered(&mut self, payload: &[u8], records: &[Vec<u8>]) -> Vec<u8> {
         self.number += 1;
         let records = records.iter().map(Vec::as_slice).collect();
         let sender = self.identity();
-        Some(Datagram { sender, number: self.number, records, payload }.encode())
+        Datagram { sender, number: self.number, records, payload }.encode()
     }
 
     /// How often news is sent before all have it with high probability (memberlist's `retransmitLimit`).

@@ -246,7 +246,10 @@ impl Protocol {
     /// Each node that notifies this one of a suspicion gets a response, so no refutation has to outrun other news.
     fn send_own_claim(&mut self, to: Identity) {
         let member = Claim::alive(self.identity(), self.incarnation);
-        self.send(to, &[], vec![Record::Member { member, down_s: 0 }.encode()]);
+        // Without other news: two nodes that suspect each other would respond to each other's responses.
+        let records = [Record::Receiver(to.id), Record::Member { member, down_s: 0 }];
+        let datagram = self.numbered(&[], &records.map(|record| record.encode()));
+        self.outputs.push(Output::Send { to: to.address, datagram });
     }
 
     /// The member `from` suspects another one.

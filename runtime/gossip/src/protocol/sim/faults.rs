@@ -79,6 +79,23 @@ fn both_sides_of_a_partition_join_again() {
 }
 
 #[test]
+fn nodes_that_suspect_each_other_send_few_datagrams() {
+    let mut world = World::cluster(1, 2);
+    world.run(10 * SECOND);
+    world.traffic = Traffic::default();
+    for (by, of) in [(0, 1), (1, 0)] {
+        let run = world.nodes[of].protocol.identity();
+        world.with(by, |protocol, _| {
+            let suspicion = protocol.suspicion_record(run, 0, protocol.own.id);
+            protocol.learn(suspicion, run, true);
+            protocol.settle();
+        });
+    }
+    world.run(10 * SECOND);
+    assert!(world.traffic.datagrams < 150 && world.failures() == 0, "{:?}", world.traffic);
+}
+
+#[test]
 fn one_broken_path_is_no_failure() {
     let mut world = World::cluster(1, 4);
     world.cut.insert((0, 1));

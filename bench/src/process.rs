@@ -181,14 +181,14 @@ impl Server {
 
     /// Kills it and its workers, and waits until they are gone.
     pub fn end(&mut self) {
-        // First the workers, which otherwise notice only at the next request that their master was killed.
         let path = format!("/proc/{0}/task/{0}/children", self.child.id());
         let workers = std::fs::read_to_string(path).unwrap_or_default();
+        // First the master, which would replace a worker. It is no error if it has already ended.
+        drop(self.child.kill());
+        // Workers notice only at the next request that their master was killed.
         if !workers.trim().is_empty() {
             drop(Command::new("kill").arg("-KILL").args(workers.split_whitespace()).status());
         }
-        // It is no error if the process has already ended.
-        drop(self.child.kill());
         drop(self.child.wait());
     }
 

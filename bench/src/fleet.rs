@@ -95,7 +95,7 @@ fn small_and_bare() -> Result<()> {
     let mut servers = Servers::start(System::Rutter, SMALL)?;
     let (alone, agents) = (idle_seconds(&servers, 1)?, bare::Agents::start(&servers, SMALL)?);
     agents.versions.until_all_have(servers.change()?)?;
-    costs(&mut servers, &agents.versions, alone.median)
+    costs(&mut servers, &agents.versions, alone.median).map(drop)
 }
 
 fn processes(system: System) -> Result<()> {
@@ -117,15 +117,15 @@ fn processes(system: System) -> Result<()> {
 fn large() -> Result<()> {
     println!("  {LARGE} clients of the protocol, {} instances", LARGE * servers::PER_NODE);
     let mut servers = Servers::start(System::Rutter, LARGE)?;
-    let (without, alone) = (unheld_writes(&servers, 0)?, idle_seconds(&servers, 1)?);
+    let (without, alone) = (unheld_writes(&servers, 0, 0.0)?, idle_seconds(&servers, 1)?);
     println!("    a server's memory without agents, MB: {}", servers.memory()?.show(0));
     let (term, began) = (servers.term()?, Instant::now());
     let agents = bare::Agents::start(&servers, LARGE)?;
     agents.versions.until_all_have(servers.change()?)?;
     let (seconds, elections) = (began.elapsed().as_secs_f64(), servers.term()? - term);
     println!("    all start at once: current after {seconds:.1} s, with {elections} elections");
-    costs(&mut servers, &agents.versions, alone.median)?;
-    let with = unheld_writes(&servers, 1)?;
+    let idle = costs(&mut servers, &agents.versions, alone.median)?;
+    let with = unheld_writes(&servers, 1, idle)?;
     let ratio = with.median / without.median;
     println!(
         "    CPU µs of a write that none holds: {}; without agents {}: × {ratio:.2}",
@@ -158,7 +158,8 @@ fn idle_seconds(servers: &Servers, turns: usize) -> Result<Spread> {
 }
 
 /// Prints what idle agents and changes cost, and how soon a change arrives. `alone` is the servers' idle share of a core.
-fn costs(servers: &mut Servers, versions: &Versions, alone: f64) -> Result<()> {
+/// Returns the share that idle agents add.
+fn costs(servers: &mut Servers, versions: &Versions, alone: f64) -> Result<f64> {
     let agents = versions.0.len() as f64;
     let idle = idle_seconds(servers, TURNS)?.median;
     let (each, all) = ((idle - alone) * 1e6 / agents, idle * 1e6 / agents);
@@ -180,11 +181,11 @@ fn costs(servers: &mut Servers, versions: &Versions, alone: f64) -> Result<()> {
     println!("    all their CPU, µs for each change and agent: {}", Spread::of(cpu).show(1));
     println!("    from a write to the last agent, ms: {}", Spread::of(times).show(0));
     println!("    a server's memory without files, MB: {}", servers.memory()?.show(0));
-    Ok(())
+    Ok(idle - alone)
 }
 
-/// The servers' CPU µs for a registration on nodes without an agent.
-fn unheld_writes(servers: &Servers, round: u64) -> Result<Spread> {
+/// The servers' CPU µs for a registration on nodes without an agent, besides the share of a core that `idle` agents take.
+fn unheld_writes(servers: &Servers, round: u64, idle: f64) -> Result<Spread> {
     let turn = |turn: u64| {
         let write = move |number: u64, out: &mut Vec<u8>| {
             let (id, version) = (number % 1000, format!("{round}-{turn}-{number}"));
@@ -195,7 +196,8 @@ fn unheld_writes(servers: &Servers, round: u64) -> Result<Spread> {
         };
         let clients = (0..64).map(|_| http::Pusher::new(write));
         let load = || load::push_to(&servers.ports(), clients, Duration::from_secs(4));
-        Ok(measure::turn_of(&servers.pids(), load)?.cpu_us())
+        let turn = measure::turn_of(&servers.pids(), load)?;
+        Ok(turn.cpu_us() - idle * 1e6 / turn.rate())
     };
     Ok(Spread::of((0..measure::ROUNDS as u64).map(turn).collect::<Result<Vec<_>>>()?))
 }

@@ -29,6 +29,7 @@ mod link;
 mod log_servers;
 mod members;
 mod metrics;
+mod patience;
 mod reader;
 mod replicator;
 mod saved;

@@ -7,6 +7,7 @@
 use super::cache::Cache;
 use super::exchange::{self, FETCH_LIMIT, Feed};
 use super::link::{Reached, Round};
+use super::patience::Patience;
 use super::transfer::Transfer;
 use super::{Shared, servers};
 use crate::protocol::agents::{Cause, Failure, Follow, Operation, Response, encode_interests};
@@ -32,9 +33,6 @@ const CHANGES_LIMIT: Duration = HEARTBEAT.saturating_add(Duration::from_secs(4))
 
 /// The least pause after all servers have failed; half of it is random, so that agents do not return together.
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// How long an agent stays with a server that has no leader, if there are others.
-const LEADERLESS_LIMIT: Duration = Duration::from_secs(1);
 
 /// For each member, the time over which agents spread their next connections.
 const SPREAD: Duration = Duration::from_micros(250);
@@ -77,8 +75,7 @@ pub(super) struct Replicator {
     released: Vec<Interest>,
     idle_time: Duration,
     sweep_at: Instant,
-    /// When the last response had a leader.
-    led_at: Instant,
+    patience: Patience,
     warn_at: Instant,
     warned_of_room: Option<Instant>,
 }
@@ -116,7 +113,7 @@ impl Replicator {
             released: Vec::new(),
             idle_time,
             sweep_at: now + idle_time,
-            led_at: now,
+            patience: Patience::default(),
             // Joining takes a moment.
             warn_at: now + Duration::from_secs(5),
             warned_of_room: None,
@@ -231,7 +228,7 @@ impl Replicator {
     /// Sends one request: to the present server, and if that fails to each of the others.
     async fn try_servers(&mut self, round: &Round) -> Reached {
         let mut reason = "no server is known; check -retry-join, or run `rutter join`".to_owned();
-        while let Some((server, is_first)) = self.next_server().await {
+        while let Some((server, is_first)) = self.next_server(round).await {
             match self.exchange(&server, is_first, round).await {
                 Ok(reached) => return reached,
                 // The server has restarted, or has forgotten this agent while it was stopped.
@@ -272,10 +269,12 @@ impl Replicator {
     }
 
     /// The server for the next request, and whether it is new.
-    async fn next_server(&mut self) -> Option<(Target, bool)> {
+    async fn next_server(&mut self, round: &Round) -> Option<(Target, bool)> {
         if let Some((server, until)) = &self.server {
-            let is_leaderless = self.shared.link.contact.borrow().leader.is_none()
-                && self.led_at.elapsed() > LEADERLESS_LIMIT;
+            // Unless a client waits, the agents of a large fleet leave one after the other.
+            let spreads = if round.is_requested() { 0 } else { MAX_SPREADS };
+            let more = Jitter::new(self.seed).below(self.spread() * spreads);
+            let is_leaderless = self.patience.has_ended(more, Instant::now());
             let stays = Instant::now() < *until || !self.transfers.is_empty();
             if !is_leaderless && stays {
                 return Some((server.clone(), false));
@@ -288,8 +287,10 @@ impl Replicator {
         if chosen.is_none() && present.is_some() {
             self.failed.clear();
         }
+        if chosen != present {
+            self.patience = Patience::default();
+        }
         let server = chosen.or(present.clone())?;
-        self.led_at = Instant::now();
         let is_new = present.as_ref() != Some(&server);
         if present.is_some() && self.failed.is_empty() {
             self.rebalance = if is_new { REBALANCE.1.min(2 * self.rebalance) } else { REBALANCE.0 };
@@ -479,8 +480,8 @@ impl Replicator {
         let now = Instant::now();
         (self.warn_at, self.spreads) = (now, 1);
         self.shared.large.expire();
+        self.patience.heard(response.leader.is_some(), now);
         if response.leader.is_some() {
-            self.led_at = now;
             self.failed.clear();
         }
         self.shared.link.contact.send_if_modified(|contact| {

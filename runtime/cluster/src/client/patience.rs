@@ -1,0 +1,49 @@
+//! Decides when an agent leaves a server that has no leader: it may be cut off, but more often there is an election.
+
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long an agent stays at least, if there are other servers.
+const LIMIT: Duration = Duration::from_secs(1);
+
+/// Since when the responses of the present server have named no leader.
+#[derive(Default)]
+pub(super) struct Patience(Option<Instant>);
+
+impl Patience {
+    /// Notes a response. The time since the one before does not count, because that is long while nothing changes.
+    pub fn heard(&mut self, has_leader: bool, now: Instant) {
+        self.0 = (!has_leader).then(|| self.0.unwrap_or(now));
+    }
+
+    /// Whether the agent has waited for long enough, if it can afford `more` than the least time.
+    pub fn has_ended(&self, more: Duration, now: Instant) -> bool {
+        self.0.is_some_and(|since| now > since + LIMIT + more)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_stays_during_an_election_and_leaves_a_server_that_finds_no_leader() {
+        // The milliseconds of each response and whether it has a leader; the further time; whether it leaves at 6,000.
+        let cases: [(&[(u64, bool)], u64, bool); 6] = [
+            (&[(0, true)], 0, false),
+            (&[(2_000, true), (5_900, false)], 0, false),
+            (&[(0, false), (900, true), (5_500, false)], 0, false),
+            (&[(0, true), (2_000, false), (5_900, false)], 0, true),
+            (&[(0, true), (2_000, false), (5_900, false)], 2_500, true),
+            (&[(0, true), (2_000, false), (5_900, false)], 3_500, false),
+        ];
+        let start = Instant::now();
+        let at = |millis| start + Duration::from_millis(millis);
+        for (responses, more, leaves) in cases {
+            let mut patience = Patience::default();
+            responses.iter().for_each(|(time, has_leader)| patience.heard(*has_leader, at(*time)));
+            let has_ended = patience.has_ended(Duration::from_millis(more), at(6_000));
+            assert_eq!(has_ended, leaves, "{responses:?} with {more} ms more");
+        }
+    }
+}

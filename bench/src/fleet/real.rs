@@ -1,4 +1,4 @@
-//! Agents as processes. Their clients use `?cached`, with which an agent of Consul holds a service too.
+//! Agents as processes. Their clients use `?stale&cached`, with which the agents of both systems answer by themselves.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -33,7 +33,9 @@ impl Agents {
             until("an agent", || get(port, "/v1/catalog/service/consul"))
                 .with_context(|| process.log().unwrap_or_default())?;
             for service in held(agent, count) {
-                until("a service", || get(port, &format!("/v1/health/service/{service}?cached")))?;
+                until("a service", || {
+                    get(port, &format!("/v1/health/service/{service}?stale&cached"))
+                })?;
             }
             let (versions, has_ended) = (agents.versions.clone(), Arc::clone(&agents.has_ended));
             std::thread::spawn(move || {
@@ -64,7 +66,7 @@ impl Drop for Agents {
 
 fn next_version(port: u16, index: &mut u64) -> Result<u32> {
     let (head, rows) =
-        get(port, &format!("/v1/health/service/web?cached&wait=100s&index={index}"))?;
+        get(port, &format!("/v1/health/service/web?stale&cached&wait=100s&index={index}"))?;
     let line = head.lines().find_map(|line| line.strip_prefix("x-consul-index:"));
     *index = line.context("no index")?.trim().parse()?;
     let ports =

@@ -257,14 +257,17 @@ fn d5_tasks_of_each_framework_have_an_address_and_a_port() -> Result<()> {
     require(&["dig"]);
     let recorded = Recorded::start(5)?;
     let (server, kafka) = (&recorded.server, "devkafka-prod.eu-1.mesos");
-    ensure!(server.dig(&format!("broker-0.{kafka}"))?.data() == ["10.10.0.21"], "broker-0");
-    let dug = server.dig(&format!("_broker-0._tcp.{kafka} SRV"))?;
-    let found: Vec<String> = by_srv(&dug)?.iter().map(|at| at.to_string()).collect();
-    ensure!(found == ["192.168.59.2:9092", "192.168.59.2:9093"], "{dug:?}");
-    let dug = server.dig("_redis._tcp.marathon.mesos SRV")?;
-    let found: Vec<String> = by_srv(&dug)?.iter().map(|at| at.to_string()).collect();
-    ensure!(found == ["192.168.59.3:31379"], "{dug:?}");
-    Ok(())
+    // The zone follows the catalog.
+    until("the names of both frameworks", SOON, || {
+        ensure!(server.dig(&format!("broker-0.{kafka}"))?.data() == ["10.10.0.21"], "broker-0");
+        let dug = server.dig(&format!("_broker-0._tcp.{kafka} SRV"))?;
+        let found: Vec<String> = by_srv(&dug)?.iter().map(|at| at.to_string()).collect();
+        ensure!(found == ["192.168.59.2:9092", "192.168.59.2:9093"], "{dug:?}");
+        let dug = server.dig("_redis._tcp.marathon.mesos SRV")?;
+        let found: Vec<String> = by_srv(&dug)?.iter().map(|at| at.to_string()).collect();
+        ensure!(found == ["192.168.59.3:31379"], "{dug:?}");
+        Ok(())
+    })
 }
 
 #[test]

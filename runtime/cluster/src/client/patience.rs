@@ -29,7 +29,7 @@ mod tests {
     #[test]
     fn an_agent_stays_during_an_election_and_leaves_a_server_that_finds_no_leader() {
         // The milliseconds of each response and whether it has a leader; the further time; whether it leaves at 6,000.
-        let cases: [(&[(u64, bool)], u64, bool); 6] = [
+        let cases: [(&[_], u64, bool); 6] = [
             (&[(0, true)], 0, false),
             (&[(2_000, true), (5_900, false)], 0, false),
             (&[(0, false), (900, true), (5_500, false)], 0, false),

@@ -14,7 +14,8 @@ use crate::packets::{BATCH, UdpClient};
 use crate::process::Server;
 use crate::queries::{Queries, Tally};
 
-const SOCKETS: usize = 16;
+/// With twice as many, a peer with one socket of the default size drops queries.
+const SOCKETS: usize = 8;
 
 /// How long a response over TCP may take.
 const TCP_LIMIT: Duration = Duration::from_secs(10);

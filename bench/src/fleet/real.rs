@@ -25,13 +25,9 @@ impl Agents {
         let mut agents =
             Agents { versions: Versions::new(count), all: Vec::new(), has_ended: Arc::default() };
         for agent in 0..count {
-            let tokens = format!(r#"agent = "{0}" default = "{0}""#, secret(agent));
-            let arguments = [format!("-serf-lan-port={}", free_port()?), servers.join()];
-            let (process, _) =
-                servers.system.start(&format!("agent-{agent}"), &tokens, &arguments)?;
+            // Consul 1.7.3 sometimes panics while it starts.
+            let process = joined(servers, agent).or_else(|_| joined(servers, agent))?;
             let port = process.http_port;
-            until("an agent", || get(port, "/v1/catalog/service/consul"))
-                .with_context(|| process.log().unwrap_or_default())?;
             for service in held(agent, count) {
                 until("a service", || {
                     get(port, &format!("/v1/health/service/{service}?stale&cached"))
@@ -62,6 +58,16 @@ impl Drop for Agents {
     fn drop(&mut self) {
         self.has_ended.store(true, Relaxed);
     }
+}
+
+/// Starts an agent, and waits until it reaches a server.
+fn joined(servers: &Servers, agent: u64) -> Result<Server> {
+    let tokens = format!(r#"agent = "{0}" default = "{0}""#, secret(agent));
+    let arguments = [format!("-serf-lan-port={}", free_port()?), servers.join()];
+    let (process, _) = servers.system.start(&format!("agent-{agent}"), &tokens, &arguments)?;
+    until("an agent", || get(process.http_port, "/v1/catalog/service/consul"))
+        .with_context(|| process.log().unwrap_or_default())?;
+    Ok(process)
 }
 
 fn next_version(port: u16, index: &mut u64) -> Result<u32> {

@@ -7,9 +7,12 @@ macro_rules! integrations {
         $(pub use $name;)*
 
         /// All integrations. Of those that claim the same request, the first gets it.
-        pub const ALL: &[Integration] = &[
-            $($name::INTEGRATION,)*
-            Integration { sources: &[sources::FILE], ..Integration::new("sources") },
+        ///
+        /// The tables are statics, because the functions that a constant refers to are compiled in each crate that uses
+        /// the constant. That would be `main`, which is built last and on one processor.
+        pub static ALL: &[&Integration] = &[
+            $(&$name::INTEGRATION,)*
+            &Integration { sources: &[sources::FILE], ..Integration::new("sources") },
         ];
     };
 }

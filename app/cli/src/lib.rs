@@ -222,7 +222,7 @@ impl Command {
 
 /// Parses the command line and runs the command. `commit` is that of the sources; empty if it is unknown.
 pub fn run(
-    integrations: &'static [integration::Integration],
+    integrations: &'static [&'static integration::Integration],
     commit: &str,
     arguments: Vec<OsString>,
 ) -> ExitCode {

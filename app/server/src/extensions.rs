@@ -26,7 +26,7 @@ pub struct BoundPort {
 
 impl Extensions {
     pub fn new(setup: Setup) -> Extensions {
-        let all = integration::all().iter().filter_map(|of| Some((of, (of.extension)(&setup)?)));
+        let all = integration::all().iter().filter_map(|&of| Some((of, (of.extension)(&setup)?)));
         Extensions { all: all.collect(), setup }
     }
 

@@ -42,7 +42,7 @@ use rutter_http::routes::{Handler, Route};
 use rutter_http::{act, wait};
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     routes: ROUTES,
     web_page: Some(WebPage { file: ui::file, report_hidden: hidden::notice }),
     ..Integration::new("admin")

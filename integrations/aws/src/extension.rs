@@ -10,7 +10,7 @@ use rutter_http::dialect::Dialect;
 use std::sync::Arc;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     block: Some(Block {
         name: BLOCK,
         read: |tree, blocks| {

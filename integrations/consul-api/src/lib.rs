@@ -84,7 +84,7 @@ pub struct Consul {
 
 impl Consul {
     /// The API with the endpoints of these integrations, which get its errors and headers.
-    pub fn with(integrations: &[integration::Integration]) -> Arc<dyn Dialect> {
+    pub fn with(integrations: &[&integration::Integration]) -> Arc<dyn Dialect> {
         let more = integrations.iter().map(|it| it.routes).collect();
         let web_page = integrations.iter().find_map(|it| it.web_page);
         Arc::new(Consul { routes: Routes::joined(routes::ROUTES, more), web_page })

@@ -66,7 +66,7 @@ const TIMEOUT: Key = Key::duration(
 );
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration =
+pub static INTEGRATION: Integration =
     Integration { sources: &[FACTORY], ..Integration::new("docker") };
 
 /// The source.

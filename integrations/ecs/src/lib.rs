@@ -48,7 +48,7 @@ use settings::Config;
 use sources::{Scope, SourceFactory, Tools};
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     sources: &[FACTORY],
     commands: &[Command::of::<register::RegisterEcsTask>(
         "register-ecs-task",

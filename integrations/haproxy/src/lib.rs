@@ -38,7 +38,7 @@ use integration::{Command, Integration};
 use sinks::SinkFactory;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>("haproxy", "Show a HAProxy that the agent controls")],

@@ -30,7 +30,7 @@ use integration::Integration;
 use join::PROVIDER;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     sources: &[source::FACTORY],
     sinks: &[sink::FACTORY],
     join_providers: &[PROVIDER],

@@ -22,7 +22,7 @@ pub use naming::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 use integration::Integration;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     sources: &[marathon::FACTORY, mesos::FACTORY],
     block: Some(dns_block::extension::BLOCK),
     tls_name: Some(dns_block::BLOCK),

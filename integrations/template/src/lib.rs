@@ -39,7 +39,7 @@ use integration::{Command, Integration};
 use sinks::SinkFactory;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     commands: &[Command::of::<cli::Template>(
         "template",

@@ -33,7 +33,7 @@ use integration::{Extension, Setup};
 use sinks::SinkFactory;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
     routes: api::ROUTES,

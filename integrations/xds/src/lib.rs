@@ -30,7 +30,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub use block::KEYS;
 
 /// What it adds to the program.
-pub const INTEGRATION: Integration = Integration {
+pub static INTEGRATION: Integration = Integration {
     block: Some(block::BLOCK),
     extension: block::extension,
     commands: &[Command::of::<bootstrap::Xds>(

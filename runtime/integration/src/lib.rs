@@ -15,15 +15,15 @@ use std::sync::OnceLock;
 
 pub use extension::{Extension, OwnPorts, Parts, Port, Served, Setup};
 
-static INSTALLED: OnceLock<&[Integration]> = OnceLock::new();
+static INSTALLED: OnceLock<&[&Integration]> = OnceLock::new();
 
 /// Names the integrations of this program. Only the first call has an effect.
-pub fn install(all: &'static [Integration]) {
+pub fn install(all: &'static [&'static Integration]) {
     INSTALLED.get_or_init(|| all);
 }
 
 /// The integrations of this program.
-pub fn all() -> &'static [Integration] {
+pub fn all() -> &'static [&'static Integration] {
     INSTALLED.get().copied().unwrap_or_default()
 }
 
@@ -31,7 +31,7 @@ pub fn all() -> &'static [Integration] {
 pub fn each<T>(
     of: fn(&'static Integration) -> &'static [T],
 ) -> impl Iterator<Item = &'static T> + Clone {
-    all().iter().flat_map(of)
+    all().iter().copied().flat_map(of)
 }
 
 /// Their blocks.

@@ -16,5 +16,5 @@ pub fn start_with(acl: Acl, change: impl FnOnce(&mut Context)) -> TestServer {
 
 /// The agent's HTTP port.
 pub fn port() -> Listener {
-    Listener::new(socket(), vec![consul_api::Consul::with(&[admin::INTEGRATION])])
+    Listener::new(socket(), vec![consul_api::Consul::with(&[&admin::INTEGRATION])])
 }

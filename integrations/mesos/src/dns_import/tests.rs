@@ -3,6 +3,8 @@
 use super::*;
 use config::{Inputs, Loaded};
 
+static INTEGRATIONS: &[&integration::Integration] = &[&crate::INTEGRATION];
+
 /// Converts a file, and loads the result beside a file with the data directory.
 fn loaded(json: &str) -> (String, Loaded) {
     let converted = convert(json.as_bytes().to_vec(), "config.json").expect(json);
@@ -12,7 +14,7 @@ fn loaded(json: &str) -> (String, Loaded) {
     };
     write("agent.hcl", "data_dir = \"/x\"");
     write("mesos.hcl", &converted);
-    integration::install(&[crate::INTEGRATION]);
+    integration::install(INTEGRATIONS);
     let paths = vec![directory.path().to_owned()];
     let inputs = Inputs { paths, only_checked: true, ..Inputs::default() };
     let loaded = inputs.load().unwrap_or_else(|why| panic!("{why}\n{converted}"));

@@ -21,7 +21,8 @@ use results::Results;
 const BLACKBOX: &str = "blackbox";
 
 /// The crates of the quick tier, built as `make dev` builds them.
-const QUICK: &[&str] = &["--workspace", "--exclude=bench", "--exclude=budgets", "--exclude=fuzz"];
+const QUICK: &[&str] =
+    &["--workspace", "--exclude=bench", "--exclude=budgets", "--exclude=fuzz", "--exclude=judges"];
 
 /// Makes cargo optimise the crates in which the full tier spends its time.
 pub const OPTIMISED: &str = "--config=.config/full-tier.toml";

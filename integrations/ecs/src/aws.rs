@@ -1,8 +1,8 @@
 //! The client of AWS.
 //!
-//! `sdk` calls ECS with the official SDK. The few calls of EC2, SQS, Cloud Map and load balancers (`others`) are made
-//! and signed here (`signed`), because their crates of the SDK would add minutes to a build. Both ways share the
-//! `credentials`, the `limiter`, and these rules:
+//! The calls of ECS (`calls`) and those of EC2, SQS, Cloud Map and load balancers (`others`) are made here, because their
+//! crates of the SDK would add minutes to a build. The SDK supplies the `credentials`, the signatures, the `endpoints`
+//! and the connections. All calls pass through `signed` and the `limiter`, and follow these rules:
 //!
 //! | | |
 //! |---|---|
@@ -11,28 +11,32 @@
 //! | response | at most [`MAX_RESPONSE`] bytes, within [`ATTEMPT_LIMIT`] |
 //! | all attempts of a call | within the deadline of its bucket |
 
-mod convert;
+mod calls;
+mod clock;
 mod credentials;
 mod endpoints;
 mod limiter;
 mod others;
-mod sdk;
+mod responses;
 mod signed;
 
+pub use calls::{SERVICES_PER_CALL, TASKS_PER_CALL};
+pub use endpoints::{Endpoints, Variant};
 pub use others::Message;
-pub use sdk::{SERVICES_PER_CALL, TASKS_PER_CALL};
 
 use super::settings::{Access, Login};
+use aws_config::identity::IdentityCache;
 use aws_config::retry::RetryConfig;
+use aws_config::stalled_stream_protection::StalledStreamProtectionConfig;
 use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, ConfigLoader, Region, SdkConfig};
-use aws_sdk_ecs::config::{IdentityCache, StalledStreamProtectionConfig};
+use clock::SigningClock;
 use credentials::CredentialCache;
-use endpoints::Endpoints;
 use gocompat::xml;
 use limiter::Limiter;
 use model::Text;
 use rutter_core::Diagnostic;
+use serde_json::Value;
 use std::time::Duration;
 use url::Url;
 
@@ -60,20 +64,32 @@ const REJECTED: &[&str] = &[
     "UnrecognizedClientException",
 ];
 const DENIED: &[&str] = &["AccessDenied", "AccessDeniedException", "UnauthorizedOperation"];
-const THROTTLED: &[&str] =
-    &["RequestLimitExceeded", "RequestThrottled", "Throttling", "ThrottlingException"];
+const THROTTLED: &[&str] = &[
+    "LimitExceededException",
+    "RequestLimitExceeded",
+    "RequestThrottled",
+    "RequestThrottledException",
+    "ThrottledException",
+    "Throttling",
+    "ThrottlingException",
+    "TooManyRequestsException",
+];
+
+/// The codes with which a service reports that it has waited too long for the request.
+const TIMED_OUT: &[&str] = &["RequestTimeout", "RequestTimeoutException"];
 
 /// The access of one source to AWS.
 pub struct Aws {
     /// The region.
     pub region: Text,
     config: SdkConfig,
-    ecs: aws_sdk_ecs::Client,
+    ecs_endpoint: Option<Url>,
     ec2_endpoint: Option<Url>,
     endpoints: Endpoints,
     connector: aws_smithy_http_client::Connector,
     /// `None` if requests are not signed.
     credentials: Option<CredentialCache>,
+    clock: SigningClock,
     limiter: Limiter,
 }
 
@@ -112,16 +128,20 @@ impl Aws {
         let credentials = (access.login != Login::Anonymous).then(|| {
             CredentialCache::new(Access { region: Some(region.to_string()), ..access.clone() })
         });
-        let variant = [config.use_fips(), config.use_dual_stack()].map(Option::unwrap_or_default);
+        let variant = Variant {
+            fips: config.use_fips().unwrap_or_default(),
+            dual_stack: config.use_dual_stack().unwrap_or_default(),
+        };
         let endpoints = Endpoints::of(region.as_ref(), variant)
             .await
             .map_err(|detail| Diagnostic { cause: "region has no such endpoint", detail })?;
         Ok(Aws {
             endpoints,
             region: region.as_ref().into(),
-            ecs: sdk::client(&config, access, credentials.clone()),
+            ecs_endpoint: access.endpoint.clone(),
             ec2_endpoint: access.ec2_endpoint.clone(),
             connector: signed::connector(),
+            clock: SigningClock::default(),
             limiter: Limiter::new(access.calls_per_second, interval),
             credentials,
             config,
@@ -180,6 +200,7 @@ impl AwsError {
     fn is_transient(&self) -> bool {
         matches!(self.failure, Failure::Transport | Failure::Service(500.., _))
             || self.has_code(THROTTLED)
+            || self.has_code(TIMED_OUT)
     }
 }
 
@@ -202,6 +223,12 @@ impl From<AwsError> for Diagnostic {
         };
         Diagnostic { cause, detail }
     }
+}
+
+/// Parses the body of a response in the protocol JSON.
+fn json_object(call: &'static str, body: &[u8]) -> Result<Value, AwsError> {
+    let parsed = serde_json::from_slice(body).ok().filter(Value::is_object);
+    parsed.ok_or_else(|| AwsError::incomplete(call, "the response is no JSON object"))
 }
 
 /// An error with its causes.

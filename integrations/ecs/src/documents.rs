@@ -1,10 +1,11 @@
 //! The objects of ECS, with the members that the source uses.
 //!
-//! They are independent of the SDK, because events have tasks too, as JSON. Any member may be missing: it is then
-//! empty or zero.
+//! A task is parsed from JSON here, because both events and responses contain tasks. Any member may be missing, and is
+//! then empty or zero.
 
 use model::Text;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -76,7 +77,9 @@ pub struct Interface {
 pub struct Binding {
     #[serde(rename = "bindIP")]
     pub bind_ip: Text,
+    #[serde(deserialize_with = "port")]
     pub container_port: u16,
+    #[serde(deserialize_with = "port")]
     pub host_port: u16,
     pub protocol: Text,
     pub container_port_range: Text,
@@ -286,6 +289,27 @@ impl FromIterator<IpAddr> for Addresses {
         }
         found
     }
+}
+
+/// Removes the members that are `null`, which AWS uses like missing ones. The parser of JSON has limited the depth.
+pub fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(members) => {
+            members.retain(|_, member| !member.is_null());
+            members.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => {
+            items.retain(|item| !item.is_null());
+            items.iter_mut().for_each(remove_nulls);
+        }
+        _ => {}
+    }
+}
+
+/// Parses a port. A number that is no port counts as a missing port, so that it does not cost the whole response.
+pub fn port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
+    let number = i64::deserialize(deserializer)?;
+    Ok(number.try_into().unwrap_or(0))
 }
 
 /// The name or id at the end of an ARN; a text without a slash is returned as it is.

@@ -2,7 +2,7 @@
 //!
 //! Unknown members and unknown kinds of events are ignored, since AWS adds both without notice.
 
-use super::documents::{Task, last_segment};
+use super::documents::{Task, last_segment, remove_nulls};
 use serde_json::Value;
 
 /// The longest task id that is accepted: that of an instance in Cloud Map.
@@ -75,18 +75,6 @@ fn task(mut detail: Value) -> Result<Event, String> {
         return Err("detail.taskArn does not end with the id of a task".to_owned());
     }
     Ok(Event::Task(Box::new(task)))
-}
-
-/// Makes members that are `null` missing. The parser has limited the depth.
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Object(members) => {
-            members.retain(|_, member| !member.is_null());
-            members.values_mut().for_each(remove_nulls);
-        }
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
-        _ => {}
-    }
 }
 
 #[cfg(test)]

@@ -14,9 +14,11 @@
 )]
 
 mod api;
+#[allow(missing_docs, reason = "it is public only for `judged`")]
 #[cfg(feature = "ecs")]
 mod aws;
 mod cluster;
+#[allow(missing_docs, reason = "it is public only for `judged`")]
 mod documents;
 #[doc(hidden)] // For the fuzzer.
 pub mod events;
@@ -36,6 +38,7 @@ mod queue;
 mod read;
 mod register;
 mod schedule;
+#[allow(missing_docs, reason = "it is public only for `judged`")]
 mod settings;
 mod task;
 
@@ -46,6 +49,15 @@ use join::PROVIDER;
 use rutter_core::Source;
 use settings::Config;
 use sources::{Scope, SourceFactory, Tools};
+
+/// The client and its results, which `testing/judges` compares with the official SDK.
+#[cfg(feature = "ecs")]
+#[doc(hidden)]
+pub mod judged {
+    pub use crate::aws::{Aws, AwsError, Endpoints, Failure, Variant};
+    pub use crate::documents::*;
+    pub use crate::settings::{Access, Login};
+}
 
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {

@@ -10,14 +10,11 @@
 //!
 //! Source: gRPC's proposal A27.
 
+use crate::messages::{
+    self, AdditionalAddress, Address, ClusterLoadAssignment, LbEndpoint, Locality,
+    LocalityLbEndpoints, SocketAddress, UInt32Value,
+};
 use dns::Endpoint;
-use envoy_types::pb::envoy::config::core::v3::{
-    Address, Locality, SocketAddress, address, socket_address,
-};
-use envoy_types::pb::envoy::config::endpoint::v3::{
-    self as envoy, ClusterLoadAssignment, LbEndpoint, LocalityLbEndpoints,
-};
-use envoy_types::pb::google::protobuf::UInt32Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -68,48 +65,32 @@ pub fn assignment(
     let localities = localities.into_iter().map(|((priority, zone, weight), mut sockets)| {
         sockets.sort();
         LocalityLbEndpoints {
-            locality: Some(Locality {
-                zone: zone.to_owned(),
-                sub_zone: weight.to_string(),
-                ..Locality::default()
-            }),
+            locality: Some(Locality { zone: zone.to_owned(), sub_zone: weight.to_string() }),
             load_balancing_weight: Some(UInt32Value { value: weight * sockets.len() as u32 }),
             lb_endpoints: sockets.into_iter().map(|sockets| endpoint(sockets, weight)).collect(),
             priority,
-            ..LocalityLbEndpoints::default()
         }
     });
-    ClusterLoadAssignment {
-        cluster_name: name.to_owned(),
-        endpoints: localities.collect(),
-        ..ClusterLoadAssignment::default()
-    }
+    ClusterLoadAssignment { cluster_name: name.to_owned(), endpoints: localities.collect() }
 }
 
 fn endpoint((first, other): (SocketAddr, Option<SocketAddr>), weight: u32) -> LbEndpoint {
-    let address = |socket: SocketAddr| {
-        let port_specifier = Some(socket_address::PortSpecifier::PortValue(socket.port().into()));
-        let socket = SocketAddress {
-            address: socket.ip().to_string(),
-            port_specifier,
-            ..SocketAddress::default()
-        };
-        Some(Address { address: Some(address::Address::SocketAddress(socket)) })
+    let additional = other.map(|socket| AdditionalAddress { address: Some(address(socket)) });
+    let endpoint = messages::Endpoint {
+        address: Some(address(first)),
+        additional_addresses: Vec::from_iter(additional),
     };
-    let additional_addresses = other
-        .map(|it| envoy::endpoint::AdditionalAddress { address: address(it) })
-        .into_iter()
-        .collect();
-    let endpoint = envoy::Endpoint {
-        address: address(first),
-        additional_addresses,
-        ..envoy::Endpoint::default()
-    };
+
     LbEndpoint {
-        host_identifier: Some(envoy::lb_endpoint::HostIdentifier::Endpoint(endpoint)),
+        endpoint: Some(endpoint),
         load_balancing_weight: Some(UInt32Value { value: weight }),
-        ..LbEndpoint::default()
     }
+}
+
+fn address(socket: SocketAddr) -> Address {
+    let socket_address =
+        SocketAddress { address: socket.ip().to_string(), port_value: Some(socket.port().into()) };
+    Address { socket_address: Some(socket_address) }
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@
 //! Source: gRPC, "gRPC over HTTP2".
 
 use crate::hub::Hub;
+use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::session::Response;
 use crate::stream::Stream;
 use bytes::{Buf, Bytes};
-use envoy_types::pb::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue};

@@ -7,7 +7,8 @@
 //! | `stream` | serves one stream: its token, its subscription to the catalog, the rows that an agent must fetch |
 //! | `session` | decides what a stream is sent: names, nonces, acknowledgements; pure |
 //! | `target`, `topics` | what a name means; its resources, encoded once for all streams |
-//! | `resources`, `endpoints` | Envoy's messages; pure |
+//! | `resources`, `endpoints` | build the resources of a name; pure |
+//! | `messages` | the parts of Envoy's messages that we use |
 //! | `hub` | all streams, for `why`, `converge` and `drain` |
 //! | `bootstrap` | `rutter xds bootstrap` |
 //!
@@ -18,6 +19,9 @@ mod bootstrap;
 mod endpoints;
 mod grpc;
 mod hub;
+#[allow(missing_docs, reason = "it is public only for `judged`")]
+mod messages;
+#[allow(missing_docs, reason = "it is public only for `judged`")]
 mod resources;
 mod session;
 mod stream;
@@ -28,6 +32,14 @@ use integration::{Command, Integration};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub use block::KEYS;
+
+/// The messages and how they are built, which `testing/judges` compares with the generated code for Envoy's API.
+#[doc(hidden)]
+pub mod judged {
+    pub use crate::endpoints::assignment;
+    pub use crate::messages::{DiscoveryRequest, DiscoveryResponse};
+    pub use crate::resources::{Kind, Resource, cluster, listener};
+}
 
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {

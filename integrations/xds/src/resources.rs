@@ -2,24 +2,13 @@
 //!
 //! Source: gRPC's proposal A27; Envoy, "xDS REST and gRPC protocol".
 
+use crate::messages::{
+    API_V3, AggregatedConfigSource, Any, ApiListener, Cluster, ConfigSource, DISCOVERY_BY_EDS,
+    DiscoveryResponse, EdsClusterConfig, HttpConnectionManager, HttpFilter, Listener, Route,
+    RouteAction, RouteConfiguration, RouteMatch, Router, VirtualHost,
+};
 use bytes::Bytes;
 use catalog::InstanceKey;
-use envoy_types::pb::envoy::config::cluster::v3::{Cluster, cluster};
-use envoy_types::pb::envoy::config::core::v3::{
-    AggregatedConfigSource, ApiVersion, ConfigSource, config_source,
-};
-use envoy_types::pb::envoy::config::listener::v3::{ApiListener, Listener};
-use envoy_types::pb::envoy::config::route::v3::{
-    Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, route, route_action,
-    route_match,
-};
-use envoy_types::pb::envoy::extensions::filters::http::router::v3::Router;
-use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
-    HttpConnectionManager, HttpFilter, http_connection_manager::RouteSpecifier,
-    http_filter::ConfigType,
-};
-use envoy_types::pb::envoy::service::discovery::v3::DiscoveryResponse;
-use envoy_types::pb::google::protobuf::Any;
 use model::Text;
 use prost::{Message, Name};
 
@@ -76,65 +65,34 @@ fn any<M: Name>(message: M) -> Any {
 
 /// The listener by which gRPC sends all calls to the cluster with its name.
 pub fn listener(name: &str) -> Listener {
-    let cluster_specifier = Some(route_action::ClusterSpecifier::Cluster(name.to_owned()));
     let route = Route {
-        r#match: Some(RouteMatch {
-            path_specifier: Some(route_match::PathSpecifier::Prefix(String::new())),
-            ..RouteMatch::default()
-        }),
-        action: Some(route::Action::Route(RouteAction {
-            cluster_specifier,
-            ..RouteAction::default()
-        })),
-        ..Route::default()
+        r#match: Some(RouteMatch { prefix: Some(String::new()) }),
+        route: Some(RouteAction { cluster: Some(name.to_owned()) }),
     };
-    let host = VirtualHost {
-        name: "all".to_owned(),
-        domains: vec!["*".to_owned()],
-        routes: vec![route],
-        ..VirtualHost::default()
-    };
-    let routes = RouteConfiguration {
-        name: name.to_owned(),
-        virtual_hosts: vec![host],
-        ..RouteConfiguration::default()
-    };
-    let router = Some(ConfigType::TypedConfig(any(Router::default())));
+    let host =
+        VirtualHost { name: "all".to_owned(), domains: vec!["*".to_owned()], routes: vec![route] };
+
+    let router = HttpFilter { name: "router".to_owned(), typed_config: Some(any(Router {})) };
     let manager = HttpConnectionManager {
         stat_prefix: "rutter".to_owned(),
-        http_filters: vec![HttpFilter {
-            name: "router".to_owned(),
-            config_type: router,
-            ..HttpFilter::default()
-        }],
-        route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
-        ..HttpConnectionManager::default()
+        route_config: Some(RouteConfiguration { name: name.to_owned(), virtual_hosts: vec![host] }),
+        http_filters: vec![router],
     };
+
     Listener {
         name: name.to_owned(),
         api_listener: Some(ApiListener { api_listener: Some(any(manager)) }),
-        ..Listener::default()
     }
 }
 
 /// The cluster whose endpoints come on the same stream, under its name.
 pub fn cluster(name: &str) -> Cluster {
-    let same_stream = ConfigSource {
-        config_source_specifier: Some(config_source::ConfigSourceSpecifier::Ads(
-            AggregatedConfigSource {},
-        )),
-        resource_api_version: ApiVersion::V3.into(),
-        ..ConfigSource::default()
-    };
+    let same_stream =
+        ConfigSource { ads: Some(AggregatedConfigSource {}), resource_api_version: API_V3 };
+
     Cluster {
         name: name.to_owned(),
-        cluster_discovery_type: Some(cluster::ClusterDiscoveryType::Type(
-            cluster::DiscoveryType::Eds.into(),
-        )),
-        eds_cluster_config: Some(cluster::EdsClusterConfig {
-            eds_config: Some(same_stream),
-            ..Default::default()
-        }),
-        ..Cluster::default()
+        r#type: Some(DISCOVERY_BY_EDS),
+        eds_cluster_config: Some(EdsClusterConfig { eds_config: Some(same_stream) }),
     }
 }

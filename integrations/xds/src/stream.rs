@@ -2,13 +2,11 @@
 
 use crate::hub::{Client, ClientState, Hub};
 use crate::lock;
+use crate::messages::{DiscoveryRequest, Node};
 use crate::resources::Kind;
 use crate::session::Response;
 use crate::topics::{Lack, Topic};
 use catalog::{Token, Watch};
-use envoy_types::pb::envoy::config::core::v3::Node;
-use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
-use envoy_types::pb::google::protobuf::value;
 use futures_util::future::{OptionFuture, select_all};
 use model::Text;
 use rutter_core::{BoxFuture, Consistency, Reader, Subscription};
@@ -263,8 +261,8 @@ async fn changed(subscriptions: &[Subscription]) {
 fn introduce(state: &mut ClientState, node: &Node) {
     state.id = shortened(&node.id);
     state.caller.zone = node.locality.as_ref().map(|it| shortened(&it.zone)).unwrap_or_default();
-    let given = node.metadata.as_ref().and_then(|it| it.fields.get("token")?.kind.as_ref());
-    if let (None, Some(value::Kind::StringValue(secret))) = (&state.caller.token, given) {
+    let given = node.metadata.as_ref().and_then(|it| it.fields.get("token")?.string_value.as_ref());
+    if let (None, Some(secret)) = (&state.caller.token, given) {
         state.caller.token = Some(secret.trim()).filter(|it| !it.is_empty()).map(Token::new);
     }
 }

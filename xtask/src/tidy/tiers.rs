@@ -9,7 +9,7 @@ use super::checkout::{Checkout, RustFile};
 const FULL_TIER: &str = "#[ignore = \"full tier: ";
 
 /// The crates that the quick tier does not build.
-const NOT_BUILT: [&str; 2] = ["bench/", "fuzz/"];
+const NOT_BUILT: [&str; 3] = ["bench/", "fuzz/", "testing/judges/"];
 
 /// An ignored test has a reason, and a test that the quick tier does not build is in the full one.
 pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {

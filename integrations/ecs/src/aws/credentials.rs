@@ -1,4 +1,4 @@
-//! The credentials of a source, cached for the SDK and for the other calls together.
+//! The credentials of a source, cached for all of its calls.
 //!
 //! They are loaded again shortly before they expire, and when AWS rejects them. The SDK's providers read their files only
 //! once, so each load has new providers. If a load fails, the old credentials are used until they expire.
@@ -10,10 +10,8 @@ use aws_config::provider_config::ProviderConfig;
 use aws_config::sts::AssumeRoleProvider;
 use aws_config::{BehaviorVersion, Region};
 use aws_credential_types::Credentials;
-use aws_credential_types::provider::error::CredentialsError;
-use aws_credential_types::provider::{ProvideCredentials, SharedCredentialsProvider, future};
+use aws_credential_types::provider::{ProvideCredentials, SharedCredentialsProvider};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
@@ -30,12 +28,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LONG_PAUSE: Duration = Duration::from_secs(30);
 const LOAD_LIMIT: Duration = Duration::from_secs(20);
 
-/// The cache. Clones share it.
-#[derive(Debug, Clone)]
-pub struct CredentialCache(Arc<Shared>);
-
+/// The cache.
 #[derive(Debug)]
-struct Shared {
+pub struct CredentialCache {
     access: Access,
     is_rejected: AtomicBool,
     /// Held during a load, for which all other calls have to wait.
@@ -52,24 +47,23 @@ struct Loaded {
 impl CredentialCache {
     /// An empty cache.
     pub fn new(access: Access) -> CredentialCache {
-        let (is_rejected, last) = Default::default();
-        CredentialCache(Arc::new(Shared { access, is_rejected, last }))
+        CredentialCache { access, is_rejected: AtomicBool::new(false), last: Mutex::new(None) }
     }
 
     /// Makes one of the next calls load them again.
     pub fn reload(&self) {
-        self.0.is_rejected.store(true, Ordering::Relaxed);
+        self.is_rejected.store(true, Ordering::Relaxed);
     }
 
     /// The credentials; the error says why there are none.
     pub async fn get(&self) -> Result<Credentials, String> {
-        let mut last = self.0.last.lock().await;
-        let is_rejected = self.0.is_rejected.load(Ordering::Relaxed);
+        let mut last = self.last.lock().await;
+        let is_rejected = self.is_rejected.load(Ordering::Relaxed);
         if let Some(last) = last.as_ref().filter(|last| !last.is_due(is_rejected)) {
             return last.credentials.clone();
         }
-        self.0.is_rejected.store(false, Ordering::Relaxed);
-        let loaded = timeout(LOAD_LIMIT, load(&self.0.access)).await;
+        self.is_rejected.store(false, Ordering::Relaxed);
+        let loaded = timeout(LOAD_LIMIT, load(&self.access)).await;
         let mut credentials =
             loaded.unwrap_or_else(|_| Err(format!("no result within {LOAD_LIMIT:?}")));
         let old = last.take().and_then(|last| last.credentials.ok());
@@ -93,17 +87,6 @@ impl Loaded {
             _ => PAUSE,
         };
         self.at.elapsed() >= pause
-    }
-}
-
-impl ProvideCredentials for CredentialCache {
-    fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
-    where
-        Self: 'a,
-    {
-        future::ProvideCredentials::new(async {
-            self.get().await.map_err(CredentialsError::provider_error)
-        })
     }
 }
 
@@ -174,7 +157,7 @@ mod tests {
             format!(r#"region = "r" access_key_id = "a" secret_access_key_file = {file:?}"#);
         let cache = CredentialCache::new(read(&block).0.access);
         let secret = async |is_rejected| {
-            if let Some(last) = &mut *cache.0.last.lock().await {
+            if let Some(last) = &mut *cache.last.lock().await {
                 last.at -= PAUSE;
             }
             if is_rejected {

@@ -1,46 +1,58 @@
-//! The URLs of the services whose crates of the SDK are not built.
+//! The URLs of the services in a region.
 //!
-//! They differ from that of ECS only in the name, so the SDK's rules for ECS supply the partition, FIPS and dual stack.
+//! Their domain depends on the region's partition, and AWS adds partitions from time to time. So we take the domain from
+//! the SDK's rules for STS, which are built anyway for the credentials.
 //!
 //! Source: botocore, `endpoint-rule-set-1.json` of `ecs`, `ec2`, `elbv2`, `servicediscovery` and `sqs`.
 
-use aws_sdk_ecs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
+use aws_sdk_sts::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
+
+/// The services that have a separate endpoint for FIPS in GovCloud. The usual endpoints of the others comply there.
+const WITH_FIPS_IN_GOVCLOUD: &[&str] = &["ecs", "servicediscovery"];
+
+/// Which of a service's endpoints the configuration requires.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Variant {
+    /// An endpoint whose cryptography complies with FIPS 140.
+    pub fips: bool,
+    /// An endpoint that also has IPv6 addresses.
+    pub dual_stack: bool,
+}
 
 /// The endpoints of a region.
 pub struct Endpoints {
-    of_ecs: String,
-    /// Whether FIPS or dual stack is required.
-    pub is_variant: bool,
-    /// In GovCloud, the usual endpoints of most services comply with FIPS.
-    has_implied_fips: bool,
+    /// What follows the name of a service, such as `eu-west-1.amazonaws.com`.
+    domain: String,
+    variant: Variant,
 }
 
 impl Endpoints {
-    pub async fn of(region: &str, [fips, dual_stack]: [bool; 2]) -> Result<Endpoints, String> {
-        let parameters = Params::builder()
-            .region(region)
-            .use_fips(fips)
-            .use_dual_stack(dual_stack)
-            .build()
-            .map_err(|error| error.to_string())?;
-        let of_ecs = DefaultResolver::new()
-            .resolve_endpoint(&parameters)
-            .await
-            .map_err(|error| error.to_string())?
-            .url()
-            .to_owned();
-        Ok(Endpoints {
-            of_ecs,
-            is_variant: fips || dual_stack,
-            has_implied_fips: fips && !dual_stack && region.starts_with("us-gov-"),
-        })
+    /// Finds the endpoints. The error says why the region has none of this variant.
+    pub async fn of(region: &str, variant: Variant) -> Result<Endpoints, String> {
+        let parameters = Params::builder().region(region).use_dual_stack(variant.dual_stack);
+        let parameters = parameters.build().map_err(|error| error.to_string())?;
+        let resolved = DefaultResolver::new().resolve_endpoint(&parameters).await;
+        let sts = resolved.map_err(|error| error.to_string())?;
+
+        match sts.url().strip_prefix("https://sts.") {
+            Some(domain) => Ok(Endpoints { domain: domain.to_owned(), variant }),
+            None => Err(format!("the domain of {} is not known", sts.url())),
+        }
+    }
+
+    /// Whether FIPS or dual stack is required.
+    pub fn is_variant(&self) -> bool {
+        self.variant != Variant::default()
     }
 
     /// The URL of the service with this name.
     pub fn url(&self, service: &str) -> String {
-        let replaced =
-            if self.has_implied_fips && service != "servicediscovery" { "ecs-fips" } else { "ecs" };
-        self.of_ecs.replacen(replaced, service, 1) + "/"
+        let is_fips_implied = self.domain.starts_with("us-gov-")
+            && !self.variant.dual_stack
+            && !WITH_FIPS_IN_GOVCLOUD.contains(&service);
+        let suffix = if self.variant.fips && !is_fips_implied { "-fips" } else { "" };
+
+        format!("https://{service}{suffix}.{}/", self.domain)
     }
 }
 
@@ -51,7 +63,7 @@ mod tests {
     #[tokio::test]
     #[ignore = "full tier: the AWS SDK"]
     async fn an_endpoint_follows_partition_fips_and_dual_stack() {
-        for (service, region, variant, host) in [
+        for (service, region, [fips, dual_stack], host) in [
             ("ec2", "eu-west-1", [false, false], "ec2.eu-west-1.amazonaws.com"),
             ("ec2", "cn-north-1", [false, true], "ec2.cn-north-1.api.amazonwebservices.com.cn"),
             ("ec2", "us-iso-east-1", [false, false], "ec2.us-iso-east-1.c2s.ic.gov"),
@@ -67,7 +79,7 @@ mod tests {
             ),
         ] {
             assert_eq!(
-                Endpoints::of(region, variant).await.unwrap().url(service),
+                Endpoints::of(region, Variant { fips, dual_stack }).await.unwrap().url(service),
                 format!("https://{host}/")
             );
         }

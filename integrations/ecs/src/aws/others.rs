@@ -2,7 +2,7 @@
 
 use super::limiter::Bucket;
 use super::signed::{Api, Call, Protocol};
-use super::{Aws, AwsError, XML_LIMITS};
+use super::{Aws, AwsError, XML_LIMITS, json_object};
 use crate::documents::{Addresses, Target, last_segment};
 use gocompat::xml::Element;
 use model::Text;
@@ -196,7 +196,7 @@ impl Aws {
             }
             other => other?,
         };
-        let mut response = object(call, &body)?;
+        let mut response = json_object(call, &body)?;
         match response[member]["Name"].as_str() {
             Some(name) if !name.is_empty() => Ok(Some(response[member].take())),
             _ => Err(AwsError::incomplete(call, format!("{arn} has no name"))),
@@ -240,19 +240,14 @@ impl Aws {
     ) -> Result<Value, AwsError> {
         let is_regional =
             queue.host_str().is_some_and(|host| host.starts_with(&format!("sqs.{}.", self.region)));
-        let url = match is_regional && self.endpoints.is_variant {
+        let url = match is_regional && self.endpoints.is_variant() {
             true => self.endpoint(SQS),
             false => self
                 .configured_endpoint(SQS)
                 .unwrap_or_else(|| queue.origin().ascii_serialization()),
         };
-        object(call, &self.call(Call::new(SQS, call, url, parameters)).await?)
+        json_object(call, &self.call(Call::new(SQS, call, url, parameters)).await?)
     }
-}
-
-fn object(call: &'static str, body: &[u8]) -> Result<Value, AwsError> {
-    let parsed = serde_json::from_slice(body).ok().filter(Value::is_object);
-    parsed.ok_or_else(|| AwsError::incomplete(call, "the response is no JSON object"))
 }
 
 /// The root of a response, which must have this child.

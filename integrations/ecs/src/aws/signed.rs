@@ -1,4 +1,4 @@
-//! Makes, signs and repeats the requests for which the SDK's crates are not built.
+//! Makes, signs and repeats the requests to AWS.
 //!
 //! They are sent by the SDK's connector instead of `net::client`, so that all calls of a source use the same proxy
 //! (`HTTPS_PROXY`) and keep their connections.
@@ -17,6 +17,7 @@ use aws_smithy_http_client::tls::{Provider, rustls_provider::CryptoMode};
 use aws_smithy_runtime_api::box_error::BoxError;
 use aws_smithy_runtime_api::client::http::{HttpConnector, HttpConnectorSettings};
 use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
+use aws_smithy_runtime_api::http::Headers;
 use aws_smithy_types::body::SdkBody;
 use aws_types::service_config::ServiceConfigKey;
 use bytes::Bytes;
@@ -25,6 +26,8 @@ use http_body_util::{BodyExt, Limited};
 use serde_json::Value;
 use std::time::SystemTime;
 use url::form_urlencoded::Serializer;
+
+const USER_AGENT: &str = concat!("rutter/", env!("CARGO_PKG_VERSION"));
 
 /// A service of AWS.
 #[derive(Debug, Clone, Copy)]
@@ -54,6 +57,13 @@ pub struct Call {
     url: String,
     headers: Vec<(&'static str, String)>,
     body: String,
+}
+
+/// A complete response.
+struct Response {
+    status: u16,
+    headers: Headers,
+    body: Bytes,
 }
 
 /// The connector, with the SDK's defaults.
@@ -89,8 +99,9 @@ impl Call {
         &self,
         region: &str,
         credentials: Option<Credentials>,
+        time: SystemTime,
     ) -> Result<HttpRequest, BoxError> {
-        let mut request = http::Request::post(&self.url);
+        let mut request = http::Request::post(&self.url).header("user-agent", USER_AGENT);
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
@@ -99,8 +110,7 @@ impl Call {
             let identity = credentials.into();
             let parameters =
                 SigningParams::builder().identity(&identity).region(region).name(self.api.name);
-            let parameters =
-                parameters.time(SystemTime::now()).settings(SigningSettings::default()).build()?;
+            let parameters = parameters.time(time).settings(SigningSettings::default()).build()?;
             let headers = self.headers.iter().map(|(name, value)| (*name, value.as_str()));
             let signable = SignableRequest::new(
                 "POST",
@@ -114,12 +124,13 @@ impl Call {
         Ok(request.try_into()?)
     }
 
-    /// The error in a response with this status.
-    fn error(&self, status: u16, body: &[u8]) -> AwsError {
+    /// The error that a response reports.
+    fn error(&self, Response { status, headers, body }: &Response) -> AwsError {
         let (code, message) = match self.api.protocol {
             Protocol::Json(..) => {
                 let error: Value = serde_json::from_slice(body).unwrap_or_default();
-                let code = error["__type"].as_str().and_then(|code| code.rsplit('#').next());
+                let in_body = error["__type"].as_str().or(error["code"].as_str());
+                let code = headers.get("x-amzn-errortype").or(in_body).map(bare_code);
                 let message = error["message"].as_str().or(error["Message"].as_str());
                 (code.unwrap_or_default().to_owned(), message.unwrap_or_default().to_owned())
             }
@@ -130,8 +141,16 @@ impl Call {
                 (text("Code"), text("Message"))
             }
         };
-        AwsError::new(self.name, Failure::Service(status, code), message)
+        AwsError::new(self.name, Failure::Service(*status, code), message)
     }
+}
+
+/// Removes the namespace before an error's code and the URL after it: `NAMESPACE#CODE:URL`.
+///
+/// Source: Smithy, "AWS JSON 1.1 protocol", operation error serialization.
+fn bare_code(code: &str) -> &str {
+    let code = code.split_once(':').map_or(code, |(code, _url)| code);
+    code.split_once('#').map_or(code, |(_namespace, code)| code)
 }
 
 impl Aws {
@@ -150,44 +169,75 @@ impl Aws {
 
     /// Sends a call, and returns the body of its response.
     pub(super) async fn call(&self, call: Call) -> Result<Bytes, AwsError> {
-        let Some(bucket) = call.api.bucket else { return self.attempts(&call).await };
+        // Loading credentials can take longer than the deadline of a call, which would then hide the real cause.
+        self.credentials_for(&call).await?;
+
+        // Without the box, the future of each caller would contain this large one.
+        let attempts = Box::pin(self.attempts(&call));
+        let Some(bucket) = call.api.bucket else { return attempts.await };
+
         self.limiter
-            .run(bucket, self.attempts(&call))
+            .run(bucket, attempts)
             .await
             .map_err(|limit| AwsError::late(call.name, limit))?
     }
 
     async fn attempts(&self, call: &Call) -> Result<Bytes, AwsError> {
         let mut backoff = algorithms::Backoff::new(FIRST_BACKOFF, super::MAX_BACKOFF);
+
         for _ in 1..ATTEMPTS {
-            match self.attempt(call).await {
+            let signed_at = self.clock.now();
+            match self.attempt(call, signed_at).await {
                 Err(error) if error.is_transient() => {}
+                // The response has corrected our clock, so the next signature can succeed.
+                Err(_) if self.clock.is_far_from(signed_at) => {}
                 other => return other,
             }
+
             tokio::time::sleep(backoff.next_wait()).await;
         }
-        self.attempt(call).await
+
+        self.attempt(call, self.clock.now()).await
     }
 
-    async fn attempt(&self, call: &Call) -> Result<Bytes, AwsError> {
-        let failed = |failure, why| AwsError::new(call.name, failure, why);
-        let credentials = match &self.credentials {
-            Some(cache) => {
-                Some(cache.get().await.map_err(|why| failed(Failure::Credentials, why))?)
+    async fn attempt(&self, call: &Call, time: SystemTime) -> Result<Bytes, AwsError> {
+        let credentials = self.credentials_for(call).await?;
+
+        let exchange =
+            async { self.exchange(call.request(&self.region, credentials, time)?).await };
+        let response = match tokio::time::timeout(ATTEMPT_LIMIT, exchange).await {
+            Ok(Ok(response)) => response,
+            Ok(Err(error)) => {
+                return Err(AwsError::new(call.name, Failure::Transport, chain(&*error)));
             }
-            None => None,
+            Err(_) => return Err(AwsError::late(call.name, ATTEMPT_LIMIT)),
         };
-        let exchange = async {
-            let response = self.connector.call(call.request(&self.region, credentials)?).await?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_RESPONSE).collect().await?;
-            Ok::<_, BoxError>((status, body.to_bytes()))
-        };
-        match tokio::time::timeout(ATTEMPT_LIMIT, exchange).await {
-            Ok(Ok((status, body))) if status.is_success() => Ok(body),
-            Ok(Ok((status, body))) => Err(self.noticed(call.error(status.as_u16(), &body))),
-            Ok(Err(error)) => Err(failed(Failure::Transport, chain(&*error))),
-            Err(_) => Err(AwsError::late(call.name, ATTEMPT_LIMIT)),
+
+        match response.status {
+            200..300 => Ok(response.body),
+            _ => Err(self.noticed(call.error(&response))),
+        }
+    }
+
+    async fn exchange(&self, request: HttpRequest) -> Result<Response, BoxError> {
+        let mut response = self.connector.call(request).await?;
+        self.clock.follow(response.headers());
+
+        let body = Limited::new(response.take_body(), MAX_RESPONSE).collect().await?;
+        Ok(Response {
+            status: response.status().as_u16(),
+            headers: std::mem::take(response.headers_mut()),
+            body: body.to_bytes(),
+        })
+    }
+
+    /// The credentials with which a call is signed; `None` if this source signs no calls.
+    async fn credentials_for(&self, call: &Call) -> Result<Option<Credentials>, AwsError> {
+        let Some(cache) = &self.credentials else { return Ok(None) };
+
+        match cache.get().await {
+            Ok(credentials) => Ok(Some(credentials)),
+            Err(why) => Err(AwsError::new(call.name, Failure::Credentials, why)),
         }
     }
 }

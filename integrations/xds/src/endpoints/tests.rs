@@ -18,16 +18,12 @@ fn instance(addresses: &[&str], port: i64, weight: u16, zone: &str) -> Endpoint 
 }
 
 fn sockets(endpoint: &LbEndpoint) -> Vec<SocketAddr> {
-    let Some(envoy::lb_endpoint::HostIdentifier::Endpoint(it)) = &endpoint.host_identifier else {
-        panic!("no endpoint")
-    };
+    let it = endpoint.endpoint.as_ref().unwrap();
     let all = it.address.iter().chain(it.additional_addresses.iter().flat_map(|it| &it.address));
-    let socket = |it: &Address| match &it.address {
-        Some(address::Address::SocketAddress(SocketAddress {
-            address,
-            port_specifier: Some(socket_address::PortSpecifier::PortValue(port @ 1..65_536)),
-            ..
-        })) => SocketAddr::new(address.parse::<IpAddr>().unwrap().to_canonical(), *port as u16),
+    let socket = |it: &Address| match &it.socket_address {
+        Some(SocketAddress { address, port_value: Some(port @ 1..65_536) }) => {
+            SocketAddr::new(address.parse::<IpAddr>().unwrap().to_canonical(), *port as u16)
+        }
         other => panic!("{other:?}"),
     };
     all.map(socket).collect()
@@ -70,7 +66,7 @@ fn localities_carry_zones_and_weights_and_far_ones_wait_while_enough_are_near() 
     ];
     for (near, expected) in cases {
         let show = |it: &LocalityLbEndpoints| {
-            let (Locality { zone, sub_zone, .. }, weight) =
+            let (Locality { zone, sub_zone }, weight) =
                 (it.locality.clone().unwrap(), it.load_balancing_weight.unwrap().value);
             format!(
                 "{} {zone}/{sub_zone} {weight} {:?}",

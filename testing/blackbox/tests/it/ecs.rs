@@ -17,7 +17,7 @@ use fakes::Ecs;
 use fakes::ecs::{ACCESS_KEY_ID, REGION, SECRET_ACCESS_KEY};
 use serde_json::{Value, json};
 
-/// Long enough for the SDK's retries and for large polls of a debug build, on a busy machine too.
+/// Long enough for the source's retries and for large polls of a debug build, on a busy machine too.
 const LONG: Duration = Duration::from_secs(180);
 
 /// The keys of a source that notices changes at once.

@@ -40,9 +40,10 @@ fn an_archive_has_the_program_its_unit_and_the_licences_of_its_components() -> R
 
     let list = std::fs::read_to_string(directory.path().join(list))?;
     let licence = |name| list.lines().find_map(|it| it.strip_prefix(name)?.split('\t').nth(1));
-    ensure!(licence("foca\t") == Some("MPL-2.0") && licence("aws-sdk-ecs\t").is_some(), "{list}");
+    ensure!(licence("foca\t") == Some("MPL-2.0") && licence("aws-config\t").is_some(), "{list}");
     // Those of tests, of macros and of build scripts are not in the program.
-    ensure!(["proptest\t", "serde_derive\t", "cc\t"].map(licence) == [None; 3], "{list}");
+    let outside = ["proptest\t", "aws-sdk-ecs\t", "envoy-types\t", "serde_derive\t", "cc\t"];
+    ensure!(outside.map(licence) == [None; 5], "{list}");
     let texts = sh(&format!("cat {name}/THIRD-PARTY-LICENSES.txt"))?;
     // The last is that of a C library within a crate.
     for words in ["Mozilla Public License Version 2.0", "Tokio Contributors", "Daan Leijen"] {

@@ -40,7 +40,7 @@ fn a_key_in_a_file_counts_before_the_environment_and_is_read_again_when_it_is_re
 fn a_profile_has_the_key_with_which_a_role_is_assumed() -> Result<()> {
     let (ecs, launch) = (web(0)?, Launch::dev());
     {
-        // With a host, so that a call that the SDK does not make is signed with the role too.
+        // With a host, so that a call of EC2 is signed with the role too.
         let mut account = ecs.account();
         account.role = Some("agreed");
         account.service("web", "host");

@@ -33,7 +33,7 @@ fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
     complains(&server, &["failing", "AWS cannot be read"])?;
     ensure!(index()? == before, "the instances were changed");
 
-    // The SDK repeats the calls that are throttled now and then.
+    // The source repeats the calls that are throttled now and then.
     ecs.account().faults = [("ListTasks", CallFault::Throttled(3))].into();
     ecs.account().tasks.remove("t7");
     ecs.http.heal();

@@ -1,11 +1,11 @@
-//! Converts the SDK's types to the source's documents.
+//! Converts the SDK's types to the source's documents, so that both readings of a response can be compared.
 
-use crate::documents::{
+use aws_sdk_ecs::types;
+use ecs::judged::{
     Attachment, Balancer, Binding, Connect, Container, ContainerDefinition, Definition, Deployment,
     Detail, Host, Interface, Network, PortMapping, Registry, Service, Task, last_segment,
     port_range,
 };
-use aws_sdk_ecs::types;
 use model::{Text, is_sink_label};
 
 /// Only these tags and labels are kept, and those for HAProxy and virtual IPs.

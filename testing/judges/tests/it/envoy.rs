@@ -1,0 +1,232 @@
+//! The code that is generated from Envoy's API reads our resources, and writes the requests that we read.
+
+use std::collections::HashMap;
+
+use anyhow::{Context, Result};
+use catalog::NodeKey;
+use envoy_types::pb::envoy::config::cluster::v3::{Cluster, cluster};
+use envoy_types::pb::envoy::config::core::v3::{
+    Address, AggregatedConfigSource, ApiVersion, ConfigSource, Locality, Node, SocketAddress,
+    address, config_source, socket_address,
+};
+use envoy_types::pb::envoy::config::endpoint::v3::{
+    ClusterLoadAssignment, Endpoint, LbEndpoint, LocalityLbEndpoints, endpoint, lb_endpoint,
+};
+use envoy_types::pb::envoy::config::listener::v3::{ApiListener, Listener};
+use envoy_types::pb::envoy::config::route::v3::{
+    Route, RouteAction, RouteConfiguration, RouteMatch, VirtualHost, route, route_action,
+    route_match,
+};
+use envoy_types::pb::envoy::extensions::filters::http::router::v3::Router;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpConnectionManager, HttpFilter, http_connection_manager::RouteSpecifier, http_filter,
+};
+use envoy_types::pb::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
+use envoy_types::pb::google::protobuf::{Any, Struct, UInt32Value, Value, value};
+use envoy_types::pb::google::rpc;
+use model::Tenant;
+use prost::{Message, Name};
+use xds::judged::{self as ours, Kind, Resource};
+
+fn any<M: Name>(message: &M) -> Any {
+    Any { type_url: M::type_url(), value: message.encode_to_vec() }
+}
+
+/// Compares the bytes, because a decoder would skip a field with a wrong number.
+#[track_caller]
+fn assert_same<M: Name>(kind: Kind, resource: &Resource, expected: &M) {
+    let response = DiscoveryResponse { resources: vec![any(expected)], ..Default::default() };
+
+    assert_eq!(kind.type_url(), M::type_url());
+    assert_eq!(resource.bytes, response.encode_to_vec());
+}
+
+#[test]
+#[ignore = "full tier: Envoy's generated code"]
+fn a_listener_has_the_bytes_of_the_generated_code() {
+    let route = Route {
+        r#match: Some(RouteMatch {
+            path_specifier: Some(route_match::PathSpecifier::Prefix(String::new())),
+            ..Default::default()
+        }),
+        action: Some(route::Action::Route(RouteAction {
+            cluster_specifier: Some(route_action::ClusterSpecifier::Cluster("web".into())),
+            ..Default::default()
+        })),
+        ..Default::default()
+    };
+    let host = VirtualHost {
+        name: "all".into(),
+        domains: vec!["*".into()],
+        routes: vec![route],
+        ..Default::default()
+    };
+    let routes =
+        RouteConfiguration { name: "web".into(), virtual_hosts: vec![host], ..Default::default() };
+    let router = HttpFilter {
+        name: "router".into(),
+        config_type: Some(http_filter::ConfigType::TypedConfig(any(&Router::default()))),
+        ..Default::default()
+    };
+    let manager = HttpConnectionManager {
+        stat_prefix: "rutter".into(),
+        http_filters: vec![router],
+        route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
+        ..Default::default()
+    };
+    let expected = Listener {
+        name: "web".into(),
+        api_listener: Some(ApiListener { api_listener: Some(any(&manager)) }),
+        ..Default::default()
+    };
+
+    assert_same(Kind::Listener, &Resource::of([ours::listener("web")]), &expected);
+}
+
+#[test]
+#[ignore = "full tier: Envoy's generated code"]
+fn a_cluster_has_the_bytes_of_the_generated_code() {
+    let ads = config_source::ConfigSourceSpecifier::Ads(AggregatedConfigSource {});
+    let source = ConfigSource {
+        config_source_specifier: Some(ads),
+        resource_api_version: ApiVersion::V3.into(),
+        ..Default::default()
+    };
+    let by_eds = cluster::ClusterDiscoveryType::Type(cluster::DiscoveryType::Eds.into());
+    let expected = Cluster {
+        name: "web".into(),
+        cluster_discovery_type: Some(by_eds),
+        eds_cluster_config: Some(cluster::EdsClusterConfig {
+            eds_config: Some(source),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+
+    // The generated code writes a `oneof` at the place of its lowest number, so the order of the bytes differs here.
+    let response = DiscoveryResponse::decode(Resource::of([ours::cluster("web")]).bytes).unwrap();
+    let [resource] = &response.resources[..] else { panic!("{response:?}") };
+    assert_eq!(resource.type_url, Cluster::type_url());
+    assert_eq!(Kind::Cluster.type_url(), Cluster::type_url());
+    assert_eq!(Cluster::decode(&*resource.value).unwrap(), expected);
+    assert_eq!(resource.value.len(), expected.encoded_len());
+}
+
+fn address(ip: &str) -> Option<Address> {
+    let socket = SocketAddress {
+        address: ip.into(),
+        port_specifier: Some(socket_address::PortSpecifier::PortValue(80)),
+        ..Default::default()
+    };
+    Some(Address { address: Some(address::Address::SocketAddress(socket)) })
+}
+
+/// A locality with one endpoint of the weight 7.
+fn locality(zone: &str, priority: u32, addresses: &[&str]) -> LocalityLbEndpoints {
+    let weight = Some(UInt32Value { value: 7 });
+    let additional = |ip: &&str| endpoint::AdditionalAddress { address: address(ip) };
+    let endpoint = Endpoint {
+        address: address(addresses[0]),
+        additional_addresses: addresses[1..].iter().map(additional).collect(),
+        ..Default::default()
+    };
+
+    LocalityLbEndpoints {
+        locality: Some(Locality { zone: zone.into(), sub_zone: "7".into(), ..Default::default() }),
+        lb_endpoints: vec![LbEndpoint {
+            host_identifier: Some(lb_endpoint::HostIdentifier::Endpoint(endpoint)),
+            load_balancing_weight: weight,
+            ..Default::default()
+        }],
+        load_balancing_weight: weight,
+        priority,
+        ..Default::default()
+    }
+}
+
+#[test]
+#[ignore = "full tier: Envoy's generated code"]
+fn endpoints_have_the_bytes_of_the_generated_code() {
+    let instance = |zone: &str, addresses: &[&str]| dns::Endpoint {
+        instance: NodeKey::new(Tenant::DEFAULT, &"n1".into()).instance(&zone.into()),
+        addresses: addresses.iter().map(|address| address.parse().unwrap()).collect(),
+        port: 80,
+        weight: 7,
+        zone: zone.into(),
+    };
+    let near = ["10.0.0.1", "fd00::1"];
+    let far = ["10.0.0.2"];
+
+    let all = [instance("near", &near), instance("far", &far)];
+    let resource = Resource::of([ours::assignment("web", &all, Some(("near", 1)))]);
+
+    let expected = ClusterLoadAssignment {
+        cluster_name: "web".into(),
+        endpoints: vec![locality("near", 0, &near), locality("far", 1, &far)],
+        ..Default::default()
+    };
+    assert_same(Kind::Endpoints, &resource, &expected);
+}
+
+#[test]
+#[ignore = "full tier: Envoy's generated code"]
+fn the_head_of_a_response_has_the_bytes_of_the_generated_code() {
+    let head = ours::DiscoveryResponse {
+        version_info: "version".into(),
+        type_url: "type".into(),
+        nonce: "nonce".into(),
+        resources: Vec::new(),
+    };
+    let expected = DiscoveryResponse {
+        version_info: "version".into(),
+        type_url: "type".into(),
+        nonce: "nonce".into(),
+        ..Default::default()
+    };
+
+    assert_eq!(head.encode_to_vec(), expected.encode_to_vec());
+}
+
+#[test]
+#[ignore = "full tier: Envoy's generated code"]
+fn a_request_is_read_among_fields_that_we_do_not_know() -> Result<()> {
+    let member = |name: &str, kind| (name.to_owned(), Value { kind: Some(kind) });
+    let fields = HashMap::from([
+        member("token", value::Kind::StringValue("secret".into())),
+        member("number", value::Kind::NumberValue(1.5)),
+        member("object", value::Kind::StructValue(Struct::default())),
+    ]);
+    let node = Node {
+        id: "client".into(),
+        cluster: "unknown to us".into(),
+        metadata: Some(Struct { fields }),
+        locality: Some(Locality { region: "r".into(), zone: "z".into(), sub_zone: "s".into() }),
+        client_features: vec!["unknown to us".into()],
+        ..Default::default()
+    };
+    let sent = DiscoveryRequest {
+        version_info: "unknown to us".into(),
+        node: Some(node),
+        resource_names: vec!["web".into(), "db".into()],
+        type_url: "type".into(),
+        response_nonce: "nonce".into(),
+        error_detail: Some(rpc::Status { code: 3, message: "why".into(), details: Vec::new() }),
+        ..Default::default()
+    };
+
+    let read = ours::DiscoveryRequest::decode(&*sent.encode_to_vec())?;
+
+    assert_eq!(read.resource_names, ["web", "db"]);
+    assert_eq!(read.type_url, "type");
+    assert_eq!(read.response_nonce, "nonce");
+    assert_eq!(read.error_detail.context("no error")?.message, "why");
+
+    let node = read.node.context("no node")?;
+    assert_eq!(node.id, "client");
+    assert_eq!(node.locality.context("no locality")?.zone, "z");
+
+    let fields = node.metadata.context("no metadata")?.fields;
+    assert_eq!(fields["token"].string_value.as_deref(), Some("secret"));
+    assert_eq!(fields["number"].string_value, None);
+    Ok(())
+}

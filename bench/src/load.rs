@@ -3,6 +3,8 @@
 //! The load generator shares two cores with the measured server, so it uses one thread that waits for all connections
 //! at once: for each request one system call to send, one to receive, and a share of one to wait.
 
+#![expect(unsafe_code, reason = "no library makes these system calls as we need them")]
+
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};

@@ -2,6 +2,8 @@
 //!
 //! The generator shares the machine with the measured server, so its own CPU time must be small.
 
+#![expect(unsafe_code, reason = "no library makes these system calls as we need them")]
+
 use std::net::UdpSocket;
 use std::os::fd::AsRawFd;
 use std::time::Duration;

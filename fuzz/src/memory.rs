@@ -1,6 +1,8 @@
 //! Measures how much memory a target uses, with a counting allocator: malicious input must not use much more than its
 //! own length.
 
+#![expect(unsafe_code, reason = "an allocator cannot be written without it")]
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 

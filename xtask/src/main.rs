@@ -41,7 +41,7 @@ enum Command {
     Check,
     /// Run the same checks and fix what can be fixed
     Fix,
-    /// Check the project's own rules only: edges, lengths, purity, headers, words, links
+    /// Check the project's own rules only: edges, lengths of files, purity, headers, links
     Tidy,
     /// Check the Python, JavaScript and shell files and the workflows only
     Lint,

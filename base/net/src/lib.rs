@@ -4,6 +4,8 @@
 //! HTTP client of the sources. `peers` carries requests between servers: one connection for each pair and direction, on
 //! which short messages pass long ones.
 
+#![expect(unsafe_code, reason = "no library makes these system calls as we need them")]
+
 pub mod client;
 pub mod connections;
 mod counts;

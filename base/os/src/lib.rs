@@ -3,6 +3,8 @@
 //! `child` starts a program and ends it with all processes that it started, even if rutter is killed: a second rutter
 //! process, the guard, waits next to the program.
 
+#![expect(unsafe_code, reason = "no library makes these system calls as we need them")]
+
 pub mod child;
 pub mod files;
 mod memory;

@@ -31,6 +31,7 @@ const TASKS: &[Task] = &[
 ];
 
 /// The function whose instructions callgrind counts, by this name.
+#[expect(unsafe_code, reason = "no other symbol has this name")]
 #[unsafe(no_mangle)]
 #[inline(never)]
 pub fn budgets_measured(work: &mut dyn FnMut()) {

@@ -1,5 +1,7 @@
 //! An allocator that counts allocated bytes per thread, so that parallel tests do not affect each other.
 
+#![expect(unsafe_code, reason = "an allocator cannot be written without it")]
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 

@@ -31,8 +31,9 @@ impl StandIn {
     pub async fn start<F: Future<Output = ()> + Send + 'static>(
         handler: impl Fn(Exchange) -> F + Send + Sync + 'static,
     ) -> StandIn {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Url::parse(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
+        let address = listener.local_addr().expect("the listener is bound");
+        let url = Url::parse(&format!("http://{address}")).expect("an address is a valid host");
         let handler = Arc::new(handler);
         let mut serving = JoinSet::new();
         serving.spawn(async move {
@@ -65,14 +66,15 @@ impl Exchange {
             headers.insert(name, HeaderValue::from_str(value).ok()?);
         }
         let length = headers.get("content-length").and_then(|length| length.to_str().ok());
-        let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+        let mut body =
+            vec![0; length.map_or(0, |length| length.parse().expect("our clients send a number"))];
         stream.read_exact(&mut body).await.ok()?;
         Some(Exchange { path, headers, body, stream })
     }
 
     /// The value of a header; empty if it is missing.
     pub fn header(&self, name: &str) -> &str {
-        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
+        self.headers.get(name).map_or("", |value| value.to_str().expect("our clients send text"))
     }
 
     /// Sends a complete response: the status line without its version, more header lines, the body.

@@ -1,4 +1,4 @@
-//! Exceptions from rules: `rule path reason` or `rule path::function reason`, one a line.
+//! Exceptions from rules: `rule path reason`, one a line.
 
 use super::Complaint;
 
@@ -13,13 +13,13 @@ pub(super) fn remove_exceptions(complaints: Vec<Complaint>, list: &str) -> Vec<C
     let mut left = complaints;
     for (number, line) in lines {
         let mut words = line.splitn(3, ' ');
-        let (Some(rule), Some(place), Some(_reason)) = (words.next(), words.next(), words.next())
+        let (Some(rule), Some(path), Some(_reason)) = (words.next(), words.next(), words.next())
         else {
-            left.push(of_the_list(number, "an exception is `rule place reason`"));
+            left.push(of_the_list(number, "an exception is `rule path reason`"));
             continue;
         };
         let before = left.len();
-        left.retain(|complaint| !(complaint.rule == rule && place_of(complaint) == place));
+        left.retain(|complaint| !(complaint.rule == rule && complaint.path == path));
         if left.len() == before {
             left.push(of_the_list(number, "this exception is no longer needed; remove it"));
         }
@@ -27,47 +27,32 @@ pub(super) fn remove_exceptions(complaints: Vec<Complaint>, list: &str) -> Vec<C
     left
 }
 
-fn place_of(complaint: &Complaint) -> String {
-    match &complaint.item {
-        Some(item) => format!("{}::{item}", complaint.path),
-        None => complaint.path.clone(),
-    }
-}
-
 fn of_the_list(line: usize, message: &str) -> Complaint {
-    Complaint { path: LIST.into(), line, rule: "allow", item: None, message: message.into() }
+    Complaint { path: LIST.into(), line, rule: "allow", message: message.into() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn long_function() -> Complaint {
-        Complaint {
-            path: "a.rs".into(),
-            line: 3,
-            rule: "function-length",
-            item: Some("f".into()),
-            message: "long".into(),
-        }
-    }
-
     #[track_caller]
     fn check(list: &str, expected: &[&str]) {
-        let rules = remove_exceptions(vec![long_function()], list);
-        assert_eq!(rules.iter().map(|complaint| complaint.rule).collect::<Vec<_>>(), expected);
+        let long_file =
+            Complaint { path: "a.rs".into(), line: 3, rule: "file-length", message: "long".into() };
+
+        let left = remove_exceptions(vec![long_file], list);
+        assert_eq!(left.iter().map(|complaint| complaint.rule).collect::<Vec<_>>(), expected);
     }
 
     #[test]
-    fn an_exception_names_rule_place_and_reason() {
-        check("# a comment\n\nfunction-length a.rs::f a table, one row after another\n", &[]);
-        check("function-length a.rs::f", &["function-length", "allow"]);
-        check("function-length a.rs too coarse", &["function-length", "allow"]);
+    fn an_exception_names_rule_path_and_reason() {
+        check("# a comment\n\nfile-length a.rs a table, one row after another\n", &[]);
+        check("file-length a.rs", &["file-length", "allow"]);
+        check("purity a.rs another rule", &["file-length", "allow"]);
     }
 
     #[test]
     fn an_unused_exception_is_a_complaint() {
-        let list = "function-length a.rs::f a table\nfile-length b.rs it was long once";
-        check(list, &["allow"]);
+        check("file-length a.rs a table\nfile-length b.rs it was long once", &["allow"]);
     }
 }

@@ -68,7 +68,6 @@ impl Checkout {
                     path: path.clone(),
                     line: error.span().start().line,
                     rule: "parse",
-                    item: None,
                     message: error.to_string(),
                 }),
             }

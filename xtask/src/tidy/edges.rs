@@ -160,7 +160,7 @@ impl MayUse {
 }
 
 fn complain(path: &str, line: usize, message: &str) -> Complaint {
-    Complaint { path: path.into(), line, rule: "edges", item: None, message: message.into() }
+    Complaint { path: path.into(), line, rule: "edges", message: message.into() }
 }
 
 #[cfg(test)]

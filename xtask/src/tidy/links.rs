@@ -66,7 +66,7 @@ fn links(text: &str) -> Vec<(usize, &str)> {
 }
 
 fn complain(path: &str, line: usize, message: String) -> Complaint {
-    Complaint { path: path.into(), line, rule: "links", item: None, message }
+    Complaint { path: path.into(), line, rule: "links", message }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! tidy: the project's own rules, which no compiler checks.
+//! tidy: the project's own rules, which neither the compiler nor clippy checks.
 //!
 //! A rule is a function of the [`Checkout`] (the files that git would commit, and cargo's metadata) that returns
 //! complaints, so its tests need no files. `xtask/allow.txt` lists exceptions with their reasons; an exception that is
@@ -7,16 +7,14 @@
 mod allow;
 mod checkout;
 mod edges;
-mod habits;
 mod lengths;
 mod links;
 mod modules;
+mod portability;
 mod protocols;
 mod purity;
 mod tiers;
 mod walk;
-mod wording;
-mod words;
 
 use std::fmt;
 
@@ -35,8 +33,6 @@ struct Complaint {
     path: String,
     line: usize,
     rule: &'static str,
-    /// The function that violates the rule, if an exception can name one.
-    item: Option<String>,
     message: String,
 }
 
@@ -68,16 +64,12 @@ fn all_rules(checkout: &Checkout) -> Vec<Complaint> {
         edges::no_runtime_in_pure_crates,
         edges::no_simulation_in_the_program,
         edges::lints_are_the_workspaces,
-        habits::no_unwrap_outside_tests,
-        habits::unsafe_in_listed_files,
         lengths::short_files,
-        lengths::short_functions,
         modules::no_dead_files,
         modules::files_begin_with_a_description,
         purity::no_side_effects,
-        words::no_machine_specific_text,
-        words::one_public_registry,
-        wording::technical_terms,
+        portability::no_paths_of_one_machine,
+        portability::one_public_registry,
         links::links_are_valid,
         links::decisions_in_the_index,
         walk::walks_name_definitions,

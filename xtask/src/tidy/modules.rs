@@ -116,7 +116,7 @@ pub fn normal(path: &str) -> String {
 }
 
 fn complain(path: &str, rule: &'static str, message: &str) -> Complaint {
-    Complaint { path: path.into(), line: 1, rule, item: None, message: message.into() }
+    Complaint { path: path.into(), line: 1, rule, message: message.into() }
 }
 
 #[cfg(test)]

@@ -27,7 +27,6 @@ pub(super) fn rows_have_a_test(checkout: &Checkout) -> Vec<Complaint> {
                 path: path.clone(),
                 line: index + 1,
                 rule: "protocols",
-                item: None,
                 message,
             }));
         }

@@ -1,8 +1,8 @@
 //! Pure crates use no sockets, files, clocks, `async`, or maps with random order. All servers must compute the same
 //! bytes from the same log, so `catalog::apply` must not reach anything that can differ between two machines.
 //!
-//! `clippy.toml` in each of these crates bans the same types; this rule also finds what clippy cannot: `async`,
-//! modules, and names inside macros.
+//! Clippy forbids single types and functions (`.config/clippy-pure.toml`). This rule finds what clippy has no lint for:
+//! `async`, and the use of whole modules.
 
 use proc_macro2::{TokenStream, TokenTree};
 use syn::spanned::Spanned;
@@ -14,33 +14,18 @@ use super::{Complaint, PURE_CRATES};
 
 /// Forbidden paths, with the reason. A longer path that contains one of them is forbidden too.
 const BANNED: &[(&[&str], &str)] = &[
-    (&["Instant"], "reads a clock; take a Moment or Timestamp as a parameter"),
-    (&["SystemTime"], "reads a clock; take a Timestamp as a parameter"),
-    (&["collections", "HashMap"], "has another order on each machine; use BTreeMap or imbl"),
-    (&["collections", "HashSet"], "has another order on each machine; use BTreeSet or imbl"),
     (&["collections", "hash_map"], "has another order on each machine; use BTreeMap or imbl"),
-    (&["collections", "*"], "hides HashMap; name what is used"),
-    (&["RandomState"], "is random; two servers would differ"),
     (&["std", "fs"], "touches files; a shell does that"),
     (&["std", "env"], "reads the environment; a shell does that"),
     (&["std", "process"], "touches processes; a shell does that"),
     (&["std", "thread"], "starts threads; a shell does that"),
-    (&["TcpStream"], "is a socket; a shell owns those"),
-    (&["TcpListener"], "is a socket; a shell owns those"),
-    (&["UdpSocket"], "is a socket; a shell owns those"),
-    (&["UnixStream"], "is a socket; a shell owns those"),
-    (&["ToSocketAddrs"], "queries a resolver; a shell does that"),
-    (&["new_v4"], "is random; take the id as a parameter"),
     (&["tokio"], "is a runtime; a shell uses it"),
-    (&["Mutex"], "is a lock; views are immutable"),
-    (&["RwLock"], "is a lock; views are immutable"),
 ];
 
 /// Names that are forbidden inside macros, where there are no paths to parse.
-const BANNED_IN_MACROS: &[&str] =
-    &["async", "await", "tokio", "Instant", "SystemTime", "HashMap", "HashSet", "RandomState"];
+const BANNED_IN_MACROS: &[&str] = &["async", "await", "tokio"];
 
-/// Complains about IO, clocks, randomness and `async` in pure crates, except in their tests.
+/// Complains about these modules and about `async` in pure crates, except in their tests.
 pub(super) fn no_side_effects(checkout: &Checkout) -> Vec<Complaint> {
     let pure = checkout.crates.iter().filter(|krate| PURE_CRATES.contains(&krate.name.as_str()));
     let mut complaints = Vec::new();
@@ -71,7 +56,6 @@ impl Purity<'_> {
             path: self.path.into(),
             line: span.start().line,
             rule: "purity",
-            item: None,
             message,
         });
     }
@@ -186,33 +170,13 @@ mod tests {
     }
 
     #[test]
-    fn clocks_are_forbidden_by_any_path() {
-        check("use std::time::Instant;", &["Instant reads a clock"]);
-        check("use std::time::{Duration, SystemTime as T};", &["SystemTime reads a clock"]);
-        check("fn f() -> u64 { std::time::Instant::now().x() }", &["Instant reads a clock"]);
-        check("fn f() { assert!(g(Instant::now())); }", &["Instant inside a macro"]);
-        check("use std::time::Duration;", &[]);
-    }
-
-    #[test]
-    fn maps_with_random_order_are_forbidden() {
-        let message = "collections::HashMap has another order on each machine";
-        check("use std::collections::HashMap;", &[message]);
-        check("use std::collections::{BTreeMap, HashMap};", &[message]);
-        check("type T = std::collections::HashMap<u8, u8>;", &[message]);
-        check("use std::collections::*;", &["collections::* hides HashMap"]);
-        check("use std::collections::{BTreeMap, BTreeSet};", &[]);
-    }
-
-    #[test]
-    fn files_sockets_and_threads_are_forbidden() {
+    fn modules_with_side_effects_are_forbidden_by_any_path() {
         check("use std::fs::File;", &["std::fs touches files"]);
         check("fn f() { std::fs::read(\"x\"); }", &["std::fs touches files"]);
-        check("use std::net::{IpAddr, UdpSocket};", &["UdpSocket is a socket"]);
+        check("use std::{fmt, env as e};", &["std::env reads the environment"]);
         check("use std::net::{IpAddr, Ipv4Addr, SocketAddr};", &[]);
         check("fn f() { std::thread::spawn(g); }", &["std::thread starts threads"]);
         check("use tokio::sync::watch;", &["tokio is a runtime"]);
-        check("fn f() -> Uuid { Uuid::new_v4() }", &["new_v4 is random"]);
     }
 
     #[test]
@@ -225,13 +189,13 @@ mod tests {
 
     #[test]
     fn tests_are_exempt() {
-        check("#[cfg(test)]\nmod tests { use std::collections::HashMap; }", &[]);
-        check("#[cfg(test)]\nuse std::time::Instant;", &[]);
+        check("#[cfg(test)]\nmod tests { use std::fs; }", &[]);
+        check("#[cfg(test)]\nuse std::thread;", &[]);
     }
 
     #[test]
     fn other_crates_are_exempt() {
-        let text = "//! Doc.\nuse std::time::Instant;\nasync fn f() {}\n";
+        let text = "//! Doc.\nuse std::fs;\nasync fn f() {}\n";
         let checkout = checkout_of("agent", &[("crates/agent/src/lib.rs", text)]);
         assert_eq!(no_side_effects(&checkout), []);
     }

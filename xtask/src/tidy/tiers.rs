@@ -28,7 +28,6 @@ pub(super) fn each_test_has_a_tier(checkout: &Checkout) -> Vec<Complaint> {
                 path: file.path.clone(),
                 line: number,
                 rule: "tiers",
-                item: None,
                 message: format!("this test needs {FULL_TIER}REASON\"]"),
             }));
         }

@@ -28,7 +28,6 @@ pub(super) fn walks_name_definitions(checkout: &Checkout) -> Vec<Complaint> {
                 path: MAP.into(),
                 line: index + 1,
                 rule: "walk",
-                item: None,
                 message,
             }));
         }

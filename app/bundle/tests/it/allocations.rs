@@ -1,5 +1,7 @@
 //! The hot path does not allocate: a counting allocator checks it for many queries.
 
+#![expect(unsafe_code, reason = "an allocator cannot be written without it")]
+
 use catalog::Touched;
 use dns::{Channel, Config, Outcome, Prefer, Responder};
 use harness::dns::schemes::ids;

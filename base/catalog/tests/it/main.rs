@@ -1,6 +1,8 @@
 //! Tests the public interface of the catalog, mostly by properties that must hold for every log, on
 //! random logs with fixed seeds.
 
+#![allow(clippy::unwrap_used, reason = "clippy does not count the helpers here as tests")]
+
 mod acl;
 mod answers;
 mod authority;

@@ -1,5 +1,7 @@
 //! Nodes with real sockets on loopback.
 
+#![allow(clippy::unwrap_used, reason = "clippy does not count the helpers here as tests")]
+
 mod keys;
 
 use gossip::{

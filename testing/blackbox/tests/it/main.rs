@@ -1,5 +1,7 @@
 //! Black-box tests: the real `rutter` in private directories on free ports, queried by `curl`, `dig` and other clients.
 
+#![allow(clippy::unwrap_used, reason = "clippy does not count the helpers here as tests")]
+
 /// Runs each scenario against an agent in memory and against a durable server.
 macro_rules! dev_and_durable {
     ($($(#[$tier:meta])? $scenario:ident)*) => {

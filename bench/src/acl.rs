@@ -3,30 +3,41 @@
 //! Each request to the first has the next of its tokens, so it is not helped by few being used. Through a client agent,
 //! the CPU time is that of both processes.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
 use crate::agents::fleet::member;
+use crate::contest::Contest;
+use crate::dns_load::{self, Querier};
 use crate::http::{self, Connection};
-use crate::measure::{self, ROUNDS, Turn};
+use crate::load::{self, Client, Pool};
+use crate::measure::CpuClock;
 use crate::process::{Server, free_port};
 use crate::queries::{Queries, service_name};
-use crate::{dns_load, load, register};
+use crate::writes::Request;
+use crate::{entrants, register};
 
 const POLICIES: u64 = 1_000;
 const TOKENS: u64 = 10_000;
 const SERVICES: u64 = 1_000;
 const CONNECTIONS: u64 = 32;
-const TURN: Duration = Duration::from_secs(3);
+const RECORDS: RangeInclusive<u16> = 3..=3;
 
-/// A server, its client agent once that gets the requests, and whether they have a token.
-struct Side {
+/// A server and its client agent, and whether requests to them have a token.
+struct Site {
     server: Server,
-    gossip: u16,
-    agent: Option<Server>,
+    agent: Server,
     has_tokens: bool,
+}
+
+/// Where requests are sent.
+#[derive(Clone, Copy)]
+enum Entry {
+    Server,
+    Agent,
 }
 
 fn secret(number: u64) -> String {
@@ -68,101 +79,136 @@ fn protected(ports: &[String]) -> Result<Server> {
     Ok(server)
 }
 
-impl Side {
-    fn start(has_tokens: bool) -> Result<Side> {
+impl Site {
+    fn start(has_tokens: bool, questions: &Queries) -> Result<Site> {
         let gossip = free_port()?;
         let ports = ["-bind=127.0.0.1".to_owned(), format!("-serf-lan-port={gossip}")];
-        let server = if has_tokens {
+        let mut server = if has_tokens {
             protected(&ports)?
         } else {
             Server::rutter_with(|_| Ok(ports.to_vec()))?
         };
+
         load::fill_at(server.http_port, "/v1/catalog/register?token=root", SERVICES * 3, instance)?;
-        Ok(Side { server, gossip, agent: None, has_tokens })
+        dns_load::until_ready(&mut server, questions, &RECORDS)?;
+
+        Ok(Site { server, agent: start_agent(gossip)?, has_tokens })
     }
 
-    /// Starts the agent, and uses each token there once, as the first use waits for the server.
-    fn add_agent(&mut self) -> Result<()> {
-        let (mut agent, _) = member(
-            "agent",
-            &["-serf-lan-port=0", &format!("-retry-join=127.0.0.1:{}", self.gossip)],
-        )?;
-        let path =
-            |number| format!("/v1/health/service/{}?token={}", service_name(0), secret(number));
-        agent.wait(|it| Ok(Connection::open(it.http_port)?.get(&path(0))?.0 == 200))?;
-        let mut connection = Connection::open(agent.http_port)?;
-        for number in 0..TOKENS {
-            ensure!(connection.get(&path(number))?.0 == 200, "the agent refuses token {number}");
+    fn port(&self, entry: Entry) -> u16 {
+        match entry {
+            Entry::Server => self.server.http_port,
+            Entry::Agent => self.agent.http_port,
         }
-        self.agent = Some(agent);
-        Ok(())
     }
 
-    fn port(&self) -> u16 {
-        self.agent.as_ref().unwrap_or(&self.server).http_port
+    fn clock(&self, entry: Entry) -> Result<CpuClock> {
+        match entry {
+            Entry::Server => self.server.cpu_clock(),
+            Entry::Agent => CpuClock::with_workers(&[self.agent.pid(), self.server.pid()]),
+        }
     }
 
-    /// Runs requests. `write` appends one without a token; the header is inserted after its first line.
-    fn turn(
+    fn readers(&self, entry: Entry) -> Result<Pool<impl Client + use<>>> {
+        let (status, body) = Connection::open(self.port(entry))?.get(&health_path(0))?;
+        ensure!(status == 200 && body.len() > 500, "{}", String::from_utf8_lossy(&body));
+
+        let request = |_, out: &mut Vec<u8>| http::get(out, "/v1/health/service/svc-00000?passing");
+        self.pool(entry, request, Some(&body.into()))
+    }
+
+    fn writers(&self, entry: Entry) -> Result<Pool<impl Client + use<>>> {
+        self.pool(entry, register::WRITE.to_rutter, None)?.warmed_by(register::WRITE.rows)
+    }
+
+    /// `request` appends a request without a token. The header is inserted after its first line.
+    fn pool(
         &self,
-        body: Option<&Arc<[u8]>>,
-        write: impl Fn(u64, &mut Vec<u8>) + Copy,
-    ) -> Result<Turn> {
+        entry: Entry,
+        request: Request,
+        expected: Option<&Arc<[u8]>>,
+    ) -> Result<Pool<impl Client + use<>>> {
         let has_tokens = self.has_tokens;
         let with_token = move |number, out: &mut Vec<u8>| {
             let start = out.len();
-            write(number, out);
+            request(number, out);
+
             if has_tokens {
-                let at = start
-                    + out[start..].iter().position(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+                let first_line = out[start..].iter().position(|byte| *byte == b'\n');
+                let at = start + first_line.expect("a request has a line") + 1;
                 out.splice(at..at, format!("X-Consul-Token: {}\r\n", secret(number)).into_bytes());
             }
         };
-        let client = |_| match body {
+
+        let client = |_| match expected {
             Some(body) => http::Pusher::new(with_token).expecting(body),
             None => http::Pusher::new(with_token),
         };
-        let pids: Vec<_> = self.agent.iter().chain([&self.server]).map(Server::pid).collect();
-        measure::turn_of(&pids, || load::push(self.port(), (0..CONNECTIONS).map(client), TURN))
+        Pool::open(&[self.port(entry)], (0..CONNECTIONS).map(client))
     }
 }
 
-/// Fills both servers, then measures them alternately.
+fn health_path(token: u64) -> String {
+    format!("/v1/health/service/{}?passing&token={}", service_name(0), secret(token))
+}
+
+/// Starts an agent, and uses each token there once, because the first use waits for the server.
+fn start_agent(gossip: u16) -> Result<Server> {
+    let join = format!("-retry-join=127.0.0.1:{gossip}");
+    let (mut agent, _) = member("agent", &["-serf-lan-port=0", &join])?;
+    agent.wait(|agent| Ok(Connection::open(agent.http_port)?.get(&health_path(0))?.0 == 200))?;
+
+    let mut connection = Connection::open(agent.http_port)?;
+    for token in 0..TOKENS {
+        let (status, _) = connection.get(&health_path(token))?;
+        ensure!(status == 200, "the agent refuses token {token}");
+    }
+    Ok(agent)
+}
+
+fn questions() -> Queries {
+    Queries::mixed(1 << 14, SERVICES, service_name)
+}
+
+/// Fills the servers, then measures them in turns.
 pub fn run() -> Result<()> {
-    in_rounds(ROUNDS)
+    let questions = questions();
+    let protected = entrants::rutters(|| Site::start(true, &questions))?;
+    let open = Site::start(false, &questions)?;
+
+    for (entry, place) in [(Entry::Server, "a server"), (Entry::Agent, "an agent")] {
+        let reads = |site: &Site| Ok(site.readers(entry)?.into_side(site.clock(entry)?));
+        Contest::new(&format!("read at {place}"))
+            .with_rutters(&protected, reads)?
+            .with_peer("no ACLs", reads(&open)?)?
+            .run()?;
+
+        let writes = |site: &Site| Ok(site.writers(entry)?.into_side(site.clock(entry)?));
+        Contest::new(&format!("registration at {place}"))
+            .with_rutters(&protected, writes)?
+            .with_peer("no ACLs", writes(&open)?)?
+            .run()?;
+    }
+
+    let side = |server| Querier::new(server, &questions, RECORDS).into_side();
+    Contest::new("query")
+        .with_rutters(&protected, |site| side(&site.server))?
+        .with_peer("no ACLs", side(&open.server)?)?
+        .run()
 }
 
-/// The same with this number of turns for each.
-pub fn in_rounds(rounds: usize) -> Result<()> {
-    let mut sides = [Side::start(true)?, Side::start(false)?];
-    let questions = Queries::mixed(1 << 14, SERVICES, service_name);
-    for side in &mut sides {
-        dns_load::until_ready(&mut side.server, &questions, &(3..=3))?;
+/// Sends each kind of request with tokens and without, and compares nothing.
+pub fn train(length: Duration) -> Result<()> {
+    let questions = questions();
+
+    for has_tokens in [true, false] {
+        let site = Site::start(has_tokens, &questions)?;
+        Querier::new(&site.server, &questions, RECORDS).push(length)?;
+
+        for entry in [Entry::Server, Entry::Agent] {
+            site.readers(entry)?.push(length)?;
+            site.writers(entry)?.push(length)?;
+        }
     }
-    let rounds = rounds as u64;
-    let compare =
-        |sides: &[Side; 2], operation: &str, turn: &dyn Fn(&Side, u64) -> Result<Turn>| {
-            let (mut with, mut without) = (Vec::new(), Vec::new());
-            for round in 0..rounds {
-                with.push(turn(&sides[0], round)?);
-                without.push(turn(&sides[1], round)?);
-            }
-            measure::compare(operation, &with, "no ACLs", &without);
-            anyhow::Ok(())
-        };
-    let path = format!("/v1/health/service/{}?passing", service_name(0));
-    let read = |side: &Side, _| {
-        let (status, body) =
-            Connection::open(side.port())?.get(&format!("{path}&token={}", secret(0)))?;
-        ensure!(status == 200 && body.len() > 500, "{}", String::from_utf8_lossy(&body));
-        side.turn(Some(&body.into()), |_, out| http::get(out, &path))
-    };
-    let write =
-        |side: &Side, round| side.turn(None, |number, out| register::request(round, number, out));
-    compare(&sides, "read", &read)?;
-    compare(&sides, "query", &|side, _| dns_load::turn(&side.server, &questions, TURN, &(3..=3)))?;
-    compare(&sides, "write", &write)?;
-    sides.iter_mut().try_for_each(Side::add_agent)?;
-    compare(&sides, "read at an agent", &read)?;
-    compare(&sides, "write at an agent", &|side, round| write(side, rounds + round))
+    Ok(())
 }

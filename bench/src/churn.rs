@@ -1,99 +1,65 @@
-//! Registrations at a constant rate during a load, each removed again later.
+//! Changes a catalog during a benchmark: registers instances, and removes each again soon after.
 
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use crate::http::Connection;
 
-/// The changes and their rate.
-pub struct Churn<R, D> {
-    /// The server's HTTP port.
-    pub http_port: u16,
-    /// Registrations a second, and the same number of removals.
-    pub each: u32,
-    /// The body of the registration with this number.
-    pub register: R,
-    /// The body of the removal of that registration.
-    pub deregister: D,
-}
+/// How many of these instances exist at a time.
+const ALIVE: u64 = 20;
 
-/// The number of registrations that exist at a time for each connection; then each new one replaces the oldest.
-const STANDING: u64 = 2;
-
-/// The number of connections that share the changes: under load, a response may take longer than the pause between
-/// changes.
-const CONNECTIONS: u32 = 10;
-
-/// How late the last change may be.
+/// How late the last of the changes at a constant rate may be.
 const LATE: Duration = Duration::from_millis(500);
 
-impl<R, D> Churn<R, D>
-where
-    R: Fn(u64) -> String + Sync,
-    D: Fn(u64) -> String + Sync,
-{
-    /// Makes changes while `load` runs. Returns the load's result and the number of changes.
-    ///
-    /// All registrations are removed at the end.
-    pub fn during<T>(&self, load: impl FnOnce() -> Result<T>) -> Result<(T, u64)> {
-        let over = AtomicBool::new(false);
-        std::thread::scope(|scope| {
-            let over = &over;
-            let changing: Vec<_> = (0..CONNECTIONS)
-                .map(|nth| scope.spawn(move || self.run(u64::from(nth), over)))
-                .collect();
-            let given = load();
-            over.store(true, Ordering::Relaxed);
-            let mut changes = 0;
-            for thread in changing {
-                changes += thread.join().expect("a changing thread panicked")?;
-            }
-            Ok((given?, changes))
-        })
+/// The body of the request for the instance with this number.
+pub type Body = fn(u64) -> String;
+
+/// The changes at one server.
+pub struct Churn {
+    connection: Connection,
+    registration: Body,
+    removal: Body,
+    registered: u64,
+    removed: u64,
+}
+
+impl Churn {
+    /// Connects to the server.
+    pub fn open(http_port: u16, registration: Body, removal: Body) -> Result<Churn> {
+        let connection = Connection::open(http_port)?;
+        Ok(Churn { connection, registration, removal, registered: 0, removed: 0 })
     }
 
-    /// One connection's share of the changes.
-    fn run(&self, nth: u64, over: &AtomicBool) -> Result<u64> {
-        let mut connection = Connection::open(self.http_port)?;
-        let (began, step) = (Instant::now(), Duration::from_secs(1) / self.each);
-        let due = |number: u64| -> Result<Duration> {
-            Ok(step * u32::try_from(number).context("a short run")?)
-        };
-        let mut standing = VecDeque::new();
-        let (mut number, mut changes, mut late) = (nth, 0, Duration::ZERO);
-        loop {
-            if let Some(early) = due(number)?.checked_sub(began.elapsed()) {
-                std::thread::sleep(early);
+    /// Makes this many changes, one after another. Once enough instances exist, removals and registrations alternate.
+    pub fn change(&mut self, count: u32) -> Result<()> {
+        for _ in 0..count {
+            if self.registered - self.removed < ALIVE {
+                let body = (self.registration)(self.registered);
+                self.connection.put("/v1/catalog/register", body.as_bytes())?;
+                self.registered += 1;
+            } else {
+                let body = (self.removal)(self.removed);
+                self.connection.put("/v1/catalog/deregister", body.as_bytes())?;
+                self.removed += 1;
             }
-            if over.load(Ordering::Relaxed) {
-                break;
-            }
-            late = began.elapsed() - due(number)?;
-            connection.put("/v1/catalog/register", (self.register)(number).as_bytes())?;
-            standing.push_back(number);
-            changes += 1;
-            if standing.len() as u64 > STANDING {
-                changes += self.remove_oldest(&mut connection, &mut standing)?;
-            }
-            number += u64::from(CONNECTIONS);
         }
+        Ok(())
+    }
+
+    /// Makes one change in each `interval`, for `length`. It is an error if the server cannot keep up.
+    pub fn keep_changing(&mut self, interval: Duration, length: Duration) -> Result<()> {
+        let began = Instant::now();
+        let mut due = Duration::ZERO;
+
+        while due < length {
+            self.change(1)?;
+            due += interval;
+            std::thread::sleep(due.saturating_sub(began.elapsed()));
+        }
+
+        let late = began.elapsed().saturating_sub(length);
         ensure!(late < LATE, "the changes were {late:?} late");
-        while !standing.is_empty() {
-            changes += self.remove_oldest(&mut connection, &mut standing)?;
-        }
-        Ok(changes)
-    }
-
-    fn remove_oldest(
-        &self,
-        connection: &mut Connection,
-        standing: &mut VecDeque<u64>,
-    ) -> Result<u64> {
-        let Some(oldest) = standing.pop_front() else { return Ok(0) };
-        connection.put("/v1/catalog/deregister", (self.deregister)(oldest).as_bytes())?;
-        Ok(1)
+        Ok(())
     }
 }

@@ -10,18 +10,55 @@ use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, si
 use aws_sigv4::sign::v4::SigningParams;
 use serde_json::{Value, json};
 
+use crate::contest::Contest;
 use crate::http::{self, Connection};
-use crate::measure::{self, ROUNDS, Turn};
+use crate::load::{Client, Pool};
 use crate::process::Server;
-use crate::{load, queries};
+use crate::{entrants, queries};
 
 const CONNECTIONS: u64 = 32;
-const TURN: Duration = Duration::from_secs(3);
 const INSTANCES: usize = 100;
 const REGISTRATIONS: usize = 900;
 
-/// Registers the instances, then measures both reads alternately.
+/// A server with the instances of one service in a namespace.
+struct Registry {
+    server: Server,
+    namespace: Value,
+}
+
+/// Registers the instances, then measures both reads in turns.
 pub fn run() -> Result<()> {
+    let registries = entrants::rutters(filled)?;
+    let first = &registries[0].process;
+
+    // A server of its own, so that its turns do not count as the background work of another side.
+    let other = filled()?.server;
+    let mut health_query = Vec::new();
+    http::get(&mut health_query, "/v1/health/service/web?passing");
+    let health = readers(&other, health_query)?.into_side(other.cpu_clock()?);
+
+    Contest::new("DiscoverInstances; limits: 60 µs, and CPU × 2")
+        .with_rutters(&registries, |Registry { server, .. }| {
+            Ok(discoverers(server)?.into_side(server.cpu_clock()?))
+        })?
+        .with_peer("the health query", health)?
+        .run()?;
+
+    until_in_dns(first)
+}
+
+/// Discovers and registers instances, without a peer.
+pub fn train(length: Duration) -> Result<()> {
+    let registry = filled()?;
+    discoverers(&registry.server)?.push(length)?;
+    until_in_dns(&registry)
+}
+
+fn names() -> Value {
+    json!({ "NamespaceName": "bench.example", "ServiceName": "web" })
+}
+
+fn filled() -> Result<Registry> {
     let block = r#"cloud_map { port = -1 access_keys { KEY = "secret" } }"#;
     let server = Server::rutter_with(|_| Ok(vec!["-hcl".to_owned(), block.to_owned()]))?;
     let mut api = Connection::open(server.http_port)?;
@@ -32,28 +69,17 @@ pub fn run() -> Result<()> {
     for number in 0..INSTANCES {
         call(&mut api, "RegisterInstance", &registration(&web, number))?;
     }
-    let names = json!({ "NamespaceName": "bench.example", "ServiceName": "web" });
-    let found = call(&mut api, "DiscoverInstances", &names)?;
+
+    let found = call(&mut api, "DiscoverInstances", &names())?;
     ensure!(found["Instances"].as_array().map(Vec::len) == Some(INSTANCES), "{found}");
-    let mut health = Vec::new();
-    http::get(&mut health, "/v1/health/service/web?passing");
-    let (mut discovered, mut queried) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        discovered.push(one_turn(&server, &signed("DiscoverInstances", &names)?)?);
-        queried.push(one_turn(&server, &health)?);
-    }
-    println!(
-        "  {INSTANCES} instances, {} bytes, {CONNECTIONS} connections",
-        found.to_string().len()
-    );
-    measure::compare("request", &discovered, "health query", &queried);
-    println!("  limits: 60 µs, and twice the CPU of the health query");
-    let growing = service(&mut api, &namespace, "growing")?;
-    until_in_dns(&server, &mut api, &growing)
+    Ok(Registry { server, namespace })
 }
 
 /// Each time includes the sync of the log.
-fn until_in_dns(server: &Server, api: &mut Connection, service: &Value) -> Result<()> {
+fn until_in_dns(Registry { server, namespace }: &Registry) -> Result<()> {
+    let mut api = Connection::open(server.http_port)?;
+    let service = &service(&mut api, namespace, "growing")?;
+
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(("127.0.0.1", server.dns_port))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -78,10 +104,13 @@ fn until_in_dns(server: &Server, api: &mut Connection, service: &Value) -> Resul
     Ok(())
 }
 
-fn one_turn(server: &Server, request: &[u8]) -> Result<Turn> {
-    let clients =
-        (0..CONNECTIONS).map(|_| http::Pusher::new(|_, out| out.extend_from_slice(request)));
-    measure::turn(server.pid(), || load::push(server.http_port, clients, TURN))
+fn discoverers(server: &Server) -> Result<Pool<impl Client + use<>>> {
+    readers(server, signed("DiscoverInstances", &names())?)
+}
+
+fn readers(server: &Server, request: Vec<u8>) -> Result<Pool<impl Client + use<>>> {
+    let write = move |_, out: &mut Vec<u8>| out.extend_from_slice(&request);
+    Pool::open(&[server.http_port], (0..CONNECTIONS).map(|_| http::Pusher::new(write.clone())))
 }
 
 fn service(api: &mut Connection, namespace: &Value, name: &str) -> Result<Value> {

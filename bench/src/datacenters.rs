@@ -1,45 +1,60 @@
 //! CPU per DNS query for 10,000 names of another datacenter, compared with the same names at that datacenter's server.
 
-use std::time::Duration;
+use std::ops::RangeInclusive;
 
 use anyhow::Result;
 
-use crate::measure::{self, ROUNDS};
+use crate::agents::fleet;
+use crate::contest::Contest;
+use crate::dns_load::{self, Querier};
 use crate::process::{Server, free_port};
 use crate::queries::{Queries, service_name};
-use crate::{dns_load, load};
+use crate::{entrants, load};
 
 const SERVICES: u64 = 10_000;
-const TURN: Duration = Duration::from_secs(3);
+const QUESTIONS: u64 = 1 << 16;
+const RECORDS: RangeInclusive<u16> = 3..=3;
 
-/// Fills dc1, joins dc2 to it, and sends the same queries to both in turns.
+/// The servers of two datacenters, of which only the first has instances.
+struct Federation {
+    home: Server,
+    distant: Server,
+}
+
+/// Sends the same queries to both datacenters in turns.
 pub fn run() -> Result<()> {
-    let port = free_port()?;
-    let mut home = Server::rutter_with(|_| {
-        Ok(vec![format!("-serf-wan-port={port}"), "-bind=127.0.0.1".into()])
-    })?;
-    let flags = [
-        "-datacenter=dc2".into(),
-        "-bind=127.0.0.1".into(),
-        format!("-retry-join-wan=127.0.0.1:{port}"),
-    ];
-    let mut distant = Server::rutter_with(|_| Ok(flags.to_vec()))?;
-    load::fill(home.http_port, SERVICES * 3, crate::acl::instance)?;
-    let questions = Queries::of_names(1 << 16, SERVICES, |service, _| {
-        format!(
-            "{}.service.dc1.consul",
-            service.map_or_else(|absent| format!("absent-{absent}"), service_name)
-        )
+    let questions = Queries::of_names(QUESTIONS, SERVICES, |service, _| {
+        let name = service.map_or_else(|absent| format!("absent-{absent}"), service_name);
+        format!("{name}.service.dc1.consul")
     });
-    dns_load::until_ready(&mut home, &questions, &(3..=3))?;
-    dns_load::until_ready(&mut distant, &questions, &(3..=3))?;
-    // The first queries make it fetch the rows.
-    let _warming = dns_load::turn(&distant, &questions, TURN, &(3..=3));
-    let (mut far, mut near) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        far.push(dns_load::turn(&distant, &questions, TURN, &(3..=3))?);
-        near.push(dns_load::turn(&home, &questions, TURN, &(3..=3))?);
+    let federations = entrants::rutters(|| Federation::start(&questions))?;
+
+    let side = |server| Querier::new(server, &questions, RECORDS).into_side();
+    Contest::new("query in the other datacenter")
+        .with_rutters(&federations, |federation| side(&federation.distant))?
+        .with_peer("the home datacenter", side(&federations[0].process.home)?)?
+        .run()
+}
+
+impl Federation {
+    fn start(questions: &Queries) -> Result<Federation> {
+        let port = free_port()?;
+        let mut home = Server::rutter_with(|_| {
+            Ok(vec![format!("-serf-wan-port={port}"), "-bind=127.0.0.1".into()])
+        })?;
+        let mut distant = Server::rutter_with(|_| {
+            let join = format!("-retry-join-wan=127.0.0.1:{port}");
+            Ok(vec!["-datacenter=dc2".into(), "-bind=127.0.0.1".into(), join])
+        })?;
+
+        load::fill(home.http_port, SERVICES * 3, crate::acl::instance)?;
+        dns_load::until_ready(&mut home, questions, &RECORDS)?;
+        dns_load::until_ready(&mut distant, questions, &RECORDS)?;
+
+        // The distant server fetches each name at its first query.
+        for question in questions.take(0, QUESTIONS as usize) {
+            fleet::ask(&distant, question)?;
+        }
+        Ok(Federation { home, distant })
     }
-    measure::compare("query", &far, "local", &near);
-    Ok(())
 }

@@ -2,33 +2,31 @@
 //! static zone.
 //!
 //! 10,000 services with 3 instances each on 1,000 nodes; 70 % A, 20 % SRV, 10 % NXDOMAIN, with EDNS, in mixed case.
-//! Meanwhile 100 registrations and 100 removals a second change the services that are queried. The CPU time of the
-//! changes is measured separately, without queries, and subtracted.
+//! Before each of rutter's turns, three registrations and three removals change the services that are queried, which is
+//! 200 changes for each second of queries. The CPU time of these changes does not count.
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
 use crate::agents::fleet::{self, Fleet};
 use crate::churn::Churn;
-use crate::dns_load;
-use crate::load;
-use crate::measure::{self, ROUNDS, Spread, Turn};
+use crate::contest::{Contest, Side};
+use crate::dns_load::{self, Querier};
 use crate::metrics::Scrape;
-use crate::peers::{self, Peer};
 use crate::process::Server;
 use crate::queries::{Queries, service_name};
+use crate::{entrants, load, peers};
 
 const SERVICES: u64 = 10_000;
 const INSTANCES: u64 = 3;
 const NODES: u64 = 1_000;
 const QUESTIONS: u64 = 1 << 16;
-const TURN: Duration = Duration::from_secs(3);
 
-/// Registrations a second, and the same number of removals.
-const CHANGES: u32 = 100;
+/// The changes before each turn.
+const CHANGES: u32 = 6;
 
 /// The number of records in a response, while a fourth instance may exist.
 const RECORDS: RangeInclusive<u16> = 3..=4;
@@ -36,72 +34,78 @@ const RECORDS: RangeInclusive<u16> = 3..=4;
 /// The minimal share of responses that the hot path must make.
 const HOT: f64 = 0.999;
 
-/// Fills rutter and Knot, then measures the server, Knot and the agent in turn.
+/// Selects the node of a fleet that is queried.
+type Place = fn(&Fleet) -> &Server;
+
+const PLACES: [(&str, Place); 2] =
+    [("query at a server", |fleet| &fleet.server), ("query at an agent", |fleet| &fleet.agents[0])];
+
+/// Fills rutter and Knot, then compares first the server and then the agent with Knot.
 pub fn run() -> Result<()> {
-    let (fleet, questions) = filled()?;
-    let mut knot = Peer::start("knot", peers::KNOT, |settings| {
+    let questions = questions();
+    let fleets = entrants::rutters(|| filled(&questions))?;
+    let knots = entrants::peers("knot", peers::KNOT, |settings| {
         let mut knot = Server::knot("consul", &zone(), settings)?;
-        dns_load::until_ready(&mut knot, &questions, &RECORDS).map(|()| knot)
+        dns_load::until_ready(&mut knot, &questions, &RECORDS)?;
+        Ok(knot)
     })?;
-    let ours = [("server", &fleet.server), ("agent", &fleet.agents[0])];
-    let before = ours.map(|(_, node)| Scrape::of(node.http_port));
-    let mut our_turns = ours.map(|_| Vec::new());
-    for _ in 0..ROUNDS {
-        our_turns[0].push(our_turn(&fleet, &fleet.server, &questions)?);
-        knot.take_turns(|knot| dns_load::turn(knot, &questions, TURN, &RECORDS))?;
-        our_turns[1].push(our_turn(&fleet, &fleet.agents[0], &questions)?);
-    }
-    let their_turns = knot.best("query");
-    for (((name, node), before), turns) in ours.into_iter().zip(before).zip(our_turns) {
-        let (turns, costs): (Vec<Turn>, Vec<f64>) = turns.into_iter().unzip();
-        let costs = Spread::of(costs).show(0);
-        println!(
-            "  {name}, {CHANGES} registrations and removals a second each: CPU µs a change {costs}, subtracted"
-        );
-        measure::compare("query", &turns, "knot", &their_turns);
-        hot_path(&before?, &Scrape::of(node.http_port)?)?;
+
+    for (operation, place) in PLACES {
+        let measured = place(&fleets[0].process);
+        let before = Scrape::of(measured.http_port)?;
+
+        Contest::new(operation)
+            .with_rutters(&fleets, |fleet| our_side(fleet, place, &questions))?
+            .with_peers(&knots, |knot| Querier::new(knot, &questions, RECORDS).into_side())?
+            .run()?;
+
+        hot_path(&before, &Scrape::of(measured.http_port)?)?;
     }
     Ok(())
 }
 
-/// A server with all instances, an agent that holds them, and the queries.
-pub fn filled() -> Result<(Fleet, Queries)> {
+/// Queries a server and an agent between changes, without a peer.
+pub fn train(length: Duration) -> Result<()> {
+    let questions = questions();
+    let fleet = filled(&questions)?;
+
+    for (_, place) in PLACES {
+        let mut churn = churn(&fleet)?;
+        let mut querier = Querier::new(place(&fleet), &questions, RECORDS);
+
+        let began = Instant::now();
+        while began.elapsed() < length {
+            churn.change(CHANGES)?;
+            querier.push(Duration::from_millis(30))?;
+        }
+    }
+    Ok(())
+}
+
+fn questions() -> Queries {
+    Queries::mixed(QUESTIONS, SERVICES, service_name)
+}
+
+/// A server with all instances, and an agent that holds them.
+fn filled(questions: &Queries) -> Result<Fleet> {
     let fleet = Fleet::start(1, &[])?;
     load::fill(fleet.server.http_port, SERVICES * INSTANCES, registration)?;
-    let questions = Queries::mixed(QUESTIONS, SERVICES, service_name);
+
     // The agent fetches each name at its first query.
     for question in questions.take(0, QUESTIONS as usize) {
         fleet::ask(&fleet.agents[0], question)?;
     }
-    Ok((fleet, questions))
+    Ok(fleet)
 }
 
-/// Measures queries during changes. Returns the turn without the CPU time of the changes, and that time for one change
-/// in microseconds.
-pub fn our_turn(fleet: &Fleet, server: &Server, questions: &Queries) -> Result<(Turn, f64)> {
-    let churn = Churn {
-        http_port: fleet.server.http_port,
-        each: CHANGES,
-        register: extra_registration,
-        deregister: extra_removal,
-    };
-    let mut changed = 0;
-    let mut queried = measure::turn(server.pid(), || {
-        let load = || dns_load::plausible(server, questions, TURN, &RECORDS);
-        let (answered, changes) = churn.during(load)?;
-        changed = changes;
-        Ok(answered)
-    })?;
-    let quiet = measure::turn(server.pid(), || {
-        let load = || {
-            std::thread::sleep(TURN);
-            Ok(())
-        };
-        Ok(churn.during(load)?.1)
-    })?;
-    queried.cpu_seconds -= quiet.cpu_seconds / quiet.operations * changed as f64;
-    queried.generator_seconds -= quiet.generator_seconds / quiet.operations * changed as f64;
-    Ok((queried, quiet.cpu_us()))
+fn churn(fleet: &Fleet) -> Result<Churn> {
+    Churn::open(fleet.server.http_port, extra_registration, extra_removal)
+}
+
+fn our_side<'a>(fleet: &'a Fleet, place: Place, questions: &'a Queries) -> Result<Side<'a>> {
+    let mut churn = churn(fleet)?;
+    let side = Querier::new(place(fleet), questions, RECORDS).into_side()?;
+    Ok(side.prepared_by(move || churn.change(CHANGES)))
 }
 
 /// Prints and checks the share of responses made on the hot path, by the server's own counters.
@@ -131,13 +135,13 @@ fn registration(number: u64) -> String {
 /// A fourth instance of a service, on a node that does not have one.
 fn extra_registration(number: u64) -> String {
     let service = extra_service(number);
-    instance_on(node_of(service, INSTANCES), service, &format!("extra-{number}"), 30_000)
+    instance_on(node_of(service, INSTANCES), service, "extra", 30_000)
 }
 
 fn extra_removal(number: u64) -> String {
     let service = extra_service(number);
     let (node, name) = (node_of(service, INSTANCES), service_name(service));
-    format!(r#"{{"Node":"node-{node:04}","ServiceID":"{name}-extra-{number}"}}"#)
+    format!(r#"{{"Node":"node-{node:04}","ServiceID":"{name}-extra"}}"#)
 }
 
 fn extra_service(number: u64) -> u64 {

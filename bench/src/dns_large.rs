@@ -1,9 +1,9 @@
 //! DNS of one service with 5,000 instances while it changes, compared with the same server without changes.
 //!
-//! There are five instances on each of 1,000 nodes; the queries are as in `dns`, all for this service. Ten changes a
-//! second, half registrations and half removals, whose CPU time is included. How long it takes to publish a view is
-//! read from the server's histogram, and measured again with all instances on one node, which then changes twenty times
-//! as often. The largest responses are also measured over TCP.
+//! There are five instances on each of 1,000 nodes; the queries are as in `dns`, all for this service. Each turn of
+//! 100 ms begins with a registration or a removal, whose CPU time is included. How long it takes to publish a view is
+//! read from the server's histogram, and measured again with all instances on one node, which then changes without
+//! a pause. The largest responses are also measured over TCP.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -11,20 +11,23 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::churn::Churn;
-use crate::dns_load;
-use crate::load;
-use crate::measure::{self, ROUNDS, Turn};
+use crate::contest::{Contest, Side};
+use crate::dns_load::{self, Querier};
 use crate::metrics::Scrape;
 use crate::process::Server;
 use crate::queries::{self, A, Queries, SRV};
+use crate::{entrants, load, measure};
 
 const INSTANCES: u64 = 5_000;
 const NODES: u64 = 1_000;
 const QUESTIONS: u64 = 1 << 12;
-const TURN: Duration = Duration::from_secs(3);
 
-/// Registrations a second, and the same number of removals.
-const CHANGES: u32 = 5;
+/// A turn has one change, so that there are ten a second.
+const TURN: Duration = Duration::from_millis(100);
+const ROUNDS: usize = 80;
+
+/// The number of changes on the node that has all instances.
+const CROWD_CHANGES: u32 = 600;
 
 /// The number of records that fit into the 1,232 bytes that queries offer.
 const RECORDS: RangeInclusive<u16> = 10..=100;
@@ -34,28 +37,34 @@ const TCP_QUESTIONS: u64 = 2_000;
 
 const PUBLISH: &str = "rutter_publish_seconds";
 
-/// Fills a server, then measures it alternately with and without changes.
+/// Fills the servers, then measures them in turns with and without changes.
 pub fn run() -> Result<()> {
-    let mut server = Server::rutter()?;
-    load::fill(server.http_port, INSTANCES, registration)?;
     let questions = Queries::mixed(QUESTIONS, 1, |_| "large".into());
-    dns_load::until_ready(&mut server, &questions, &RECORDS)?;
-    let churn = Churn {
-        http_port: server.http_port,
-        each: CHANGES,
-        register: |number| registration(INSTANCES + number),
-        deregister: removal,
+    let filled = || {
+        let mut server = Server::rutter()?;
+        load::fill(server.http_port, INSTANCES, registration)?;
+        dns_load::until_ready(&mut server, &questions, &RECORDS)?;
+        Ok(server)
     };
-    over_tcp(&server)?;
-    let (mut changing, mut still) = (Vec::new(), Vec::new());
+    let changing = entrants::rutters(filled)?;
+    let unchanged = filled()?;
+
+    let server = &changing[0].process;
+    over_tcp(server)?;
+
     let before = Scrape::of(server.http_port)?;
-    for _ in 0..ROUNDS {
-        changing.push(changing_turn(&server, &questions, &churn)?);
-        still.push(dns_load::turn(&server, &questions, TURN, &RECORDS)?);
-    }
-    measure::compare("query", &changing, "still", &still);
-    publishes("with queries", &server, &before)?;
-    on_one_node(&server)
+    Contest::new("query")
+        .in_turns_of(TURN)
+        .in_rounds(ROUNDS)
+        .with_rutters(&changing, |server| changing_side(server, &questions))?
+        .with_peer(
+            "rutter without changes",
+            Querier::new(&unchanged, &questions, RECORDS).into_side()?,
+        )?
+        .run()?;
+    publishes("with queries", server, &before)?;
+
+    on_one_node(server)
 }
 
 /// Prints how long it took to publish a view since an earlier scrape.
@@ -90,40 +99,36 @@ fn over_tcp(server: &Server) -> Result<()> {
 
 /// The same number of instances of another service on one node, while some of them change.
 fn on_one_node(server: &Server) -> Result<()> {
-    let instance = |number: u64| {
+    fn instance(number: u64) -> String {
         format!(
             r#"{{"Node":"node-0000","Address":"10.0.0.1","Service":{{"ID":"crowd-{number}","Service":"crowd","Port":{}}}}}"#,
             20_000 + number % 10_000
         )
-    };
+    }
+
     let before = Scrape::of(server.http_port)?;
     load::fill(server.http_port, INSTANCES, instance)?;
     publishes("filling one node", server, &before)?;
-    let churn = Churn {
-        http_port: server.http_port,
-        each: 20 * CHANGES,
-        register: |number| instance(INSTANCES + number),
-        deregister: |number| {
-            format!(r#"{{"Node":"node-0000","ServiceID":"crowd-{}"}}"#, INSTANCES + number)
-        },
-    };
+
+    let mut churn = Churn::open(
+        server.http_port,
+        |number| instance(INSTANCES + number),
+        |number| format!(r#"{{"Node":"node-0000","ServiceID":"crowd-{}"}}"#, INSTANCES + number),
+    )?;
     let before = Scrape::of(server.http_port)?;
-    churn.during(|| {
-        std::thread::sleep(TURN);
-        Ok(())
-    })?;
+    churn.change(CROWD_CHANGES)?;
     publishes("all on one node", server, &before)
 }
 
-fn changing_turn(
-    server: &Server,
-    questions: &Queries,
-    churn: &Churn<impl Fn(u64) -> String + Sync, impl Fn(u64) -> String + Sync>,
-) -> Result<Turn> {
-    measure::turn(server.pid(), || {
-        let load = || dns_load::plausible(server, questions, TURN, &RECORDS);
-        Ok(churn.during(load)?.0)
-    })
+fn changing_side<'a>(server: &'a Server, questions: &'a Queries) -> Result<Side<'a>> {
+    let mut churn =
+        Churn::open(server.http_port, |number| registration(INSTANCES + number), removal)?;
+    let mut querier = Querier::new(server, questions, RECORDS);
+
+    Ok(Side::new(server.cpu_clock()?, move |length| {
+        churn.change(1)?;
+        querier.push(length)
+    }))
 }
 
 fn registration(number: u64) -> String {

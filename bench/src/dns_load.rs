@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::measure::{self, Turn};
+use crate::contest::Side;
 use crate::packets::{BATCH, UdpClient};
 use crate::process::Server;
 use crate::queries::{Queries, Tally};
@@ -20,26 +20,83 @@ const SOCKETS: usize = 8;
 /// How long a response over TCP may take.
 const TCP_LIMIT: Duration = Duration::from_secs(10);
 
-/// Sends queries for `length`. The responses must be plausible, with a number of records in the given range.
-pub fn turn(
-    server: &Server,
-    questions: &Queries,
-    length: Duration,
-    records: &RangeInclusive<u16>,
-) -> Result<Turn> {
-    measure::turn(server.pid(), || plausible(server, questions, length, records))
+/// The share of NXDOMAIN is checked once there are this many responses. In fewer, it varies too much.
+const ENOUGH_RESPONSES: u64 = 10_000;
+
+/// Sends queries to one server, and goes on in their list from one turn to the next.
+pub struct Querier<'a> {
+    server: &'a Server,
+    questions: &'a Queries,
+    /// How many records a response may have.
+    records: RangeInclusive<u16>,
+    next: usize,
+    tally: Tally,
 }
 
-/// The same without measuring. Returns the number of responses.
-pub fn plausible(
-    server: &Server,
-    questions: &Queries,
-    length: Duration,
-    records: &RangeInclusive<u16>,
-) -> Result<u64> {
-    let tally = send_queries(server.dns_port, questions, length, records)?;
-    tally.is_plausible()?;
-    Ok(tally.full + tally.nx)
+impl<'a> Querier<'a> {
+    /// `records` is how many records a response may have.
+    pub fn new(server: &'a Server, questions: &'a Queries, records: RangeInclusive<u16>) -> Self {
+        Self { server, questions, records, next: 0, tally: Tally::default() }
+    }
+
+    /// Sends queries for `length`, and returns the number of responses. It is an error if they are not plausible.
+    pub fn push(&mut self, length: Duration) -> Result<u64> {
+        let before = self.tally.answered();
+        self.send(length)?;
+
+        if self.tally.answered() == before || self.next as u64 >= ENOUGH_RESPONSES {
+            self.tally.is_plausible()?;
+        }
+        Ok(self.tally.answered() - before)
+    }
+
+    /// Makes it the load of a side in a contest.
+    pub fn into_side(mut self) -> Result<Side<'a>> {
+        Ok(Side::new(self.server.cpu_clock()?, move |length| self.push(length)))
+    }
+
+    /// Sends queries for `length`, and at least one batch on each socket.
+    fn send(&mut self, length: Duration) -> Result<()> {
+        // The kernel assigns a socket to one of the server's threads by its port. With new ports in each turn, no side
+        // keeps a lucky or an unlucky assignment.
+        let open = |_| UdpClient::open(self.server.dns_port);
+        let mut clients: Vec<UdpClient> = (0..SOCKETS).map(open).collect::<Result<_>>()?;
+        let mut outstanding = [0; SOCKETS];
+
+        let began = Instant::now();
+        let mut is_running = true;
+        while is_running || outstanding.iter().any(|&count| count > 0) {
+            for (client, outstanding) in clients.iter_mut().zip(&mut outstanding) {
+                if is_running && *outstanding == 0 {
+                    *outstanding = client.send(&self.questions.take(self.next, BATCH))?;
+                    self.next += *outstanding;
+                }
+            }
+
+            for (client, outstanding) in clients.iter_mut().zip(&mut outstanding) {
+                if *outstanding > 0 {
+                    *outstanding = self.receive(client, *outstanding)?;
+                }
+            }
+
+            is_running = began.elapsed() < length;
+        }
+        Ok(())
+    }
+
+    /// Counts the responses that have arrived, and returns how many are still outstanding.
+    fn receive(&mut self, client: &mut UdpClient, outstanding: usize) -> Result<usize> {
+        let received = client.receive(outstanding)?;
+        if received == 0 {
+            self.tally.lost += outstanding as u64;
+            return Ok(0);
+        }
+
+        for answer in client.answers(received) {
+            self.tally.count(answer, &self.records);
+        }
+        Ok(outstanding - received)
+    }
 }
 
 /// Waits until a server returns records.
@@ -49,7 +106,9 @@ pub fn until_ready(
     records: &RangeInclusive<u16>,
 ) -> Result<()> {
     server.wait(|server| {
-        Ok(send_queries(server.dns_port, questions, Duration::ZERO, records)?.full > 0)
+        let mut querier = Querier::new(server, questions, records.clone());
+        querier.send(Duration::ZERO)?;
+        Ok(querier.tally.full > 0 && querier.tally.wrong == 0)
     })
 }
 
@@ -71,41 +130,4 @@ pub fn over_tcp(port: u16, question: &[u8], times: u64) -> Result<u64> {
         bytes += u64::from(length);
     }
     Ok(bytes)
-}
-
-/// Sends queries for `length`, and at least one batch for each socket.
-fn send_queries(
-    port: u16,
-    questions: &Queries,
-    length: Duration,
-    records: &RangeInclusive<u16>,
-) -> Result<Tally> {
-    let mut clients: Vec<UdpClient> =
-        (0..SOCKETS).map(|_| UdpClient::open(port)).collect::<Result<_>>()?;
-    let mut outstanding = [0; SOCKETS];
-    let (mut tally, mut next, began) = (Tally::default(), 0, Instant::now());
-    let mut is_running = true;
-    while is_running || outstanding.iter().any(|&count| count > 0) {
-        for (client, outstanding) in clients.iter_mut().zip(&mut outstanding) {
-            if is_running && *outstanding == 0 {
-                *outstanding = client.send(&questions.take(next, BATCH))?;
-                next += *outstanding;
-            }
-        }
-        for (client, outstanding) in clients.iter_mut().zip(&mut outstanding) {
-            if *outstanding == 0 {
-                continue;
-            }
-            let received = client.receive(*outstanding)?;
-            client.answers(received).for_each(|answer| tally.count(answer, records));
-            if received == 0 {
-                tally.lost += *outstanding as u64;
-                *outstanding = 0;
-            } else {
-                *outstanding -= received;
-            }
-        }
-        is_running = began.elapsed() < length;
-    }
-    Ok(tally)
 }

@@ -195,7 +195,7 @@ fn unheld_writes(servers: &Servers, round: u64, idle: f64) -> Result<Spread> {
             http::put(out, "/v1/catalog/register", body.as_bytes());
         };
         let clients = (0..64).map(|_| http::Pusher::new(write));
-        let load = || load::push_to(&servers.ports(), clients, Duration::from_secs(4));
+        let load = || load::Pool::open(&servers.ports(), clients)?.push(Duration::from_secs(4));
         let turn = measure::turn_of(&servers.pids(), load)?;
         Ok(turn.cpu_us() - idle * 1e6 / turn.rate())
     };

@@ -9,55 +9,70 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::contest::Contest;
 use crate::http::{self, Connection};
-use crate::load;
-use crate::measure::{self, ROUNDS, Turn};
-use crate::peers::{self, Peer};
+use crate::load::{self, Client, Pool};
 use crate::process::Server;
+use crate::{entrants, peers};
 
 const CONNECTIONS: u64 = 32;
-const TURN: Duration = Duration::from_secs(3);
 
 /// The services, by their number of instances.
 const SIZES: [u64; 2] = [3, 100];
 
 /// Fills rutter, gives nginx the responses as files, then measures both alternately.
 pub fn run() -> Result<()> {
-    let ours = Server::rutter()?;
+    let rutters = entrants::rutters(|| {
+        let server = Server::rutter()?;
+        fill(&server)?;
+        Ok(server)
+    })?;
+
     let mut files = Vec::new();
     for size in SIZES {
-        load::fill(ours.http_port, size, |number| registration(size, number))?;
-        let body = ask_once(&ours, &path(size))?;
-        let (shown, expected) = (without_indexes(&body)?, expected(size));
-        ensure!(shown == expected, "not what was registered:\n{shown}\n{expected}");
-        files.push((path(size).trim_end_matches("?passing").to_owned(), body));
+        let name = path(size).trim_end_matches("?passing").to_owned();
+        files.push((name, ask_once(&rutters[0].process, &path(size))?));
     }
-    let mut nginx = Peer::start("nginx", peers::NGINX, |it| Server::nginx(&files, it))?;
-    for (size, (_, body)) in SIZES.into_iter().zip(files) {
-        let body = Arc::from(body);
-        let mut our_turns = Vec::new();
-        for _ in 0..ROUNDS {
-            our_turns.push(one_turn(&ours, &path(size), &body)?);
-            nginx.take_turns(|nginx| one_turn(nginx, &path(size), &body))?;
-        }
-        println!("  {size} instances, {} bytes, {CONNECTIONS} connections", body.len());
-        nginx.compare("request", &our_turns);
+    let nginx = entrants::peers("nginx", peers::NGINX, |settings| Server::nginx(&files, settings))?;
+
+    for (size, (_, body)) in SIZES.into_iter().zip(&files) {
+        let operation = format!("read of {size} instances, {} bytes", body.len());
+        let side = |server: &Server| Ok(readers(server, size)?.into_side(server.cpu_clock()?));
+
+        Contest::new(&operation).with_rutters(&rutters, side)?.with_peers(&nginx, side)?.run()?;
     }
     Ok(())
 }
 
 /// Fills a server and reads from it, without a peer.
-pub fn train(server: &Server) -> Result<()> {
-    SIZES.into_iter().try_for_each(|size| {
-        load::fill(server.http_port, size, |number| registration(size, number))?;
-        one_turn(server, &path(size), &ask_once(server, &path(size))?.into()).map(drop)
-    })
+pub fn train(server: &Server, length: Duration) -> Result<()> {
+    fill(server)?;
+
+    for size in SIZES {
+        readers(server, size)?.push(length)?;
+    }
+    Ok(())
 }
 
-fn one_turn(server: &Server, path: &str, body: &Arc<[u8]>) -> Result<Turn> {
-    let client = |_| http::Pusher::new(|_, out| http::get(out, path)).expecting(body);
-    let clients = (0..CONNECTIONS).map(client);
-    measure::turn(server.pid(), || load::push(server.http_port, clients, TURN))
+fn fill(server: &Server) -> Result<()> {
+    for size in SIZES {
+        load::fill(server.http_port, size, |number| registration(size, number))?;
+
+        let shown = without_indexes(&ask_once(server, &path(size))?)?;
+        let expected = expected(size);
+        ensure!(shown == expected, "not what was registered:\n{shown}\n{expected}");
+    }
+    Ok(())
+}
+
+fn readers(server: &Server, size: u64) -> Result<Pool<impl Client + use<>>> {
+    let body = Arc::from(ask_once(server, &path(size))?);
+    let client = |_| {
+        let path = path(size);
+        http::Pusher::new(move |_, out: &mut Vec<u8>| http::get(out, &path)).expecting(&body)
+    };
+
+    Pool::open(&[server.http_port], (0..CONNECTIONS).map(client))
 }
 
 fn ask_once(server: &Server, path: &str) -> Result<Vec<u8>> {

@@ -13,7 +13,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
+use crate::contest::Side;
 use crate::http::Connection;
+use crate::measure::CpuClock;
 
 /// Connections that fill a server before it is measured.
 const FILLERS: u64 = 32;
@@ -70,51 +72,81 @@ pub trait Client {
     fn receive(&mut self, received: &mut Vec<u8>, out: &mut Vec<u8>) -> Result<bool>;
 }
 
-/// Runs clients for `length`, one connection each, and returns the number of completed operations.
-///
-/// Requests that are outstanding at the end are waited for and counted.
-pub fn push<C: Client>(
-    port: u16,
-    clients: impl IntoIterator<Item = C>,
-    length: Duration,
-) -> Result<u64> {
-    push_to(&[port], clients, length)
+/// Connections that stay open from one turn to the next, each with its client.
+pub struct Pool<C> {
+    ends: Vec<End<C>>,
+    waiting: Waiting,
+    chunk: Vec<u8>,
+    /// The number of the next request.
+    next: u64,
 }
 
-/// The same with the clients' connections distributed over several servers.
-pub fn push_to<C: Client>(
-    ports: &[u16],
-    clients: impl IntoIterator<Item = C>,
-    length: Duration,
-) -> Result<u64> {
-    let waiting = Waiting::new()?;
-    let mut ends = Vec::new();
-    for (client, port) in clients.into_iter().zip(ports.iter().cycle()) {
-        ends.push(End::open(*port, client)?);
-        waiting.add(&ends[ends.len() - 1].stream, ends.len() - 1)?;
+impl<C: Client> Pool<C> {
+    /// Opens a connection for each client, and distributes the connections over the servers with these ports.
+    pub fn open(ports: &[u16], clients: impl IntoIterator<Item = C>) -> Result<Self> {
+        let waiting = Waiting::new()?;
+        let mut ends = Vec::new();
+
+        for (client, port) in clients.into_iter().zip(ports.iter().cycle()) {
+            let end = End::open(*port, client)?;
+            waiting.add(&end.stream, ends.len())?;
+            ends.push(end);
+        }
+
+        Ok(Self { ends, waiting, chunk: vec![0; CHUNK], next: 0 })
     }
-    let (mut next, mut finished) = (0, 0);
-    for end in &mut ends {
-        end.request(next)?;
-        next += 1;
-    }
-    let (began, mut chunk) = (Instant::now(), vec![0; CHUNK]);
-    let mut ready = Vec::new();
-    while finished < next {
-        waiting.wait(&mut ready)?;
-        let is_running = began.elapsed() < length;
-        for &number in &ready {
-            let end = &mut ends[number];
-            if end.receive(&mut chunk).with_context(|| format!("operation {}", end.requested))? {
+
+    /// Sends requests for `length`, and returns the number of completed operations.
+    ///
+    /// Requests that are outstanding at the end are waited for and counted.
+    pub fn push(&mut self, length: Duration) -> Result<u64> {
+        let began = Instant::now();
+        let first = self.next;
+
+        for end in &mut self.ends {
+            end.request(self.next)?;
+            self.next += 1;
+        }
+
+        let mut finished = 0;
+        let mut ready = Vec::new();
+        while first + finished < self.next {
+            self.waiting.wait(&mut ready)?;
+            let is_running = began.elapsed() < length;
+
+            for &number in &ready {
+                let end = &mut self.ends[number];
+                let received = end.receive(&mut self.chunk);
+                if !received.with_context(|| format!("operation {}", end.requested))? {
+                    continue;
+                }
+
                 finished += 1;
                 if is_running {
-                    end.request(next)?;
-                    next += 1;
+                    end.request(self.next)?;
+                    self.next += 1;
                 }
             }
         }
+
+        Ok(finished)
     }
-    Ok(finished)
+
+    /// Completes at least this many operations, for example so that each key exists before it is overwritten.
+    pub fn warmed_by(mut self, operations: u64) -> Result<Self> {
+        while self.next < operations {
+            self.push(Duration::from_millis(100))?;
+        }
+        Ok(self)
+    }
+
+    /// Makes it the load of a side in a contest.
+    pub fn into_side<'a>(mut self, clock: CpuClock) -> Side<'a>
+    where
+        C: 'a,
+    {
+        Side::new(clock, move |length| self.push(length))
+    }
 }
 
 /// A client and its socket.

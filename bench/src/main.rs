@@ -1,8 +1,7 @@
 //! Benchmarks that print a ratio against a peer in the same run.
 //!
-//! A single figure depends as much on the machine as on the program, so every run measures rutter and a peer
-//! alternately, A B A B …, and prints medians, their range and the ratio of the medians. CPU time is what the kernel
-//! accounts to the process (`/proc/PID/stat`), not elapsed time.
+//! A single figure depends as much on the machine as on the program, so rutter and a peer take short turns in a
+//! [`contest`], which prints the median of the paired ratios. Benchmarks without a peer print medians with their range.
 //!
 //! Run by `cargo xtask bench [NAME]`; `bench/RESULTS.md` has the current figures.
 
@@ -12,11 +11,14 @@ mod checks;
 mod churn;
 mod cloud_map;
 mod cluster;
+mod contest;
 mod datacenters;
 mod dns;
 mod dns_large;
 mod dns_load;
 mod ecs;
+mod entrants;
+#[cfg(feature = "fleet")]
 mod fleet;
 mod gossip;
 mod grpc;
@@ -50,6 +52,7 @@ mod turns;
 mod vip;
 mod waiters;
 mod watchers;
+mod writes;
 mod xds;
 
 use anyhow::{Result, bail, ensure};
@@ -108,6 +111,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
+    #[cfg(feature = "fleet")]
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
@@ -120,6 +124,12 @@ fn main() -> Result<()> {
     if names == ["--train"] {
         return training::run();
     }
+    if let [flag, port] = &names[..]
+        && flag == xds::clients::FLAG
+    {
+        return xds::clients::run(port.parse()?);
+    }
+
     if let Some(unknown) = names.iter().find(|name| !BENCHES.iter().any(|held| held.name == **name))
     {
         let all: Vec<_> = BENCHES.iter().map(|held| held.name).collect();
@@ -131,12 +141,21 @@ fn main() -> Result<()> {
     let seconds: u64 = chosen.iter().map(|held| held.seconds).sum();
     println!("machine: {}", measure::machine());
     println!("{} benchmarks, about {} min in all", chosen.len(), seconds.div_ceil(60));
+
+    // One rejected run should not cost the results of the others.
+    let mut failed = Vec::new();
     for (number, Bench { name, run, .. }) in chosen.iter().enumerate() {
         let began = Instant::now();
         println!("\n{name} ({} of {})", number + 1, chosen.len());
-        run()?;
+
+        if let Err(error) = run() {
+            println!("  failed: {error:#}");
+            failed.push(*name);
+        }
         println!("{name} took {} s", began.elapsed().as_secs());
     }
+
+    ensure!(failed.is_empty(), "these benchmarks have no result: {}", failed.join(", "));
     Ok(())
 }
 

@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike;
 
-/// The number of turns for each side of a comparison.
+/// How often a figure is measured that has no peer.
 pub const ROUNDS: usize = 5;
 
 /// The ticks a second in `/proc/PID/stat`: on Linux always 100, whatever the kernel's own clock.
@@ -25,13 +27,45 @@ pub fn cpu_seconds(pid: u32) -> Result<f64> {
 
 /// The same for a process and all of its running children, such as another server's workers.
 pub fn tree_seconds(pid: u32) -> Result<f64> {
+    with_descendants(pid)?.into_iter().map(cpu_seconds).sum()
+}
+
+fn with_descendants(pid: u32) -> Result<Vec<u32>> {
     let path = format!("/proc/{pid}/task/{pid}/children");
     let children = std::fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
-    let mut seconds = cpu_seconds(pid)?;
+
+    let mut all = vec![pid];
     for child in children.split_whitespace() {
-        seconds += tree_seconds(child.parse()?)?;
+        all.extend(with_descendants(child.parse()?)?);
     }
-    Ok(seconds)
+    Ok(all)
+}
+
+/// Shows the CPU time of a program precisely enough for a turn of some milliseconds.
+pub enum CpuClock {
+    /// The sum of these running processes.
+    Processes(Vec<u32>),
+    /// The sum of our own children that have ended, for a program that is started for each operation.
+    EndedChildren,
+}
+
+impl CpuClock {
+    /// The clock of these processes, and of the workers that they have now.
+    pub fn with_workers(pids: &[u32]) -> Result<CpuClock> {
+        let trees: Result<Vec<_>> = pids.iter().copied().map(with_descendants).collect();
+        Ok(CpuClock::Processes(trees?.concat()))
+    }
+
+    /// The CPU seconds so far, user and system.
+    pub fn seconds(&self) -> Result<f64> {
+        match self {
+            CpuClock::Processes(pids) => pids.iter().copied().map(exact_seconds).sum(),
+            CpuClock::EndedChildren => {
+                let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
+                Ok((usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6)
+            }
+        }
+    }
 }
 
 /// CPU seconds of a process to the nanosecond, for one that uses less than a tick in seconds.
@@ -77,8 +111,6 @@ pub struct Turn {
     pub took: Duration,
     /// The CPU time that the measured process used.
     pub cpu_seconds: f64,
-    /// The CPU time that this process used to generate the load.
-    pub generator_seconds: f64,
 }
 
 impl Turn {
@@ -91,11 +123,6 @@ impl Turn {
     pub fn cpu_us(&self) -> f64 {
         self.cpu_seconds * 1e6 / self.operations
     }
-
-    /// CPU microseconds that this process used to generate an operation.
-    pub fn generator_us(&self) -> f64 {
-        self.generator_seconds * 1e6 / self.operations
-    }
 }
 
 /// Measures one turn: `load` runs and returns the number of completed operations.
@@ -105,15 +132,14 @@ pub fn turn(pid: u32, load: impl FnOnce() -> Result<u64>) -> Result<Turn> {
 
 /// The same for several processes, with the sum of their CPU time.
 pub fn turn_of(pids: &[u32], load: impl FnOnce() -> Result<u64>) -> Result<Turn> {
-    let own = std::process::id();
     let all_seconds = || pids.iter().map(|pid| tree_seconds(*pid)).sum::<Result<f64>>();
-    let (before, own_before) = (all_seconds()?, cpu_seconds(own)?);
+
+    let before = all_seconds()?;
     let began = Instant::now();
     let operations = load()? as f64;
     let took = began.elapsed();
-    let (cpu_seconds, generator_seconds) =
-        (all_seconds()? - before, cpu_seconds(own)? - own_before);
-    Ok(Turn { operations, took, cpu_seconds, generator_seconds })
+
+    Ok(Turn { operations, took, cpu_seconds: all_seconds()? - before })
 }
 
 /// The median of some figures, with the lowest and the highest.
@@ -141,21 +167,6 @@ impl Spread {
     pub fn show(&self, digits: usize) -> String {
         format!("{:.digits$} ({:.digits$} to {:.digits$})", self.median, self.low, self.high)
     }
-}
-
-/// Prints rates and CPU time of both sides, and the ratios of their medians.
-pub fn compare(operation: &str, ours: &[Turn], peer: &str, theirs: &[Turn]) {
-    let rate = |turns: &[Turn]| Spread::of(turns.iter().map(Turn::rate));
-    let cpu = |turns: &[Turn]| Spread::of(turns.iter().map(Turn::cpu_us));
-    for (name, turns) in [("rutter", ours), (peer, theirs)] {
-        println!("  {name:8} {operation}/s   {}", rate(turns).show(0));
-        println!("  {name:8} CPU µs/{operation}   {}", cpu(turns).show(2));
-        let generator = Spread::of(turns.iter().map(Turn::generator_us));
-        println!("  {name:8} generator's CPU µs/{operation}   {}", generator.show(2));
-    }
-    let rates = rate(ours).median / rate(theirs).median;
-    let cpus = cpu(ours).median / cpu(theirs).median;
-    println!("  rutter to {peer}: rate × {rates:.2}, CPU per {operation} × {cpus:.2}");
 }
 
 /// A description of the machine, for the line above the figures.

@@ -5,19 +5,17 @@
 
 use std::fmt::Write;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::dns_load;
-use crate::measure::ROUNDS;
+use crate::contest::Contest;
+use crate::dns_load::{self, Querier};
 use crate::mesos::{self, Master, PER_SERVICE, TASKS};
-use crate::peers::{self, Peer};
 use crate::process::Server;
 use crate::queries::{Queries, SRV};
+use crate::{entrants, peers};
 
 const QUESTIONS: u64 = 1 << 16;
-const TURN: Duration = Duration::from_secs(3);
 const RECORDS: RangeInclusive<u16> = PER_SERVICE as u16..=PER_SERVICE as u16;
 
 /// Starts both servers with the same names, then measures them alternately.
@@ -27,27 +25,27 @@ pub fn run() -> Result<()> {
     let blocks = format!(
         "mesos_dns {{ http_port = -1 }} source \"mesos\" \"bench\" {{ masters = [\"{url}\"] }}"
     );
-    let mut ours = Server::rutter_with(|_| Ok(vec![format!("-hcl={blocks}")]))?;
+
     let apps = (TASKS / PER_SERVICE) as u64;
     let queries = Queries::of_names(QUESTIONS, apps, |app, kind| match (app, kind) {
         (Ok(app), SRV) => format!("_app-{app}._tcp.marathon.mesos"),
         (Ok(app), _) => format!("app-{app}.marathon.mesos"),
         (Err(absent), _) => format!("absent-{absent}.marathon.mesos"),
     });
-    let is_ready =
-        |it: &Server| Ok(dns_load::plausible(it, &queries, Duration::ZERO, &RECORDS).is_ok());
-    ours.wait(is_ready)?;
-    let mut knot = Peer::start("knot", peers::KNOT, |settings| {
-        let mut knot = Server::knot("mesos", &zone(), settings)?;
-        knot.wait(is_ready).map(|()| knot)
+
+    let when_ready = |mut server: Server| {
+        dns_load::until_ready(&mut server, &queries, &RECORDS)?;
+        Ok(server)
+    };
+    let rutters = entrants::rutters(|| {
+        when_ready(Server::rutter_with(|_| Ok(vec![format!("-hcl={blocks}")]))?)
     })?;
-    let mut our_turns = Vec::new();
-    for _ in 0..ROUNDS {
-        our_turns.push(dns_load::turn(&ours, &queries, TURN, &RECORDS)?);
-        knot.take_turns(|knot| dns_load::turn(knot, &queries, TURN, &RECORDS))?;
-    }
-    knot.compare("query", &our_turns);
-    Ok(())
+    let knots = entrants::peers("knot", peers::KNOT, |settings| {
+        when_ready(Server::knot("mesos", &zone(), settings)?)
+    })?;
+
+    let side = |server| Querier::new(server, &queries, RECORDS).into_side();
+    Contest::new("query").with_rutters(&rutters, side)?.with_peers(&knots, side)?.run()
 }
 
 /// The names that are queried and the targets of their SRV records. The hash in a target is replaced by a number of the

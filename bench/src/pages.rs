@@ -21,6 +21,7 @@ const SERVICES: u64 = 5_000;
 const LIMIT: f64 = 0.05;
 const ROUNDS: usize = 5;
 const TURN: Duration = Duration::from_secs(8);
+const BETWEEN_CHANGES: Duration = Duration::from_millis(10);
 
 /// The time in which all pages get their first view.
 const SETTLE: Duration = Duration::from_secs(4);
@@ -54,22 +55,19 @@ pub fn run() -> Result<()> {
     let port = server.http_port;
     load::fill(port, 3 * SERVICES, |number| registration("first", number))?;
     // The factor spreads the changes over all services.
-    let churn = Churn {
-        http_port: port,
-        each: 50,
-        register: |number| registration("more", number * 13),
-        deregister: |number: u64| {
+    let mut churn = Churn::open(
+        port,
+        |number| registration("more", number * 13),
+        |number| {
             format!(r#"{{"Node":"n{}","ServiceID":"more-{}"}}"#, number * 13 % 997, number * 13)
         },
-    };
-    let share = || {
-        let measured = || {
-            std::thread::sleep(SETTLE);
-            let before = measure::cpu_seconds(server.pid())?;
-            std::thread::sleep(TURN);
-            Ok((measure::cpu_seconds(server.pid())? - before) / TURN.as_secs_f64())
-        };
-        churn.during(measured).map(|(share, _)| share)
+    )?;
+    let mut share = || -> Result<f64> {
+        churn.keep_changing(BETWEEN_CHANGES, SETTLE)?;
+
+        let before = measure::cpu_seconds(server.pid())?;
+        churn.keep_changing(BETWEEN_CHANGES, TURN)?;
+        Ok((measure::cpu_seconds(server.pid())? - before) / TURN.as_secs_f64())
     };
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;

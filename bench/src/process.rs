@@ -1,5 +1,6 @@
 //! Starts rutter and its peers as child processes: private directories, free ports, killed when dropped.
 
+use std::cell::RefCell;
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,6 +12,7 @@ use nix::unistd::Pid;
 use tempfile::TempDir;
 
 use crate::http::Connection;
+use crate::measure::CpuClock;
 use crate::peers;
 
 /// How long a server may take to become ready.
@@ -179,6 +181,11 @@ impl Server {
         self.child.id()
     }
 
+    /// The clock that shows its CPU time, with that of its workers.
+    pub fn cpu_clock(&self) -> Result<CpuClock> {
+        CpuClock::with_workers(&[self.pid()])
+    }
+
     /// Kills it and its workers, and waits until they are gone.
     pub fn end(&mut self) {
         let path = format!("/proc/{0}/task/{0}/children", self.child.id());
@@ -224,8 +231,24 @@ impl Drop for Server {
     }
 }
 
+thread_local! {
+    /// The program that [`with_program`] has put in the place of the measured one.
+    static OTHER_PROGRAM: RefCell<Option<PathBuf>> = const { RefCell::new(None) };
+}
+
+/// Runs the set-up of a benchmark so that each rutter it starts is this program.
+pub fn with_program<T>(program: PathBuf, start: impl FnOnce() -> T) -> T {
+    OTHER_PROGRAM.set(Some(program));
+    let started = start();
+    OTHER_PROGRAM.set(None);
+    started
+}
+
 /// A command that runs the measured program.
 pub fn program() -> Result<Command> {
+    if let Some(other) = OTHER_PROGRAM.with_borrow(Clone::clone) {
+        return Ok(Command::new(other));
+    }
     std::env::var_os("RUTTER_BIN").map(Command::new).context("RUTTER_BIN names no binary")
 }
 

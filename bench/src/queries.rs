@@ -88,9 +88,14 @@ impl Tally {
         }
     }
 
+    /// The number of correct responses.
+    pub fn answered(&self) -> u64 {
+        self.full + self.nx
+    }
+
     /// Whether the responses correspond to the mix of queries.
     pub fn is_plausible(&self) -> anyhow::Result<()> {
-        let answered = self.full + self.nx;
+        let answered = self.answered();
         let share = self.nx as f64 / answered as f64;
         ensure!(self.lost * 1000 < answered, "lost queries: {self:?}");
         ensure!(answered > 0 && self.wrong * 1000 < answered, "wrong responses: {self:?}");

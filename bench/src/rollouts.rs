@@ -1,20 +1,24 @@
 //! All sources during deployments: what one change costs in a small and in a large system, and how long a task is served
 //! after it has stopped.
 
+use crate::contest::{Contest, Side};
+use crate::entrants;
 use crate::http::Connection;
-use crate::measure::{Spread, exact_seconds};
 use crate::process::Server;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use fakes::systems::State::{Ready, Starting, Stopped};
 use fakes::systems::{self, System, Task, tasks};
 use serde_json::Value;
+use std::cell::RefCell;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
 /// The tasks of a service, and how many of them a step of a rollout replaces.
 const TASKS: u32 = 20;
 const STEP: u32 = 5;
-const CHANGES: u32 = 41;
+/// The number of events that are measured, and how many tasks stop so that there are enough for the warm-up too.
+const ROUNDS: usize = 150;
+const STOPPED: u32 = 200;
 /// The shortest interval that all sources accept.
 const INTERVAL_S: u32 = 5;
 const LIMIT: Duration = Duration::from_secs(300);
@@ -24,13 +28,14 @@ pub fn changes() -> Result<()> {
     for (kind, large) in
         [("marathon", 100_000), ("mesos", 100_000), ("ecs", 100_000), ("docker", 10_000)]
     {
-        let (few, many) = (cost(kind, 1_000)?, cost(kind, large)?);
-        println!(
-            "  {kind}: CPU µs of a change: {} with 1000, {} with {large}: × {:.2}",
-            few.show(0),
-            many.show(0),
-            many.median / few.median
-        );
+        let many = entrants::rutters(|| Followed::start(kind, large))?;
+        let few = Followed::start(kind, 1_000)?;
+
+        Contest::new(&format!("event of {kind} among {large} tasks"))
+            .in_rounds(ROUNDS)
+            .with_rutters(&many, Followed::side)?
+            .with_peer("1,000 tasks", few.side()?)?
+            .run()?;
     }
     Ok(())
 }
@@ -49,28 +54,50 @@ fn get(server: &Server, path: &str) -> Result<Value> {
     Ok(serde_json::from_slice(&Connection::open(server.http_port)?.get(path)?.1)?)
 }
 
-/// The server's CPU time from the event about the end of a task until the catalog has it, with the reads that follow.
-fn cost(kind: &str, size: u32) -> Result<Spread> {
-    let of_service =
-        |at: u32, count, state| tasks(&format!("app{at}"), at * TASKS..at * TASKS + count, state);
-    let mut system = systems::start(kind)?;
-    system.apply(&Vec::from_iter((0..size / TASKS).flat_map(|at| of_service(at, TASKS, Ready))));
-    let server = start(kind, &*system, 3600, size)?;
-    // The source reads again when its events begin.
-    sleep(Duration::from_secs(2) + Duration::from_micros(100) * size);
-    let stopped: Vec<Task> = (0..CHANGES).flat_map(|at| of_service(at, 1, Stopped)).collect();
-    system.apply(&stopped);
-    let synced = || anyhow::Ok(server.log()?.matches("source synced").count());
-    let costs = stopped.iter().map(|task| {
-        let (count, before, began) = (synced()?, exact_seconds(server.pid())?, Instant::now());
-        system.announce(task);
-        while synced()? == count {
-            ensure!(began.elapsed() < LIMIT / 10, "{kind} did not apply an event");
-            sleep(Duration::from_millis(30));
-        }
-        Ok((exact_seconds(server.pid())? - before) * 1e6)
-    });
-    Ok(Spread::of(costs.collect::<Result<Vec<_>>>()?))
+/// A system, and a server that follows it but does not know yet that some tasks have stopped.
+struct Followed {
+    system: RefCell<Box<dyn System>>,
+    server: Server,
+    stopped: Vec<Task>,
+}
+
+impl Followed {
+    fn start(kind: &str, size: u32) -> Result<Followed> {
+        let services = size / TASKS;
+        let of_service = |at: u32, count, state| {
+            tasks(&format!("app{at}"), at * TASKS..at * TASKS + count, state)
+        };
+
+        let mut system = systems::start(kind)?;
+        system.apply(&Vec::from_iter((0..services).flat_map(|at| of_service(at, TASKS, Ready))));
+        let server = start(kind, &*system, 3600, size)?;
+        // The source reads again when its events begin.
+        sleep(Duration::from_secs(2) + Duration::from_micros(100) * size);
+
+        // The same tasks stop in a small and in a large system: a few in each of the first 50 services.
+        let stopped: Vec<Task> =
+            (0..50).flat_map(|at| of_service(at, STOPPED / 50, Stopped)).collect();
+        system.apply(&stopped);
+        Ok(Followed { system: RefCell::new(system), server, stopped })
+    }
+
+    /// A turn lasts from the event about the end of one task until the catalog has it, with the reads that follow.
+    fn side(&self) -> Result<Side<'_>> {
+        let synced = || anyhow::Ok(self.server.log()?.matches("source synced").count());
+        let mut unannounced = self.stopped.iter();
+
+        Ok(Side::new(self.server.cpu_clock()?, move |_| {
+            let before = synced()?;
+            self.system.borrow_mut().announce(unannounced.next().context("too few tasks")?);
+
+            let began = Instant::now();
+            while synced()? == before {
+                ensure!(began.elapsed() < LIMIT / 10, "the source did not apply an event");
+                sleep(Duration::from_millis(10));
+            }
+            Ok(1)
+        }))
+    }
 }
 
 /// Replaces the tasks of a service in all systems at once, which mostly wait.

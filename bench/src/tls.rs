@@ -13,16 +13,22 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
+use crate::contest::{Contest, Side};
 use crate::http::Connection;
-use crate::measure::{self, ROUNDS};
-use crate::peers::{self, Peer};
 use crate::process::{Server, free_port, program};
-use crate::{health, load};
+use crate::{entrants, health, load, peers};
 
 const CONNECTIONS: usize = 16;
-const TURN: Duration = Duration::from_secs(3);
 const INSTANCES: u64 = 3;
 const PATH: &str = "/v1/health/service/of-3";
+
+type TlsConnection = Connection<StreamOwned<ClientConnection, TcpStream>>;
+
+/// A server with its port for HTTPS.
+struct Https {
+    server: Server,
+    port: u16,
+}
 
 /// Makes the certificates, gives nginx the response as a file, then measures both alternately.
 pub fn run() -> Result<()> {
@@ -36,33 +42,35 @@ pub fn run() -> Result<()> {
     }
     let [ca, cert, key] = ["consul-agent-ca", "dc1-server-consul-0", "dc1-server-consul-0-key"]
         .map(|name| directory.path().join(format!("{name}.pem")));
-    let our_port = free_port()?;
-    let settings =
-        format!("-hcl=cert_file = {cert:?} key_file = {key:?} ports {{ https = {our_port} }}");
-    let ours = Server::rutter_with(|_| Ok(vec![settings.clone()]))?;
-    load::fill(ours.http_port, INSTANCES, |number| health::registration(INSTANCES, number))?;
-    let (status, body) = Connection::open(ours.http_port)?.get(PATH)?;
+
+    let rutters = entrants::rutters(|| {
+        let port = free_port()?;
+        let settings =
+            format!("-hcl=cert_file = {cert:?} key_file = {key:?} ports {{ https = {port} }}");
+        let server = Server::rutter_with(|_| Ok(vec![settings.clone()]))?;
+
+        load::fill(server.http_port, INSTANCES, |number| health::registration(INSTANCES, number))?;
+        Ok(Https { server, port })
+    })?;
+
+    let (status, body) = Connection::open(rutters[0].process.server.http_port)?.get(PATH)?;
     ensure!(status == 200 && body.len() > 1000, "{}", String::from_utf8_lossy(&body));
-    let mut nginx = Peer::start("nginx", peers::NGINX, |(workers, reading)| {
+
+    let nginx = entrants::peers("nginx", peers::NGINX, |(workers, reading)| {
         let port = free_port()?;
         let directives = format!(
             "{reading} listen 127.0.0.1:{port} ssl backlog=4096; ssl_protocols TLSv1.3; \
              ssl_certificate {cert:?}; ssl_certificate_key {key:?}; ssl_ecdh_curve X25519; \
              ssl_session_tickets off;"
         );
-        Ok((Server::nginx(&[(PATH.to_owned(), body.clone())], (workers, &directives))?, port))
+        let server = Server::nginx(&[(PATH.to_owned(), body.clone())], (workers, &directives))?;
+        Ok(Https { server, port })
     })?;
+
     let config = client(CertificateDer::from_pem_file(ca)?)?;
-    for (operation, reads) in [("request", u64::MAX), ("handshake", 1)] {
-        let turn = |server: &Server, port| {
-            measure::turn(server.pid(), || push(&config, port, reads, &body))
-        };
-        let mut our_turns = Vec::new();
-        for _ in 0..ROUNDS {
-            our_turns.push(turn(&ours, our_port)?);
-            nginx.take_turns(|(nginx, port)| turn(nginx, *port))?;
-        }
-        nginx.compare(operation, &our_turns);
+    for (operation, reuse) in [("request", Reuse::Always), ("handshake", Reuse::Never)] {
+        let side = |https| side(&config, https, reuse);
+        Contest::new(operation).with_rutters(&rutters, side)?.with_peers(&nginx, side)?.run()?;
     }
     Ok(())
 }
@@ -82,30 +90,42 @@ fn client(authority: CertificateDer<'static>) -> Result<Arc<ClientConfig>> {
     Ok(Arc::new(config))
 }
 
-fn open(
-    config: &Arc<ClientConfig>,
-    port: u16,
-) -> Result<Connection<StreamOwned<ClientConnection, TcpStream>>> {
+fn open(config: &Arc<ClientConfig>, port: u16) -> Result<TlsConnection> {
     let tls = ClientConnection::new(Arc::clone(config), "localhost".try_into()?)?;
     Ok(Connection::open(port)?.wrap(|stream| StreamOwned::new(tls, stream)))
 }
 
-/// Reads for a turn, at most so often on a connection. Returns the number of responses, each of which is checked.
-fn push(config: &Arc<ClientConfig>, port: u16, reads: u64, body: &[u8]) -> Result<u64> {
-    let end = Instant::now() + TURN;
-    let one = || {
+/// Whether a connection is used for more than one read.
+#[derive(Clone, Copy, PartialEq)]
+enum Reuse {
+    Always,
+    Never,
+}
+
+/// Reads with a thread for each connection. Each response is compared with the first.
+fn side<'a>(config: &'a Arc<ClientConfig>, https: &'a Https, reuse: Reuse) -> Result<Side<'a>> {
+    let (_, body) = open(config, https.port)?.get(PATH)?;
+    let mut kept: [Option<TlsConnection>; CONNECTIONS] = Default::default();
+
+    let read_until = move |end: Instant, kept: &mut Option<TlsConnection>| -> Result<u64> {
         let mut count = 0;
-        while Instant::now() < end {
-            let mut connection = open(config, port)?;
-            for _ in (0..reads).take_while(|read| *read == 0 || Instant::now() < end) {
-                ensure!(connection.read(PATH)? == (200, body), "another response");
-                count += 1;
+        while count == 0 || Instant::now() < end {
+            let mut connection = kept.take().map_or_else(|| open(config, https.port), Ok)?;
+            ensure!(connection.read(PATH)? == (200, &body), "another response");
+            count += 1;
+
+            if reuse == Reuse::Always {
+                *kept = Some(connection);
             }
         }
         Ok(count)
     };
-    std::thread::scope(|scope| {
-        let clients: Vec<_> = (0..CONNECTIONS).map(|_| scope.spawn(one)).collect();
-        clients.into_iter().map(|client| client.join().expect("a client does not panic")).sum()
-    })
+
+    Ok(Side::new(https.server.cpu_clock()?, move |length: Duration| {
+        let end = Instant::now() + length;
+        std::thread::scope(|scope| {
+            let clients = kept.each_mut().map(|kept| scope.spawn(|| read_until(end, kept)));
+            clients.into_iter().map(|client| client.join().expect("a client does not panic")).sum()
+        })
+    }))
 }

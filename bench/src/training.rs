@@ -2,49 +2,51 @@
 //!
 //! The compiler optimises code that does not run here for size. So each path whose speed matters must be here.
 
+use std::time::Duration;
+
 use anyhow::Result;
 
-use crate::cluster::{self, members::Members};
+use crate::cluster::members::Members;
 use crate::process::Server;
-use crate::{acl, cloud_map, dns, health, kv, memory, mesos, register, streams, templates};
+use crate::writes::over_http;
+use crate::{acl, cloud_map, dns, health, kv, load, memory, mesos, register, streams, templates};
+
+/// How long one kind of request is sent.
+const LENGTH: Duration = Duration::from_secs(3);
 
 /// Runs each load. The figures that some print are those of an instrumented program, and mean nothing.
 pub fn run() -> Result<()> {
     alone()?;
-    with_an_agent()?;
     three_servers()?;
-    acl::in_rounds(1)?;
+    dns::train(LENGTH)?;
+    acl::train(LENGTH)?;
+    cloud_map::train(LENGTH)?;
     streams::run()?;
     mesos::run()?;
-    templates::run()?;
-    cloud_map::run()
+    templates::run()
 }
 
 /// Includes a restart from disk.
 fn alone() -> Result<()> {
     let mut server = Server::rutter()?;
-    crate::load::fill(server.http_port, 30_000, memory::registration)?;
+    load::fill(server.http_port, 30_000, memory::registration)?;
     server = server.again(&[])?;
-    health::train(&server)?;
-    for round in 0..2 {
-        register::register(&server, round)?;
-        kv::put(&server, round)?;
-    }
-    crate::load::fill(server.http_port, 60_000, memory::registration)?;
-    kv::get(&server, 0).map(drop)
-}
 
-fn with_an_agent() -> Result<()> {
-    let (fleet, questions) = dns::filled()?;
-    dns::our_turn(&fleet, &fleet.server, &questions)?;
-    dns::our_turn(&fleet, &fleet.agents[0], &questions).map(drop)
+    health::train(&server, LENGTH)?;
+    for write in [register::WRITE, kv::WRITE] {
+        over_http(&server, write.to_rutter)?.warmed_by(write.rows)?.push(2 * LENGTH)?;
+    }
+
+    load::fill(server.http_port, 60_000, memory::registration)?;
+    over_http(&server, kv::get_request)?.push(LENGTH)?;
+    Ok(())
 }
 
 fn three_servers() -> Result<()> {
     let servers = Members::rutter()?;
-    for round in 0..2 {
-        cluster::write(&servers, round, register::request)?;
-        cluster::write(&servers, round, kv::request)?;
+
+    for write in [register::WRITE, kv::WRITE] {
+        over_http(&servers, write.to_rutter)?.push(2 * LENGTH)?;
     }
     Ok(())
 }

@@ -9,20 +9,23 @@ mod traffic;
 
 use std::net::SocketAddr;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::contest::{Contest, Side};
+use crate::entrants::{self, Entrant};
 use crate::http::Connection;
-use crate::measure::{self, ROUNDS, Turn};
-use crate::peers::{self, Peer};
+use crate::measure::CpuClock;
+use crate::peers;
 use crate::process::{Server, found_in_sbin, free_port, private_directory};
 use traffic::Endpoint;
 
 /// The address of the bridge in the kernel's part, where the server and the endpoint listen.
 const HUB: &str = "10.9.0.1";
 
-/// Traffic to an address for one turn. Returns how many units it completed.
-type Load = fn(SocketAddr) -> Result<u64>;
+/// Traffic to an address for this time. Returns how many units it completed.
+type Load = fn(SocketAddr, Duration) -> Result<u64>;
 
 /// Measures user space, and then the kernel.
 pub fn run() -> Result<()> {
@@ -33,18 +36,20 @@ pub fn run() -> Result<()> {
 
 fn user_space() -> Result<()> {
     let endpoint = Endpoint::start("127.0.0.1")?;
-    let front = SocketAddr::from(([127, 9, 0, 1], free_port()?));
-    let ours = serve(r#"datapath = "user" range = "127.0.0.0/8""#, front, &endpoint)?;
-    let mut theirs = Peer::start("haproxy", peers::HAPROXY, |it| haproxy(&endpoint, it))?;
+    let rutters = entrants::rutters(|| {
+        let front = SocketAddr::from(([127, 9, 0, 1], free_port()?));
+        Ok((serve(r#"datapath = "user" range = "127.0.0.0/8""#, front, &endpoint)?, front))
+    })?;
+    let haproxies =
+        entrants::peers("haproxy", peers::HAPROXY, |settings| haproxy(&endpoint, settings))?;
+
     println!("  user space, one thread; limit: CPU × 1.1");
     for (unit, load) in traffic::LOADS {
-        let turn = |server: &Server, front| measure::turn(server.pid(), || load(front));
-        let mut our_turns = Vec::new();
-        for _ in 0..ROUNDS {
-            our_turns.push(turn(&ours, front)?);
-            theirs.take_turns(|(haproxy, front)| turn(haproxy, *front))?;
-        }
-        theirs.compare(unit, &our_turns);
+        let side = |(server, front): &(Server, SocketAddr)| {
+            let front = *front;
+            Ok(Side::new(server.cpu_clock()?, move |length| load(front, length)))
+        };
+        Contest::new(unit).with_rutters(&rutters, side)?.with_peers(&haproxies, side)?.run()?;
     }
     Ok(())
 }
@@ -64,25 +69,24 @@ fn kernel() -> Result<()> {
     let server = serve(r#"datapath = "kernel""#, front, &endpoint)?;
     println!("  kernel; limits: rate × 0.97 for MB, × 0.85 for connections");
     println!("  direct connections are in the same namespace, so conntrack follows them too");
+
+    // The kernel forwards in the time of our own threads, and no process of rutter takes part. So the control is the same
+    // virtual IP once more.
+    let fronts =
+        ["virtual IP", "the same again"].map(|name| Entrant { name: name.into(), process: front });
     for (unit, load) in traffic::LOADS {
-        let [ours, direct] = alternate(load, [(&server, front), (&server, endpoint.address)])?;
-        let rate = |turns: &[Turn]| measure::Spread::of(turns.iter().map(Turn::rate));
-        let (ours, direct) = (rate(&ours), rate(&direct));
-        println!("  {unit}/s: virtual IP {}, direct {}", ours.show(0), direct.show(0));
-        println!("  virtual IP to direct: rate × {:.2}", ours.median / direct.median);
+        let side = |address: SocketAddr| {
+            let own_clock = CpuClock::Processes(vec![std::process::id()]);
+            Side::new(own_clock, move |length| load(address, length))
+        };
+        Contest::new(unit)
+            .with_rutters(&fronts, |front| Ok(side(*front)))?
+            .with_peer("direct", side(endpoint.address))?
+            .run()?;
     }
+
     drop(server);
     changes::run(&endpoint)
-}
-
-fn alternate(load: Load, sides: [(&Server, SocketAddr); 2]) -> Result<[Vec<Turn>; 2]> {
-    let mut turns = [Vec::new(), Vec::new()];
-    for _ in 0..ROUNDS {
-        for ((server, address), turns) in sides.into_iter().zip(&mut turns) {
-            turns.push(measure::turn(server.pid(), || load(address))?);
-        }
-    }
-    Ok(turns)
 }
 
 /// The argument for a sink with these keys.

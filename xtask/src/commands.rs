@@ -8,10 +8,6 @@ use anyhow::Result;
 use crate::shell::{cargo, run, target_directory};
 use crate::{dependencies, linters, suite, tidy};
 
-/// The programs that the benchmarks call, each with its Debian package.
-const PEERS: &[&str] =
-    &["knotd=knot", "etcd=etcd-server", "nginx=nginx-light", "haproxy=haproxy", "wrk=wrk"];
-
 const CLIPPY: [&str; 3] = ["clippy", "--workspace", "--all-targets"];
 
 /// Runs all checks, the fastest first.
@@ -44,38 +40,6 @@ pub fn sim(seeds: u32) -> Result<()> {
     let mut test = cargo(&["test", suite::OPTIMISED, "--package", "rutter-consensus", "--lib"]);
     test.args(["--", "sim", "--include-ignored", "--nocapture"]);
     run(test.env("RUTTER_SIM_SEEDS", seeds.to_string()))
-}
-
-/// Installs the peers and runs these benchmarks with this program, or with one that is built for release first.
-pub fn bench(names: &[String], program: Option<PathBuf>) -> Result<()> {
-    run(Command::new(".ci/need").args(PEERS))?;
-    let mut build = cargo(&["build", "--release", "--package", "bench"]);
-    if program.is_none() {
-        build.args(["--package", "rutter"]);
-    }
-    run(&mut build)?;
-    let built = target_directory()?.join("release");
-    let program = program.unwrap_or_else(|| built.join("rutter"));
-    let mut bench = Command::new(built.join("bench"));
-    let runs = |wanted: &str| names.is_empty() || names.iter().any(|name| name == wanted);
-    if runs("fleet") {
-        bench.env("CONSUL_BIN", crate::full_tier::programs("stack")?.join("consul"));
-    }
-    if runs("kubernetes") {
-        crate::full_tier::programs("kubernetes")?;
-    }
-    if runs("xds") {
-        let (go, peer) = (target_directory()?.join("go"), built.join("xds-peer"));
-        run(Command::new(".ci/need").arg("go=golang-go"))?;
-        let mut build = Command::new("go");
-        build
-            .args(["build", "-C", "testing/clients/go/xds", "-modcacherw", "-o"])
-            .arg(&peer)
-            .arg("./peer");
-        run(build.env("GOPATH", &go).env("GOCACHE", go.join("cache")))?;
-        bench.env("XDS_PEER", peer);
-    }
-    run(bench.args(names).env("RUTTER_BIN", program))
 }
 
 /// Runs one server on this machine, with a sample service, until Ctrl-C.

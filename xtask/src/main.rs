@@ -4,6 +4,7 @@
 //! checks.
 
 mod architecture;
+mod bench;
 mod budgets;
 mod commands;
 mod components;
@@ -93,13 +94,7 @@ enum Command {
     /// Run the tests of endurance: kills on disks that lose what was not synced, long simulations, and an upgrade
     Soak(soak::Soak),
     /// Run benchmarks next to a peer, which is installed
-    Bench {
-        /// The benchmarks to run; default: all
-        names: Vec<String>,
-        /// Measure this program, such as target/dist/rutter, instead of building one
-        #[arg(long)]
-        binary: Option<std::path::PathBuf>,
-    },
+    Bench(bench::Bench),
     /// Build the fastest program for this machine, with a profile of the benchmarks, as `target/dist/rutter`
     Dist,
     /// Build the Debian package in `target/package`, without installing it
@@ -154,7 +149,7 @@ fn run(command: Command) -> Result<()> {
         }
         Command::Budgets { update } => budgets::budgets(update),
         Command::Soak(soak) => soak.run(),
-        Command::Bench { names, binary } => commands::bench(&names, binary),
+        Command::Bench(bench) => bench.run(),
         Command::Dist => dist::build().map(|program| println!("{}", program.display())),
         Command::Package { binary } => package::package(binary.as_deref()),
         Command::Release(release) => release.run(),

@@ -13,7 +13,6 @@ use super::Load;
 /// The kinds of traffic, each with its unit.
 pub const LOADS: [(&str, Load); 2] = [("MB", download), ("connection", connections)];
 
-const TURN: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How many clients connect at the same time, and how many threads of the endpoint accept.
 const CLIENTS: usize = 8;
@@ -80,23 +79,28 @@ fn request(address: SocketAddr, kind: u8) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// Reads one stream for a turn, and returns the megabytes.
-fn download(address: SocketAddr) -> Result<u64> {
-    let (mut stream, mut chunk) = (request(address, ENDLESS)?, vec![0; CHUNK_BYTES]);
-    let (began, mut bytes) = (Instant::now(), 0);
-    while began.elapsed() < TURN {
-        stream.read_exact(&mut chunk).context("read the stream")?;
-        bytes += CHUNK_BYTES as u64;
+/// Reads one stream for this time, and returns the megabytes.
+fn download(address: SocketAddr, length: Duration) -> Result<u64> {
+    let mut stream = request(address, ENDLESS)?;
+    let mut quarter = vec![0; 250_000];
+
+    let began = Instant::now();
+    let mut megabytes = 0;
+    while megabytes == 0 || began.elapsed() < length {
+        for _ in 0..4 {
+            stream.read_exact(&mut quarter).context("read the stream")?;
+        }
+        megabytes += 1;
     }
-    Ok(bytes / 1_000_000)
+    Ok(megabytes)
 }
 
-/// Repeats [`exchange`] for a turn, and returns how often.
-fn connections(address: SocketAddr) -> Result<u64> {
+/// Repeats [`exchange`] for this time, and returns how often.
+fn connections(address: SocketAddr, length: Duration) -> Result<u64> {
     let began = Instant::now();
     let client = || {
         let mut count = 0;
-        while began.elapsed() < TURN {
+        while count == 0 || began.elapsed() < length {
             exchange(address)?;
             count += 1;
         }

@@ -1,0 +1,148 @@
+//! The clients of one server of xDS. They run in a process of their own, because one process may not have enough files
+//! for the clients of several servers.
+//!
+//! That process is this program again, with the argument [`FLAG`]. It prints a line when all clients have their first
+//! resources, and another line whenever all have received one more response.
+
+use std::io::{BufRead, BufReader, Lines};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use bytes::{Buf, BytesMut};
+use prost::Message;
+use tokio::net::TcpStream;
+
+/// The argument before the server's port.
+pub const FLAG: &str = "--xds-clients";
+
+/// The number of clients, each with a connection and a stream.
+pub const STREAMS: u64 = 10_000;
+
+/// How many clients may wait for their first resources at the same time.
+const STARTING: u64 = 200;
+
+/// How long the clients wait for a response. This includes the set-up and the turns of the other servers.
+const LIMIT: Duration = Duration::from_secs(120);
+
+const KINDS: [&str; 3] =
+    ["listener.v3.Listener", "cluster.v3.Cluster", "endpoint.v3.ClusterLoadAssignment"];
+
+/// The fields of a response that a request returns, with the names that it wants. Both have these numbers.
+#[derive(Message)]
+struct Exchanged {
+    #[prost(string, tag = "1")]
+    version: String,
+    #[prost(string, repeated, tag = "3")]
+    names: Vec<String>,
+    #[prost(string, tag = "4")]
+    type_url: String,
+    #[prost(string, tag = "5")]
+    nonce: String,
+}
+
+/// The process of the clients. It is killed when this is dropped.
+pub struct Clients {
+    process: Child,
+    progress: Lines<BufReader<ChildStdout>>,
+}
+
+impl Clients {
+    /// Starts the clients, and waits until all have their resources.
+    pub fn start(port: u16) -> Result<Clients> {
+        let mut command = Command::new(std::env::current_exe()?);
+        let mut process = command.arg(FLAG).arg(port.to_string()).stdout(Stdio::piped()).spawn()?;
+        let output = process.stdout.take().context("the output is piped")?;
+
+        let mut clients = Clients { process, progress: BufReader::new(output).lines() };
+        clients.wait_for_all()?;
+        Ok(clients)
+    }
+
+    /// Waits until each client has received one more response.
+    pub fn wait_for_all(&mut self) -> Result<()> {
+        self.progress.next().context("the clients have ended")??;
+        Ok(())
+    }
+}
+
+impl Drop for Clients {
+    fn drop(&mut self) {
+        // It is no error if the process has already ended.
+        drop(self.process.kill());
+        drop(self.process.wait());
+    }
+}
+
+/// Runs the clients in this process, until no further response arrives.
+pub fn run(port: u16) -> Result<()> {
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let received = Arc::new(AtomicU64::new(0));
+    let wait_for = |count: u64| {
+        let began = Instant::now();
+        while received.load(Relaxed) < count {
+            ensure!(began.elapsed() < LIMIT, "{received:?} of {count} responses have arrived");
+            sleep(Duration::from_millis(1));
+        }
+        Ok(())
+    };
+
+    let kinds = KINDS.len() as u64;
+    for number in 0..STREAMS {
+        runtime.spawn(follow(port, Arc::clone(&received)));
+        wait_for(number.saturating_sub(STARTING) * kinds)?;
+    }
+
+    let mut expected = STREAMS * kinds;
+    loop {
+        wait_for(expected)?;
+        println!("{expected}");
+        expected += STREAMS;
+    }
+}
+
+/// Requests all three kinds, and acknowledges and counts each response.
+async fn follow(port: u16, received: Arc<AtomicU64>) -> Result<()> {
+    let socket = TcpStream::connect(("127.0.0.1", port)).await?;
+    socket.set_nodelay(true)?;
+    let (client, connection) = h2::client::handshake(socket).await?;
+    let path = "envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
+    let request = ::http::Request::post(format!("http://127.0.0.1/{path}"))
+        .header("content-type", "application/grpc")
+        .body(())?;
+    let stream = async {
+        let (response, mut requests) = client.ready().await?.send_request(request, false)?;
+        let mut send = |request: Exchanged| {
+            let bytes = Exchanged { names: vec!["web".to_owned()], ..request }.encode_to_vec();
+            requests.send_data(
+                [&[0][..], &(bytes.len() as u32).to_be_bytes(), &bytes].concat().into(),
+                false,
+            )
+        };
+        KINDS.iter().try_for_each(|kind| {
+            send(Exchanged {
+                type_url: format!("type.googleapis.com/envoy.config.{kind}"),
+                ..Exchanged::default()
+            })
+        })?;
+        let (mut body, mut unread) = (response.await?.into_body(), BytesMut::new());
+        while let Some(part) = body.data().await.transpose()? {
+            body.flow_control().release_capacity(part.len())?;
+            unread.extend_from_slice(&part);
+            while let Some(end) = unread
+                .get(1..5)
+                .map(|mut it| 5 + it.get_u32() as usize)
+                .filter(|end| *end <= unread.len())
+            {
+                send(Exchanged::decode(&unread.split_to(end)[5..])?)?;
+                received.fetch_add(1, Relaxed);
+            }
+        }
+        anyhow::Ok(())
+    };
+    tokio::try_join!(stream, async { Ok(connection.await?) }).map(drop)
+}

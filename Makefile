@@ -4,7 +4,7 @@
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets bench soak dist package release image ci cargo tools
+.PHONY: dev program test test-full check fix docs fuzz fuzzer budgets bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo tools
 
 TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 
@@ -55,8 +55,14 @@ package: cargo
 # `PROFILE=dev` tries all steps without optimising; `OUTPUT=DIRECTORY` writes there instead of target/release-files.
 release: cargo
 	@$(if $(BINARY),,.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev)
-	@cargo xtask release $(if $(BINARY),--binary "$(BINARY)") $(if $(PROFILE),--profile "$(PROFILE)") \
-	  $(if $(OUTPUT),--output "$(OUTPUT)")
+	@cargo xtask release $(if $(BINARY),--binary "$(BINARY)") $(RELEASE_FLAGS)
+
+# The same for one architecture. The files of the other one stay.
+release-amd64 release-arm64: release-%: cargo
+	@.ci/need dh=debhelper dpkg-buildpackage=dpkg-dev
+	@cargo xtask release --architecture $* $(RELEASE_FLAGS)
+
+RELEASE_FLAGS = $(if $(PROFILE),--profile "$(PROFILE)") $(if $(OUTPUT),--output "$(OUTPUT)")
 
 # The last stage of the Dockerfile, with the program of `make dist` instead of that of its first stage.
 # `make image IMAGE=NAME` names the container image; `BINARY=FILE` takes a program that is built already.

@@ -2,8 +2,11 @@
 
 use std::io::Read;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result};
+
+use crate::shell;
 
 /// A kind of processor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +32,12 @@ impl Architecture {
         found.context("a release is built on x86-64 or arm64; `cargo install` works elsewhere")
     }
 
+    /// The architecture with this name of Debian.
+    pub fn named(name: &str) -> Result<Architecture> {
+        let found = ALL.into_iter().find(|architecture| architecture.name == name);
+        found.context("the architectures are amd64 and arm64")
+    }
+
     /// That of a built program.
     pub fn of(program: &Path) -> Result<Architecture> {
         let mut header = Vec::new();
@@ -47,6 +56,17 @@ impl Architecture {
     /// The compiler's target. With musl the program is static, and needs no library of the machine.
     pub fn target(self) -> String {
         format!("{}-unknown-linux-musl", self.processor)
+    }
+
+    /// The emulator in which this machine runs such a program, unless it needs none. A missing one is installed.
+    pub fn emulator(self) -> Result<Option<String>> {
+        if self == Architecture::host()? {
+            return Ok(None);
+        }
+
+        let emulator = format!("qemu-{}-static", self.processor);
+        shell::run(Command::new(".ci/need").arg(format!("{emulator}=qemu-user-static")))?;
+        Ok(Some(emulator))
     }
 }
 

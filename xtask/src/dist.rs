@@ -9,12 +9,20 @@ use anyhow::{Context, Result};
 
 use crate::architecture::Architecture;
 use crate::shell::{self, cargo, run};
-use crate::tools;
+use crate::{bench, tools};
 
-/// The flags for the last step of the optimised program: optimise it as one module, and put the code that the load has run
-/// on pages of its own. They are not in cargo's profile, which must be the same for both builds because the names of
-/// functions depend on it: the counting program is built sooner with thin LTO.
-const LINKING: &[&str] = &["-Clto=fat", "-Clink-arg=-z", "-Clink-arg=keep-text-section-prefix"];
+/// Cargo's profile for a program that is released.
+const DIST: &str = "dist";
+
+/// The flags of the program with counters, which runs only once and is not worth optimising across crates.
+///
+/// We cannot turn that off in cargo's profile. The names of functions depend on the profile, and the counts are only
+/// found again under the same names. They do not depend on these flags, which come after cargo's own.
+const COUNTING: &[&str] =
+    &["-Cprofile-generate", "-Clto=off", "-Clinker-plugin-lto=no", "-Cembed-bitcode=no"];
+
+/// Makes the linker put the code that the load has run on pages of its own, so that less of the file is resident.
+const HOT_PAGES: &[&str] = &["-Clink-arg=-z", "-Clink-arg=keep-text-section-prefix"];
 
 /// Links with the compiler's own linker and musl. Zig would link its own C library, whose `memset` writes single bytes.
 const STATIC: &[&str] = &["-Clinker=rust-lld", "-Clink-self-contained=yes"];
@@ -39,59 +47,75 @@ pub fn build() -> Result<PathBuf> {
 /// Builds a static program without symbols, and returns its path. Only one that this machine can run is optimised by
 /// the load. With a `profile` of cargo it is built once, with that.
 pub fn build_static(architecture: Architecture, profile: Option<&str>) -> Result<PathBuf> {
-    let (platform, target) = (Platform::Static(architecture), shell::target_directory()?);
+    let platform = Platform::Static(architecture);
     let built = match profile {
-        Some(profile) => compile(platform, profile, &target, "", &[])?,
         None if architecture == Architecture::host()? => trained(platform)?,
-        None => compile(platform, "dist", &target, "", LINKING)?,
+        _ => Build { profile: profile.unwrap_or(DIST), ..Build::new(platform) }.run()?,
     };
+
     // Unlike `strip`, the compiler's own tool reads all architectures.
-    let (mut strip, stripped) =
-        (Command::new(compilers_tool("rust-objcopy")?), built.with_extension("stripped"));
-    run(strip.arg("--strip-all").arg(&built).arg(&stripped))?;
+    let stripped = built.with_extension("stripped");
+    run(Command::new(compilers_tool("rust-objcopy")?)
+        .arg("--strip-all")
+        .arg(&built)
+        .arg(&stripped))?;
     Ok(stripped)
 }
 
 /// Builds the program with counters, runs the load, builds it again, and returns its path.
 fn trained(platform: Platform) -> Result<PathBuf> {
-    let (merger, target) = (profile_merger()?, shell::target_directory()?);
-    let home = target.join("profiled");
-    let (counts, profile) = (home.join("counts"), home.join("rutter.profdata"));
-    // With both packages, the libraries are those that `cargo xtask bench` builds.
-    run(cargo(&["build", "--locked", "--release", "--bin=bench"])
-        .args(["--package=bench", "--package=rutter"]))?;
-    let counting = compile(platform, "dist", &home.join("counting"), "-Cprofile-generate", &[])?;
+    let merger = profile_merger()?;
+    let home = shell::target_directory()?.join("profiled");
+    let counts = home.join("counts");
+    let profile = home.join("rutter.profdata");
+
+    let mut load = Command::new(bench::build_generator(bench::Fleet::Without)?);
+    let counting = Build { all_crates: COUNTING, ..Build::new(platform) }.run()?;
+
     shell::empty_directory(&counts)?;
-    let mut train = Command::new(target.join("release/bench"));
-    train.arg("--train").env("RUTTER_BIN", counting).stdout(Stdio::null());
-    run(train.env("LLVM_PROFILE_FILE", counts.join("%m.profraw")))?;
+    load.arg("--train").env("RUTTER_BIN", counting).stdout(Stdio::null());
+    run(load.env("LLVM_PROFILE_FILE", counts.join("%m.profraw")))?;
     run(Command::new(merger).arg("merge").arg("--output").arg(&profile).arg(&counts))?;
-    // So that nothing is kept that was compiled with an earlier profile.
-    shell::empty_directory(&home.join("optimised"))?;
-    let flag = format!("-Cprofile-use={}", profile.display());
-    compile(platform, "dist", &home.join("optimised"), &flag, LINKING)
+
+    // The compiler lists the profile among a crate's sources, so cargo keeps nothing that was built with an earlier one.
+    let use_profile = format!("-Cprofile-use={}", profile.display());
+    Build { all_crates: &[&use_profile], last_step: HOT_PAGES, ..Build::new(platform) }.run()
 }
 
-/// Builds the program in this directory with one flag for all crates, and others for the last step.
-fn compile(
+/// One build of the program.
+struct Build<'a> {
     platform: Platform,
-    profile: &str,
-    directory: &Path,
-    flag: &str,
-    linking: &[&str],
-) -> Result<PathBuf> {
-    let (mut build, target, linker) = match platform {
-        Platform::Native => (cargo(&[]), print("host-tuple")?, &[][..]),
-        Platform::Static(architecture) => (tools::zigbuild()?, architecture.target(), STATIC),
-    };
-    add_target(&target)?;
-    build.args(["rustc", "--locked", "--package=rutter", "--bin=rutter", "--profile", profile]);
-    // With a target, the flag does not apply to build scripts and macros.
-    build.args(["--target", &target]).arg("--target-dir").arg(directory);
-    build.arg("--").args(linker).args(linking);
-    // Unlike `RUSTFLAGS`, this is not split at the spaces of a path.
-    run(build.env("CARGO_ENCODED_RUSTFLAGS", flag))?;
-    Ok(directory.join(target).join(if profile == "dev" { "debug" } else { profile }).join("rutter"))
+    /// The name of cargo's profile.
+    profile: &'a str,
+    /// The compiler's flags for each crate in the program.
+    all_crates: &'a [&'a str],
+    /// The compiler's flags for `main`, where the program is linked.
+    last_step: &'a [&'a str],
+}
+
+impl Build<'_> {
+    fn new(platform: Platform) -> Self {
+        Build { platform, profile: DIST, all_crates: &[], last_step: &[] }
+    }
+
+    /// Builds the program, and returns its path.
+    fn run(&self) -> Result<PathBuf> {
+        let (mut build, target, linker) = match self.platform {
+            Platform::Native => (cargo(&[]), print("host-tuple")?, &[][..]),
+            Platform::Static(architecture) => (tools::zigbuild()?, architecture.target(), STATIC),
+        };
+        add_target(&target)?;
+
+        build.args(["rustc", "--locked", "--package=rutter", "--bin=rutter"]);
+        // With a target, the flags do not apply to build scripts and macros, so all builds share those.
+        build.args(["--profile", self.profile, "--target", &target]);
+        build.arg("--").args(linker).args(self.last_step);
+        // Unlike `RUSTFLAGS`, this is not split at the spaces of a path.
+        run(build.env("CARGO_ENCODED_RUSTFLAGS", self.all_crates.join("\x1f")))?;
+
+        let directory = if self.profile == "dev" { "debug" } else { self.profile };
+        Ok(shell::target_directory()?.join(target).join(directory).join("rutter"))
+    }
 }
 
 /// Installs the standard library for a target, if it is missing.

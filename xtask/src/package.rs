@@ -1,7 +1,6 @@
 //! Builds the Debian package with debhelper in `target/package`, from `packaging/debian` and one program.
 
 use std::ffi::OsStr;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -27,23 +26,25 @@ pub fn package(program: Option<&Path>) -> Result<()> {
         Some(program) => program.to_owned(),
         None => dist::build()?,
     };
-    println!("{}", build(&program, &program, &Components::find()?)?.display());
+    println!("{}", build(&program, &Components::find()?)?.display());
     Ok(())
 }
 
-/// Builds the package of `program`, and returns its path. `native` is the same version for this machine, which writes
-/// the manual pages and completions.
-pub fn build(program: &Path, native: &Path, components: &Components) -> Result<PathBuf> {
+/// Builds the package of `program`, and returns its path.
+pub fn build(program: &Path, components: &Components) -> Result<PathBuf> {
+    let architecture = Architecture::of(program)?;
     let home = shell::target_directory()?.join("package");
     shell::empty_directory(&home)?;
+
     let source = home.join("source");
     lay(program, components, &source)?;
-    document(&std::path::absolute(native)?, &source.join("built"))?;
+    document(architecture, &source.join("built"))?;
+
     let mut build = Command::new("dpkg-buildpackage");
     build.args(["--build=binary", "--no-sign", "--no-check-builddeps"]).current_dir(&source);
-    if program != native {
+    if architecture != Architecture::host()? {
         // It is stripped already, so no tools for its architecture are needed.
-        build.args(["--host-arch", Architecture::of(program)?.name]);
+        build.args(["--host-arch", architecture.name]);
         build.env("DEB_BUILD_OPTIONS", "nostrip");
     }
     shell::run(build.stdin(Stdio::null()).stdout(Stdio::null()))?;
@@ -64,14 +65,24 @@ fn lay(program: &Path, components: &Components, source: &Path) -> Result<()> {
     shell::copy(program, &built.join("rutter"))
 }
 
-/// Has the program write its completions and manual pages.
-fn document(program: &Path, built: &Path) -> Result<()> {
-    // They have the name by which it is invoked.
+/// Has the program in `built` write its completions and manual pages.
+fn document(architecture: Architecture, built: &Path) -> Result<()> {
+    // They get the name of the program's file, which is why we run this copy.
+    let program = built.join("rutter");
+    let emulator = architecture.emulator()?;
     let rutter = |command: &str| {
-        let mut rutter = Command::new(program);
-        rutter.arg0("rutter").arg(command);
+        let mut rutter = match &emulator {
+            Some(emulator) => {
+                let mut emulated = Command::new(emulator);
+                emulated.arg(&program);
+                emulated
+            }
+            None => Command::new(&program),
+        };
+        rutter.arg(command);
         rutter
     };
+
     for (shell, path) in COMPLETIONS {
         let path = built.join("completions").join(path);
         shell::make_directory(path.parent().context("a completion has a parent directory")?)?;

@@ -16,6 +16,9 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The arguments of `cargo xtask release`.
 #[derive(clap::Args)]
 pub struct Release {
+    /// Build only for amd64 or arm64, and keep the files of the other; default: both
+    #[arg(long, value_parser = Architecture::named, conflicts_with = "binary")]
+    architecture: Option<Architecture>,
     /// Only pack this program into an archive, without Debian packages
     #[arg(long)]
     binary: Option<PathBuf>,
@@ -33,43 +36,70 @@ impl Release {
         let programs = self.programs()?;
         let components = Components::find()?;
         let output = self.prepare_output()?;
-        let mut names = vec![format!("rutter-{VERSION}-components.tsv")];
-        shell::write(&output.join(&names[0]), components.table())?;
+
+        shell::write(&output.join(components_name()), components.table())?;
+
         let is_trial = self.binary.is_some() || self.profile.as_deref() == Some("dev");
         for program in &programs {
-            names.push(archive::pack(program, &components, &output, is_trial)?);
+            archive::pack(program, &components, &output, is_trial)?;
             if self.binary.is_none() {
-                let package = package::build(program, &programs[0], &components)?;
-                names.push(shell::copy_into(&package, &output)?);
+                shell::copy_into(&package::build(program, &components)?, &output)?;
             }
         }
-        names.sort();
-        let sums = shell::output(Command::new("sha256sum").args(&names).current_dir(&output))?;
-        shell::write(&output.join("SHA256SUMS"), sums)?;
-        for name in names.iter().map(String::as_str).chain(["SHA256SUMS"]) {
-            println!("{}", output.join(name).display());
-        }
-        Ok(())
+
+        write_checksums(&output)
     }
 
-    /// The given program, or one for each architecture with that of this machine first.
+    /// The given program, or a new one for each selected architecture.
     fn programs(&self) -> Result<Vec<PathBuf>> {
         if let Some(program) = &self.binary {
-            return Architecture::of(program).map(|_| vec![program.clone()]);
+            Architecture::of(program)?;
+            return Ok(vec![program.clone()]);
         }
-        let (host, mut all) = (Architecture::host()?, architecture::ALL);
-        all.sort_by_key(|it| *it != host);
-        all.into_iter().map(|it| dist::build_static(it, self.profile.as_deref())).collect()
+
+        let selected = match self.architecture {
+            Some(architecture) => vec![architecture],
+            None => architecture::ALL.to_vec(),
+        };
+        let build = |architecture| dist::build_static(architecture, self.profile.as_deref());
+        selected.into_iter().map(build).collect()
     }
 
-    /// Only our own directory is emptied, so that it has no files of an earlier version.
+    /// Creates the directory. We remove earlier files only from our own, and not if they belong to this release.
     fn prepare_output(&self) -> Result<PathBuf> {
-        let own = shell::target_directory()?.join("release-files");
-        let output: &Path = self.output.as_ref().unwrap_or(&own);
-        match self.output {
-            Some(_) => shell::make_directory(output)?,
-            None => shell::empty_directory(output)?,
+        if let Some(output) = &self.output {
+            shell::make_directory(output)?;
+            return Ok(output.clone());
         }
-        Ok(output.to_owned())
+
+        let output = shell::target_directory()?.join("release-files");
+        let has_this_version = output.join(components_name()).exists();
+        if self.architecture.is_none() || !has_this_version {
+            shell::empty_directory(&output)?;
+        }
+        Ok(output)
     }
+}
+
+fn components_name() -> String {
+    format!("rutter-{VERSION}-components.tsv")
+}
+
+/// Writes the checksums of all files of this version in the directory, and prints the paths.
+fn write_checksums(output: &Path) -> Result<()> {
+    let mut names = vec![components_name()];
+    for architecture in architecture::ALL {
+        names.push(format!("{}.tar.gz", archive::name(architecture)));
+        names.push(format!("rutter_{VERSION}-1_{}.deb", architecture.name));
+    }
+    names.retain(|name| output.join(name).exists());
+    names.sort();
+
+    let sums = shell::output(Command::new("sha256sum").args(&names).current_dir(output))?;
+    shell::write(&output.join("SHA256SUMS"), sums)?;
+
+    for name in names.iter().map(String::as_str).chain(["SHA256SUMS"]) {
+        println!("{}", output.join(name).display());
+    }
+    Ok(())
 }

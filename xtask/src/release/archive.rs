@@ -18,14 +18,14 @@ const FILES: [&str; 4] =
 const NORMALISED: [&str; 5] =
     ["--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mode=u+w,go=rX"];
 
-/// Writes the archive into `output`, and returns its name. With `is_quick` it is compressed less.
-pub fn pack(
-    program: &Path,
-    components: &Components,
-    output: &Path,
-    is_quick: bool,
-) -> Result<String> {
-    let name = format!("rutter-{VERSION}-linux-{}", Architecture::of(program)?.name);
+/// The name of the top directory, and that of the archive without `.tar.gz`.
+pub fn name(architecture: Architecture) -> String {
+    format!("rutter-{VERSION}-linux-{}", architecture.name)
+}
+
+/// Writes the archive into `output`. With `is_quick` it is compressed less.
+pub fn pack(program: &Path, components: &Components, output: &Path, is_quick: bool) -> Result<()> {
+    let name = name(Architecture::of(program)?);
     let (archive, staging) = (format!("{name}.tar.gz"), output.join(format!(".{name}")));
     shell::empty_directory(&staging)?;
     lay(program, components, &staging.join(&name))?;
@@ -34,7 +34,7 @@ pub fn pack(
     tar.arg(format!("--use-compress-program=gzip --no-name -{}", if is_quick { 1 } else { 9 }));
     let packed = shell::output(tar.arg("--directory").arg(&staging).arg(&name));
     std::fs::remove_dir_all(&staging).with_context(|| format!("remove {}", staging.display()))?;
-    packed.map(|_| archive)
+    packed.map(drop)
 }
 
 fn lay(program: &Path, components: &Components, top: &Path) -> Result<()> {

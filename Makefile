@@ -75,6 +75,10 @@ image: $(if $(BINARY),,cargo)
 ci:
 	@.ci/run
 
+# The checks that need builds of their own, and that a workflow therefore runs once a day. Run them yourself after a change
+# to a hot path or a parser.
+scheduled: budgets fuzz
+
 # Without cargo and a C compiler nothing can be built: print how to install them, and stop.
 cargo:
 	@command -v cargo >/dev/null 2>&1 || { \
@@ -89,4 +93,4 @@ cargo:
 # What `.ci/run` needs before it runs steps side by side: two installations cannot run at the same time.
 tools: cargo
 	@cargo xtask install
-	@.ci/need valgrind=valgrind shellcheck=shellcheck
+	@.ci/need shellcheck=shellcheck

@@ -17,7 +17,7 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5
-      - run: rustup update stable
+      - uses: ./.github/actions/prepare
       - run: make check
       - run: make docs
 
@@ -29,7 +29,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     steps:
       - uses: actions/checkout@v5
-      - run: rustup update stable
+      - uses: ./.github/actions/prepare
       - run: make test
 
   # The full tier needs Debian's packages, and root for namespaces. It lists the tests whose programs it cannot install
@@ -47,4 +47,5 @@ jobs:
           # The tests of upgrades build an earlier commit.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/prepare
       - run: make test-full

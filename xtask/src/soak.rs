@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::shell::{self, cargo, run, target_directory};
 
 /// The commit of the last release.
-const RELEASED: &str = "c94c5fa7";
+const RELEASED: &str = "6af42be5";
 
 /// What is run, and how long.
 #[derive(clap::Args)]

@@ -6,10 +6,10 @@
 use super::{Caller, ROOT, agent_of, protected, start};
 use crate::older_data::fixture;
 use anyhow::{Result, ensure};
+use blackbox::binary;
 use blackbox::files::copy_directory;
 use blackbox::server::Launch;
 use serde_json::json;
-use std::path::PathBuf;
 
 #[test]
 fn agents_of_an_upgraded_cluster_are_trusted_until_that_is_ended() -> Result<()> {
@@ -22,17 +22,23 @@ fn agents_of_an_upgraded_cluster_are_trusted_until_that_is_ended() -> Result<()>
     let blocks =
         format!(r#"service {{ name = "web" }} acl {{ tokens {{ agent = {:?} }} }}"#, own.secret);
 
-    if let Some(older) = std::env::var_os("RUTTER_OLDER_BIN").map(PathBuf::from) {
+    if let Some(older) = binary::older() {
         let agent = start(&agent_of(&server, "c1", &blocks).program(&older))?;
         root.finds_on("c1", &["web"])?;
         let app = root.issue("older", r#"key "b" { policy = "write" }"#)?.at(&agent);
         app.put("/v1/kv/b", &json!("written"))?;
         app.sees("/v1/kv/b?raw", "written")?;
         ensure!(!root.at(&agent).get("/v1/acl/tokens")?.text().contains(&app.secret));
-        root.sees("/v1/rutter/health", "c1 runs a version that sends no tokens")?;
-        root.cli().output(&["operator", "agents", "-trust=false", "-force"])?;
-        root.sees("/v1/rutter/health", "c1 is not served")?;
-        root.cli().output(&["operator", "agents", "-trust=true"])?;
+
+        if binary::is_first_generation(&older)? {
+            root.sees("/v1/rutter/health", "c1 runs a version that sends no tokens")?;
+            root.cli().output(&["operator", "agents", "-trust=false", "-force"])?;
+            root.sees("/v1/rutter/health", "c1 is not served")?;
+            root.cli().output(&["operator", "agents", "-trust=true"])?;
+        } else {
+            root.sees("/v1/rutter/health", "c1 has no token that may write all services")?;
+        }
+
         app.sees("/v1/kv/b?raw", "written")?;
         agent.stop()?;
         root.finds_on("c1", &[])?;

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use blackbox::binary::rutter;
+use blackbox::binary::{self, is_first_generation, rutter};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
@@ -37,7 +37,7 @@ const STORED: &[&str] = &[
 #[ignore = "full tier: other programs"]
 fn three_servers_and_an_agent_are_upgraded_and_taken_back() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let older = std::env::var_os("RUTTER_OLDER_BIN").map_or(rutter().into(), PathBuf::from);
+        let older = binary::older().unwrap_or_else(|| rutter().into());
         Cluster::with_hosts(4, |cluster| {
             cluster.nodes[AGENT].use_client_agent();
             for node in &mut cluster.nodes {
@@ -133,7 +133,7 @@ pub fn roll(cluster: &mut Cluster, nth: usize, launch: &Launch) -> Result<Vec<St
     let others: Vec<usize> = (0..cluster.nodes.len()).filter(|other| *other != nth).collect();
     let mut writers = others.clone();
     // An agent of c94c5fa may refuse a write at the moment when its server stops.
-    if others.contains(&AGENT) && program_of(&cluster.nodes[AGENT])? != rutter().canonicalize()? {
+    if others.contains(&AGENT) && is_first_generation(&program_of(&cluster.nodes[AGENT])?)? {
         writers.pop();
     }
     let written = while_reading(cluster, &others, "", |cluster| {

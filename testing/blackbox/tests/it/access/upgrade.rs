@@ -28,14 +28,17 @@ fn agents_of_an_upgraded_cluster_are_trusted_until_that_is_ended() -> Result<()>
         let app = root.issue("older", r#"key "b" { policy = "write" }"#)?.at(&agent);
         app.put("/v1/kv/b", &json!("written"))?;
         app.sees("/v1/kv/b?raw", "written")?;
-        ensure!(!root.at(&agent).get("/v1/acl/tokens")?.text().contains(&app.secret));
+        let listed = root.at(&agent).get("/v1/acl/tokens")?.text();
 
         if binary::is_first_generation(&older)? {
+            // The server cannot know that this request has the management token.
+            ensure!(!listed.contains(&app.secret));
             root.sees("/v1/rutter/health", "c1 runs a version that sends no tokens")?;
             root.cli().output(&["operator", "agents", "-trust=false", "-force"])?;
             root.sees("/v1/rutter/health", "c1 is not served")?;
             root.cli().output(&["operator", "agents", "-trust=true"])?;
         } else {
+            ensure!(listed.contains(&app.secret));
             root.sees("/v1/rutter/health", "c1 has no token that may write all services")?;
         }
 

@@ -94,8 +94,12 @@ impl Drop for Machine {
 
 type Machines = BTreeMap<&'static str, Machine>;
 
-/// The release archive of the program under test.
+/// The archive that `RUTTER_ARCHIVE` names, or else a new one with the program under test.
 fn archive(directory: &Path) -> Result<PathBuf> {
+    if let Some(released) = std::env::var_os("RUTTER_ARCHIVE") {
+        return Ok(workspace().join(released));
+    }
+
     let (program, output) =
         (format!("BINARY={}", rutter().display()), format!("OUTPUT={}", directory.display()));
     let files = run(&["make", "-C", &workspace().to_string_lossy(), "release", &program, &output])?;

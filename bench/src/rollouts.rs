@@ -16,9 +16,10 @@ use std::time::{Duration, Instant};
 /// The tasks of a service, and how many of them a step of a rollout replaces.
 const TASKS: u32 = 20;
 const STEP: u32 = 5;
-/// The number of events that are measured, and how many tasks stop so that there are enough for the warm-up too.
-const ROUNDS: usize = 150;
-const STOPPED: u32 = 200;
+/// The number of events that are measured. Together with the warm-up, there must be a service for each.
+const ROUNDS: usize = 45;
+/// The number of services in the small system.
+const FEW_SERVICES: u32 = 50;
 /// The shortest interval that all sources accept.
 const INTERVAL_S: u32 = 5;
 const LIMIT: Duration = Duration::from_secs(300);
@@ -29,7 +30,7 @@ pub fn changes() -> Result<()> {
         [("marathon", 100_000), ("mesos", 100_000), ("ecs", 100_000), ("docker", 10_000)]
     {
         let many = entrants::rutters(|| Followed::start(kind, large))?;
-        let few = Followed::start(kind, 1_000)?;
+        let few = Followed::start(kind, FEW_SERVICES * TASKS)?;
 
         Contest::new(&format!("event of {kind} among {large} tasks"))
             .in_rounds(ROUNDS)
@@ -74,9 +75,9 @@ impl Followed {
         // The source reads again when its events begin.
         sleep(Duration::from_secs(2) + Duration::from_micros(100) * size);
 
-        // The same tasks stop in a small and in a large system: a few in each of the first 50 services.
+        // Only one task stops in each service, because an event may make the source read the whole service.
         let stopped: Vec<Task> =
-            (0..50).flat_map(|at| of_service(at, STOPPED / 50, Stopped)).collect();
+            (0..FEW_SERVICES).flat_map(|at| of_service(at, 1, Stopped)).collect();
         system.apply(&stopped);
         Ok(Followed { system: RefCell::new(system), server, stopped })
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::router::{ADDRESS, FIRST_PORT, Router, register};
+use super::router::{FIRST_PORT, Router};
 use crate::http::Connection;
 use crate::measure::{self, Spread};
 use crate::process::Server;
@@ -36,12 +36,12 @@ pub fn one_instance() -> Result<()> {
     router.settle()?;
     let reloads = router.reloads()?;
     let mut catalog = Connection::open(router.server.http_port)?;
-    let mut client = Connection::to((ADDRESS, u16::try_from(FIRST_PORT)?))?;
+    let mut client = Connection::to((&router.address, u16::try_from(FIRST_PORT)?))?;
     let mut took = Vec::new();
     for number in 1..=MOVES {
         let port = ports[number % 2];
         let began = Instant::now();
-        register(&mut catalog, 0, 0, port)?;
+        router.register(&mut catalog, 0, 0, port)?;
         while client.read("/")?.1 != port.to_string().as_bytes() {
             ensure!(began.elapsed() < PATIENCE, "requests do not arrive at port {port}");
         }
@@ -69,7 +69,7 @@ pub fn under_load() -> Result<()> {
         .args(["--threads=1", "--timeout=10s"])
         .arg(format!("--connections={CLIENTS}"))
         .arg(format!("--duration={SECONDS}s"))
-        .arg(format!("http://{ADDRESS}:{FIRST_PORT}/"))
+        .arg(format!("http://{}:{FIRST_PORT}/", router.address))
         .stdout(Stdio::piped())
         .spawn()
         .context("start wrk")?;
@@ -77,9 +77,14 @@ pub fn under_load() -> Result<()> {
     for change in 0..CHANGES {
         // Each instance alternates between two ports.
         let (slot, turn) = (change % INSTANCES, change / INSTANCES);
-        register(&mut catalog, 0, slot, ports[slot + INSTANCES * ((turn + 1) % 2)])?;
+        router.register(&mut catalog, 0, slot, ports[slot + INSTANCES * ((turn + 1) % 2)])?;
         if change % (CHANGES / NEW_APPS) == 0 {
-            register(&mut catalog, 1 + change * NEW_APPS / CHANGES, 0, backends.http_port)?;
+            router.register(
+                &mut catalog,
+                1 + change * NEW_APPS / CHANGES,
+                0,
+                backends.http_port,
+            )?;
         }
         let due = Duration::from_secs(SECONDS) * u32::try_from(change + 1)? / CHANGES as u32;
         std::thread::sleep(due.saturating_sub(began.elapsed()));

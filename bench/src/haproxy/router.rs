@@ -1,6 +1,7 @@
 //! A server with the sink, and the HAProxy that it starts.
 
 use std::process::Command;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -11,8 +12,8 @@ use crate::load;
 use crate::metrics::Scrape;
 use crate::process::Server;
 
-/// The address at which HAProxy opens the ports of apps, so that these are free.
-pub const ADDRESS: &str = "127.59.0.1";
+/// The last byte of the next router's address.
+static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
 
 /// The port of the first app.
 pub const FIRST_PORT: usize = 10_000;
@@ -26,22 +27,25 @@ pub struct Router {
     pub server: Server,
     /// Has the configuration and the sockets of HAProxy. Their paths must be short.
     pub directory: TempDir,
+    /// The address at which HAProxy opens its ports. Each router has its own, so that several can run at once.
+    pub address: String,
 }
 
 impl Router {
     /// Starts a server with these keys in the block of the sink.
     pub fn start(keys: &str) -> Result<Router> {
+        let address = format!("127.59.0.{}", NEXT_HOST.fetch_add(1, Ordering::Relaxed));
         let directory = tempfile::tempdir()?;
         let path = directory.path().display();
         let binds = ["http_bind", "https_bind", "appid_bind", "admin_bind"];
-        let binds = (1..).zip(binds).map(|(port, key)| format!("{key} = \"{ADDRESS}:{port}\"\n"));
+        let binds = (1..).zip(binds).map(|(port, key)| format!("{key} = \"{address}:{port}\"\n"));
         let sink = format!(
             "-hcl=sink \"haproxy\" \"bench\" {{ groups = [\"bench\"] config = \"{path}/haproxy.cfg\"\n\
              run_dir = \"{path}/run\" {} {keys} }}",
             binds.collect::<String>()
         );
         let server = Server::rutter_with(|_| Ok(vec![sink.clone()]))?;
-        Ok(Router { server, directory })
+        Ok(Router { server, directory, address })
     }
 
     /// Registers so many apps with these ports of instances.
@@ -49,7 +53,7 @@ impl Router {
         let count = apps * ports.len();
         load::fill(self.server.http_port, count as u64, |number| {
             let (app, slot) = (number as usize / ports.len(), number as usize % ports.len());
-            registration(app, slot, ports[slot])
+            self.registration(app, slot, ports[slot])
         })
     }
 
@@ -76,6 +80,27 @@ impl Router {
     pub fn reloads(&self) -> Result<f64> {
         Ok(Scrape::of(self.server.http_port)?.sum("rutter_sink_reloads_total", &[]))
     }
+
+    /// The registration of an instance of an app.
+    fn registration(&self, app: usize, slot: usize, port: u16) -> String {
+        let address = &self.address;
+        let public = FIRST_PORT + app;
+        format!(
+            r#"{{"Node":"n{slot}","Address":"127.0.0.1","Service":{{"ID":"app-{app}-{slot}","Service":"app-{app}","Address":"127.0.0.1","Port":{port},"Tags":["HAPROXY_GROUP=bench","HAPROXY_0_MODE=http","HAPROXY_0_BIND_ADDR={address}","HAPROXY_0_PORT={public}"]}}}}"#
+        )
+    }
+
+    /// Registers an instance, possibly at another port.
+    pub fn register(
+        &self,
+        connection: &mut Connection,
+        app: usize,
+        slot: usize,
+        port: u16,
+    ) -> Result<()> {
+        let body = self.registration(app, slot, port);
+        connection.put("/v1/catalog/register", body.as_bytes()).context("register an instance")
+    }
 }
 
 impl Drop for Router {
@@ -88,18 +113,4 @@ impl Drop for Router {
         let mut kill = Command::new("kill");
         drop(kill.arg("-KILL").arg(pid.to_string()).args(workers.split_whitespace()).status());
     }
-}
-
-/// The registration of an instance of an app.
-pub fn registration(app: usize, slot: usize, port: u16) -> String {
-    let public = FIRST_PORT + app;
-    format!(
-        r#"{{"Node":"n{slot}","Address":"127.0.0.1","Service":{{"ID":"app-{app}-{slot}","Service":"app-{app}","Address":"127.0.0.1","Port":{port},"Tags":["HAPROXY_GROUP=bench","HAPROXY_0_MODE=http","HAPROXY_0_BIND_ADDR={ADDRESS}","HAPROXY_0_PORT={public}"]}}}}"#
-    )
-}
-
-/// Registers an instance, possibly at another port.
-pub fn register(connection: &mut Connection, app: usize, slot: usize, port: u16) -> Result<()> {
-    let body = registration(app, slot, port);
-    connection.put("/v1/catalog/register", body.as_bytes()).context("register an instance")
 }

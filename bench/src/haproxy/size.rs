@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::router::{Router, register};
+use super::router::Router;
 use crate::contest::{Contest, Side};
 use crate::entrants;
 use crate::http::Connection;
@@ -79,7 +79,7 @@ fn changes(router: &Router) -> Result<Side<'_>> {
 
     Ok(Side::new(clock, move |_| {
         port += 1;
-        register(&mut Connection::open(router.server.http_port)?, 7, 0, port)?;
+        router.register(&mut Connection::open(router.server.http_port)?, 7, 0, port)?;
 
         let began = Instant::now();
         let line = format!(" 127.0.0.1:{port}");

@@ -23,7 +23,7 @@ const TURN: Duration = Duration::from_millis(30);
 /// How many turns each side takes.
 const ROUNDS: usize = 200;
 
-/// One round in this many is added at the start and not counted, so that caches and pools are full.
+/// For every ten counted rounds, one more runs first as a warm-up, so that caches and pools are full.
 const WARM_UP_SHARE: usize = 10;
 
 /// The kernel adds a thread's time to the CPU clock when the thread sleeps, so we wait for that before we read the clock.
@@ -154,7 +154,7 @@ impl<'a> Contest<'a> {
         let mut random = fastrand::Rng::with_seed(1);
 
         for _ in 0..warm_up + self.rounds {
-            // A side inherits the caches and the unfinished work of the side before it, so that one must vary.
+            // A side inherits the caches and the unfinished work of the side before it, so the order must vary.
             random.shuffle(&mut players);
 
             for player in &mut players {

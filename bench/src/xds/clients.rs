@@ -110,10 +110,12 @@ async fn follow(port: u16, received: Arc<AtomicU64>) -> Result<()> {
     let socket = TcpStream::connect(("127.0.0.1", port)).await?;
     socket.set_nodelay(true)?;
     let (client, connection) = h2::client::handshake(socket).await?;
+
     let path = "envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
     let request = ::http::Request::post(format!("http://127.0.0.1/{path}"))
         .header("content-type", "application/grpc")
         .body(())?;
+
     let stream = async {
         let (response, mut requests) = client.ready().await?.send_request(request, false)?;
         let mut send = |request: Exchanged| {
@@ -129,20 +131,34 @@ async fn follow(port: u16, received: Arc<AtomicU64>) -> Result<()> {
                 ..Exchanged::default()
             })
         })?;
-        let (mut body, mut unread) = (response.await?.into_body(), BytesMut::new());
+
+        let mut body = response.await?.into_body();
+        let mut unread = BytesMut::new();
         while let Some(part) = body.data().await.transpose()? {
             body.flow_control().release_capacity(part.len())?;
             unread.extend_from_slice(&part);
-            while let Some(end) = unread
-                .get(1..5)
-                .map(|mut it| 5 + it.get_u32() as usize)
-                .filter(|end| *end <= unread.len())
-            {
-                send(Exchanged::decode(&unread.split_to(end)[5..])?)?;
+
+            while let Some(message) = take_message(&mut unread) {
+                send(Exchanged::decode(message)?)?;
                 received.fetch_add(1, Relaxed);
             }
         }
         anyhow::Ok(())
     };
+
     tokio::try_join!(stream, async { Ok(connection.await?) }).map(drop)
+}
+
+/// Removes the first message of gRPC from the received bytes, if it is complete.
+fn take_message(unread: &mut BytesMut) -> Option<BytesMut> {
+    // A message begins with one byte of flags and four bytes for its length.
+    const PREFIX: usize = 5;
+
+    let length = unread.get(1..PREFIX)?.get_u32() as usize;
+    if unread.len() < PREFIX + length {
+        return None;
+    }
+
+    unread.advance(PREFIX);
+    Some(unread.split_to(length))
 }

@@ -2,7 +2,7 @@
 //!
 //! The shell checks, merges and writes a state in steps, and handles datagrams in between.
 
-use super::state::STEP;
+use super::state::{SENDER_RECORDS, STEP};
 use super::{Draft, Offer, Output, Peer, Protocol, Report, Time};
 use crate::introduction::other_datacenter;
 use crate::wire::{Claim, Identity, Malformed, Profile, Record, State};
@@ -187,7 +187,12 @@ impl Protocol {
     fn begin_merge<'a>(&mut self, offer: &Offer<'a>) -> Result<Merge<'a>, String> {
         let name = offer.profile.as_ref().map_or("", |profile| &profile.name);
         let is_alone = self.peers.living() == 0;
-        offer.profile.iter().for_each(|profile| self.replace_namesakes(profile));
+
+        let replaced = self.replaced_by(offer);
+        for run in &replaced {
+            self.learn_departure(run.id, run.generation, true, true);
+        }
+
         if !self.make_room(offer.state.sender, name) {
             return Err(format!(
                 "{} knows {} living members, which is the limit of a datacenter; stop nodes that are not needed, or use \
@@ -196,7 +201,8 @@ impl Protocol {
             ));
         }
         self.events.join(self.clock.last_real());
-        Ok(Merge {
+
+        let mut merge = Merge {
             state: offer.state,
             admitted_by: self.first_generation,
             is_alone,
@@ -204,7 +210,29 @@ impl Protocol {
             was_behind: self.is_behind(offer.living()),
             excerpt_of: offer.excerpt_of,
             arrivals: 0,
-        })
+        };
+
+        // The members are published between two steps. If the name were free there, a datacenter with one server would
+        // cease to exist for a moment, and DNS would deny its names.
+        if !replaced.is_empty() {
+            self.learn_sender(&mut merge);
+        }
+
+        Ok(merge)
+    }
+
+    /// Learns the records in which the sender describes itself.
+    fn learn_sender(&mut self, merge: &mut Merge<'_>) {
+        let before = self.arrivals;
+
+        for _ in 0..SENDER_RECORDS {
+            if let Ok(Some(record)) = merge.state.next_record() {
+                self.merge_record(merge, record);
+            }
+        }
+
+        merge.arrivals += self.arrivals - before;
+        self.settle();
     }
 
     /// Learns some more records. Returns whether that was all.
@@ -326,12 +354,10 @@ impl Protocol {
         self.peers.named(&profile.name).filter(|peer| peer.id != profile.id)
     }
 
-    /// Forgets the nodes whose name the sender has taken over: their data was deleted, or they were replaced.
-    fn replace_namesakes(&mut self, profile: &Profile) {
-        let replaced: Vec<Identity> = self.namesakes(profile).filter_map(Peer::run).collect();
-        for run in replaced {
-            self.learn_departure(run.id, run.generation, true, true);
-        }
+    /// The nodes whose name the sender has taken over: their data was deleted, or they were replaced.
+    fn replaced_by(&self, offer: &Offer<'_>) -> Vec<Identity> {
+        let namesakes = offer.profile.iter().flat_map(|profile| self.namesakes(profile));
+        namesakes.filter_map(Peer::run).collect()
     }
 }
 

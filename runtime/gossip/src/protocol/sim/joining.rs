@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::member::{TAGS_MAX, check_tags};
+use crate::protocol::offer::Offer;
 
 #[test]
 fn two_nodes_find_each_other() {
@@ -197,6 +198,25 @@ fn a_wiped_node_returns_under_its_name() {
         world.run(100 * SECOND);
         assert!(world.is_converged() && world.all_see(2, Status::Alive));
     }
+}
+
+#[test]
+fn the_name_of_a_wiped_node_is_not_free_between_the_steps_of_its_return() {
+    let mut world = World::cluster(1, 3);
+    world.kill(2);
+    world.nodes[2].options.id = 77;
+    world.restart(2);
+    let state = world.with(2, |newcomer, now| newcomer.state(now));
+
+    let members = world.with(0, |member, now| {
+        let offer = Offer::checked(&state, member.identity()).unwrap();
+        member.admit_caller(now, &offer, true).unwrap();
+        member.members()
+    });
+
+    let holder = members.iter().find(|member| member.name == world.nodes[2].options.name);
+    assert_eq!(holder.map(|member| member.id), Some(77));
+    assert_eq!(holder.map(|member| member.status), Some(Status::Alive));
 }
 
 #[test]

@@ -3,11 +3,14 @@
 //! A task is parsed from JSON here, because both events and responses contain tasks. Any member may be missing, and is
 //! then empty or zero.
 
-use model::Text;
+use model::{Text, is_sink_label};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+/// Tags and labels with this prefix are kept, besides the labels for HAProxy and virtual IPs.
+const LABEL_PREFIX: &str = "discovery.";
 
 /// A task, from `DescribeTasks` or from an event.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -31,9 +34,17 @@ pub struct Task {
     pub attachments: Vec<Attachment>,
     pub containers: Vec<Container>,
     pub stop_code: Text,
-    /// Events do not have them.
-    #[serde(skip)]
+    /// Only the tags that the source uses. Events contain none.
+    #[serde(deserialize_with = "kept_tags")]
     pub tags: BTreeMap<Text, Text>,
+}
+
+/// A tag of a task.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Tag {
+    pub key: Text,
+    pub value: Option<Text>,
 }
 
 /// A resource of a task, such as its network interface.
@@ -304,6 +315,18 @@ pub fn remove_nulls(value: &mut Value) {
         }
         _ => {}
     }
+}
+
+/// Whether the source uses a tag or a label with this key.
+pub fn is_kept(key: &str) -> bool {
+    key.starts_with(LABEL_PREFIX) || is_sink_label(key)
+}
+
+fn kept_tags<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<Text, Text>, D::Error> {
+    let tags = Vec::<Tag>::deserialize(deserializer)?;
+
+    let kept = tags.into_iter().filter(|tag| is_kept(&tag.key));
+    Ok(kept.filter_map(|tag| Some((tag.key, tag.value?))).collect())
 }
 
 /// Parses a port. A number that is no port counts as a missing port, so that it does not cost the whole response.

@@ -60,6 +60,11 @@ fn text(value: &Value) -> String {
 
 fn task(mut detail: Value) -> Result<Event, String> {
     remove_nulls(&mut detail);
+    // Tags come only from `DescribeTasks`, so a member of this name must not make an event invalid.
+    if let Some(members) = detail.as_object_mut() {
+        members.remove("tags");
+    }
+
     let task: Task = serde_json::from_value(detail).map_err(|error| format!("detail: {error}"))?;
     let required = [
         ("taskArn", task.id()),

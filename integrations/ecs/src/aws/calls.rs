@@ -13,8 +13,9 @@ use crate::cluster::{Descriptions, MAX_TASKS};
 use crate::documents::{self, Definition, Host, Service, Task, last_segment};
 use model::Text;
 use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use url::Url;
 
 /// The most tasks or container instances that one call describes.
@@ -80,9 +81,8 @@ impl Aws {
         cluster: &str,
         arns: &[Text],
     ) -> Result<Descriptions, AwsError> {
-        let mut response = self.send_describe_tasks(cluster, arns).await?;
-        let described: Vec<responses::TaggedTask> = response.take("tasks")?;
-        let tasks: Vec<Task> = described.into_iter().map(Task::from).collect();
+        let response = self.send_describe_tasks(cluster, arns).await?;
+        let tasks: Vec<Task> = response.member("tasks")?;
 
         let missing = response.missing(arns, tasks.iter().map(Task::id).collect())?;
         Ok(Descriptions { tasks, missing })
@@ -95,11 +95,12 @@ impl Aws {
         arns: &[Text],
         (key, value): (&str, &str),
     ) -> Result<Vec<Task>, AwsError> {
-        let mut response = self.send_describe_tasks(cluster, arns).await?;
-        let described: Vec<responses::TaggedTask> = response.take("tasks")?;
+        let response = self.send_describe_tasks(cluster, arns).await?;
+        let tasks: Vec<Task> = response.member("tasks")?;
+        let tags: Vec<responses::TaskTags> = response.member("tasks")?;
 
-        let tagged = described.into_iter().filter(|task| task.has_tag(key, value));
-        Ok(tagged.map(Task::from).collect())
+        let tagged = tasks.into_iter().zip(tags).filter(|(_, tags)| tags.contains(key, value));
+        Ok(tagged.map(|(task, _)| task).collect())
     }
 
     async fn send_describe_tasks(
@@ -118,8 +119,8 @@ impl Aws {
         names: &[Text],
     ) -> Result<Vec<Service>, AwsError> {
         let parameters = json!({ "cluster": cluster, "services": names });
-        let mut response = self.send(DESCRIBE_SERVICES, &parameters).await?;
-        let described: Vec<responses::Service> = response.take("services")?;
+        let response = self.send(DESCRIBE_SERVICES, &parameters).await?;
+        let described: Vec<responses::Service> = response.member("services")?;
         let services: Vec<Service> = described.into_iter().map(Service::from).collect();
 
         response.missing(names, services.iter().map(|service| service.name.as_str()).collect())?;
@@ -134,8 +135,8 @@ impl Aws {
         attribute: &str,
     ) -> Result<Vec<(Text, Host)>, AwsError> {
         let parameters = json!({ "cluster": cluster, "containerInstances": arns });
-        let mut response = self.send(DESCRIBE_HOSTS, &parameters).await?;
-        let described: Vec<responses::ContainerInstance> = response.take("containerInstances")?;
+        let response = self.send(DESCRIBE_HOSTS, &parameters).await?;
+        let described: Vec<responses::ContainerInstance> = response.member("containerInstances")?;
 
         response.missing(arns, described.iter().map(|host| host.id()).collect())?;
         Ok(described.iter().map(|host| (host.id().into(), host.to_host(attribute))).collect())
@@ -143,10 +144,9 @@ impl Aws {
 
     /// Describes a task definition.
     pub async fn describe_definition(&self, arn: &str) -> Result<Definition, AwsError> {
-        let mut response =
-            self.send(DESCRIBE_DEFINITION, &json!({ "taskDefinition": arn })).await?;
+        let response = self.send(DESCRIBE_DEFINITION, &json!({ "taskDefinition": arn })).await?;
 
-        match response.take::<Option<responses::TaskDefinition>>("taskDefinition")? {
+        match response.member::<Option<responses::TaskDefinition>>("taskDefinition")? {
             Some(definition) => Ok(definition.into()),
             None => Err(response.incomplete(format!("{arn} is missing"))),
         }
@@ -154,8 +154,8 @@ impl Aws {
 
     /// The default namespace of Service Connect in a cluster; empty if it has none.
     pub async fn default_namespace(&self, cluster: &str) -> Result<Text, AwsError> {
-        let mut response = self.send(DESCRIBE_CLUSTERS, &json!({ "clusters": [cluster] })).await?;
-        let clusters: Vec<responses::Cluster> = response.take("clusters")?;
+        let response = self.send(DESCRIBE_CLUSTERS, &json!({ "clusters": [cluster] })).await?;
+        let clusters: Vec<responses::Cluster> = response.member("clusters")?;
 
         let cluster = clusters.into_iter().next().unwrap_or_default();
         Ok(cluster.service_connect_defaults.namespace)
@@ -172,13 +172,13 @@ impl Aws {
         let mut all = BTreeSet::new();
 
         for _ in 0..MAX_PAGES {
-            let mut page = self.send(operation, &parameters).await?;
-            let Some(arns) = page.take::<Option<Vec<Text>>>(member)? else {
+            let page = self.send(operation, &parameters).await?;
+            let Some(arns) = page.member::<Option<Vec<Text>>>(member)? else {
                 return Err(page.incomplete("a page has no list"));
             };
             all.extend(arns);
 
-            let next_token: String = page.take("nextToken")?;
+            let next_token: String = page.member("nextToken")?;
             if next_token.is_empty() {
                 return Ok(all.into_iter().collect());
             }
@@ -194,8 +194,8 @@ impl Aws {
         let url = self.ecs_endpoint.as_ref().map_or_else(|| self.endpoint(api), Url::to_string);
         let body = self.call(Call::new(api, operation.name, url, parameters)).await?;
 
-        let mut members = super::json_object(operation.name, &body)?;
-        documents::remove_nulls(&mut members);
+        let members = serde_json::from_slice(&body)
+            .map_err(|_| AwsError::incomplete(operation.name, "the response is no JSON object"))?;
         Ok(Response { call: operation.name, members })
     }
 }
@@ -203,26 +203,25 @@ impl Aws {
 /// The body of a successful response.
 struct Response {
     call: &'static str,
-    members: Value,
+    members: BTreeMap<String, Box<RawValue>>,
 }
 
 impl Response {
-    /// Removes a member and parses it. ECS may leave out a member that is empty.
-    fn take<T: DeserializeOwned + Default>(&mut self, member: &str) -> Result<T, AwsError> {
-        let Some(value) = self.members.get_mut(member).map(Value::take) else {
-            return Ok(T::default());
-        };
-        serde_json::from_value(value).map_err(|error| self.incomplete(format!("{member}: {error}")))
+    /// Parses a member. ECS may leave out a member that is empty.
+    fn member<T: DeserializeOwned + Default>(&self, member: &str) -> Result<T, AwsError> {
+        let Some(json) = self.members.get(member) else { return Ok(T::default()) };
+
+        parse(json.get()).map_err(|error| self.incomplete(format!("{member}: {error}")))
     }
 
     /// The requested objects that do not exist. It is an error if ECS has neither described an object nor reported it
     /// as missing.
     fn missing(
-        &mut self,
+        &self,
         requested: &[Text],
         described: BTreeSet<&str>,
     ) -> Result<Vec<Text>, AwsError> {
-        let failures: Vec<Unavailable> = self.take("failures")?;
+        let failures: Vec<Unavailable> = self.member("failures")?;
         let mut missing = Vec::new();
 
         for arn in requested {
@@ -245,4 +244,20 @@ impl Response {
     fn incomplete(&self, message: impl AsRef<str>) -> AwsError {
         AwsError::incomplete(self.call, message)
     }
+}
+
+/// Parses JSON in which `null` means the same as a missing member.
+fn parse<T: DeserializeOwned + Default>(json: &str) -> serde_json::Result<T> {
+    // A tree of the whole document costs more than the rest of a poll, so it is built only if the types refuse the text.
+    if let Ok(parsed) = serde_json::from_str(json) {
+        return Ok(parsed);
+    }
+
+    let mut tree: Value = serde_json::from_str(json)?;
+    if tree.is_null() {
+        return Ok(T::default());
+    }
+
+    documents::remove_nulls(&mut tree);
+    serde_json::from_str(&tree.to_string())
 }

@@ -3,17 +3,10 @@
 //!
 //! Any member may be missing. The tests in `testing/judges` compare each member with what the official SDK reads.
 
-use crate::documents::{self, Network, last_segment, port, port_range};
-use model::{Text, is_sink_label};
+use crate::documents::{self, Network, Tag, is_kept, last_segment, port, port_range};
+use model::Text;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-
-/// Tags and labels with this prefix are kept, besides the labels for HAProxy and virtual IPs.
-const LABEL_PREFIX: &str = "discovery.";
-
-fn is_kept(label: &str) -> bool {
-    label.starts_with(LABEL_PREFIX) || is_sink_label(label)
-}
 
 /// An entry of `failures`: a requested object that ECS has not described.
 #[derive(Default, Deserialize)]
@@ -23,47 +16,18 @@ pub struct Unavailable {
     pub reason: Option<String>,
 }
 
-/// A task as in an event, together with its tags.
-#[derive(Deserialize)]
-#[serde(try_from = "serde_json::Value")]
-pub struct TaggedTask {
-    task: documents::Task,
+/// All tags of a task, of which a [`documents::Task`] keeps only a few.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct TaskTags {
     tags: Vec<Tag>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Tag {
-    key: Text,
-    value: Option<Text>,
-}
-
-// `#[serde(flatten)]` would copy each task once more, and compile a second parser for it.
-impl TryFrom<serde_json::Value> for TaggedTask {
-    type Error = serde_json::Error;
-
-    fn try_from(mut task: serde_json::Value) -> Result<TaggedTask, serde_json::Error> {
-        let tags = match task.get_mut("tags") {
-            Some(tags) => serde_json::from_value(tags.take())?,
-            None => Vec::new(),
-        };
-        Ok(TaggedTask { task: serde_json::from_value(task)?, tags })
-    }
-}
-
-impl TaggedTask {
+impl TaskTags {
     /// Whether the task has this tag. A tag without a value matches the empty text.
-    pub fn has_tag(&self, key: &str, value: &str) -> bool {
+    pub fn contains(&self, key: &str, value: &str) -> bool {
         let mut with_key = self.tags.iter().filter(|tag| tag.key == key);
         with_key.any(|tag| tag.value.as_deref().unwrap_or_default() == value)
-    }
-}
-
-impl From<TaggedTask> for documents::Task {
-    fn from(TaggedTask { task, tags }: TaggedTask) -> documents::Task {
-        let kept = tags.into_iter().filter(|tag| is_kept(&tag.key));
-        let tags = kept.filter_map(|tag| Some((tag.key, tag.value?))).collect();
-        documents::Task { tags, ..task }
     }
 }
 

@@ -1,10 +1,9 @@
 //! Builds the Debian package with debhelper in `target/package`, from `packaging/debian` and one program.
 
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use crate::architecture::Architecture;
 use crate::components::{self, Components};
@@ -48,7 +47,10 @@ pub fn build(program: &Path, components: &Components) -> Result<PathBuf> {
         build.env("DEB_BUILD_OPTIONS", "nostrip");
     }
     shell::run(build.stdin(Stdio::null()).stdout(Stdio::null()))?;
-    built(&home)
+
+    let package = home.join(file_name(architecture));
+    ensure!(package.is_file(), "dpkg-buildpackage has not written {}", package.display());
+    Ok(package)
 }
 
 /// Creates the source directory for debhelper: its own files in `debian`, all others in `built`.
@@ -104,13 +106,7 @@ fn changelog() -> Result<String> {
     ))
 }
 
-/// The only package in the directory.
-fn built(home: &Path) -> Result<PathBuf> {
-    for entry in std::fs::read_dir(home)? {
-        let path = entry?.path();
-        if path.extension() == Some(OsStr::new("deb")) {
-            return Ok(path);
-        }
-    }
-    bail!("dpkg-buildpackage left no package in {}", home.display())
+/// The name that Debian's tools give to the package.
+pub fn file_name(architecture: Architecture) -> String {
+    format!("rutter_{}-1_{}.deb", env!("CARGO_PKG_VERSION"), architecture.name)
 }

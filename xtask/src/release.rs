@@ -90,7 +90,7 @@ fn write_checksums(output: &Path) -> Result<()> {
     let mut names = vec![components_name()];
     for architecture in architecture::ALL {
         names.push(format!("{}.tar.gz", archive::name(architecture)));
-        names.push(format!("rutter_{VERSION}-1_{}.deb", architecture.name));
+        names.push(package::file_name(architecture));
     }
     names.retain(|name| output.join(name).exists());
     names.sort();

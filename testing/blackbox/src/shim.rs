@@ -1,5 +1,6 @@
-//! Compiles the preloaded libraries of `testing/shim`, each once in a run.
+//! Compiles the preloaded libraries of `testing/shim`, each once for a version of its source.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -29,19 +30,27 @@ fn once(built: &'static Built, name: &str) -> Result<&'static Path> {
     built.as_deref().map_err(|e| anyhow::anyhow!("{e}"))
 }
 
-/// Compiles into the directory of this build. Two test processes may compile at the same time, so each writes to its
-/// own directory and renames the file.
+/// Compiles into the directory of this build, unless an earlier test has done so.
 fn compile(name: &str) -> Result<PathBuf> {
+    let source = workspace().join(format!("testing/shim/{name}.c"));
+    let mut version = DefaultHasher::new();
+    std::fs::read(&source)?.hash(&mut version);
+
     let dir =
         std::env::current_exe()?.parent().expect("an executable has a parent directory").to_owned();
-    // Process ids are not unique among tests on machines of their own.
+    let shared = dir.join(format!("lib{name}-{:016x}.so", version.finish()));
+    if shared.is_file() {
+        return Ok(shared);
+    }
+
+    // Two tests may compile at the same time, so each writes to its own directory and renames the file. Process ids are
+    // not unique among tests on machines of their own.
     let scratch = tempfile::TempDir::new_in(&dir)?;
     let own = scratch.path().join(name);
-    let shared = dir.join(format!("lib{name}.so"));
     let mut cc = Command::new("cc");
-    cc.args(["-O1", "-Wall", "-fPIC", "-shared", "-o"]).arg(&own);
-    cc.arg(workspace().join(format!("testing/shim/{name}.c"))).arg("-ldl");
+    cc.args(["-O1", "-Wall", "-fPIC", "-shared", "-o"]).arg(&own).arg(source).arg("-ldl");
     tools::printed(cc)?;
+
     std::fs::rename(own, &shared)?;
     Ok(shared)
 }

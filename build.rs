@@ -1,6 +1,8 @@
 //! Finds the commit for `rutter version`. It is compiled into `main` alone, so a new commit builds no other crate again.
 //!
 //! `RUTTER_COMMIT` overrides it, for a build without `.git`. Without either it is empty.
+//!
+//! It also links the debug program so that it starts sooner.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,6 +11,16 @@ fn main() {
     println!("cargo::rerun-if-env-changed=RUTTER_COMMIT");
     let commit = std::env::var("RUTTER_COMMIT").ok().or_else(of_the_checkout).unwrap_or_default();
     println!("cargo::rustc-env=COMMIT={}", commit.trim());
+
+    // The tests start the debug program thousands of times, and relocating it takes a tenth of their CPU time.
+    // Optimised programs stay position-independent, because that makes them harder to exploit.
+    if variable("PROFILE") == "debug" && variable("TARGET").ends_with("-linux-gnu") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
+}
+
+fn variable(name: &str) -> String {
+    std::env::var(name).unwrap_or_default()
 }
 
 fn of_the_checkout() -> Option<String> {

@@ -13,7 +13,7 @@ dev: program
 
 # Only builds what `make dev` runs and `make test` tests.
 program: cargo
-	@cargo build-as-tested --no-default-features
+	@cargo build-as-tested --no-default-features $(if $(SHARE_FULL_BUILD),--config=.config/full-tier.toml)
 
 # `make test CRATE=dns` runs the tests of one crate.
 test: cargo

@@ -27,6 +27,9 @@ const QUICK: &[&str] =
 /// Makes cargo optimise the crates in which the full tier spends its time.
 pub const OPTIMISED: &str = "--config=.config/full-tier.toml";
 
+/// With this variable the quick tier optimises the same crates. That pays if the full tier runs afterwards.
+const SHARE_FULL_BUILD: &str = "SHARE_FULL_BUILD";
+
 /// Which tests are run.
 #[derive(clap::Args)]
 pub struct Suite {
@@ -87,7 +90,7 @@ impl Suite {
                 shell::run(cargo(&["build", "--bin=rutter", "--bin=fakes"]).args(self.selection()))
             }
             Some(BLACKBOX) => {
-                shell::run(&mut cargo(&["build-as-tested", "--bin=fakes", self.variant()]))
+                shell::run(cargo(&["build-as-tested", "--bin=fakes"]).args(self.variant()))
             }
             Some(_) => Ok(()),
         }
@@ -101,10 +104,16 @@ impl Suite {
             (None, true) => &["--workspace"],
             (None, false) => QUICK,
         };
-        [crates, &[self.variant(), "--tests"]].concat()
+        [crates, self.variant(), &["--tests"]].concat()
     }
 
-    fn variant(&self) -> &'static str {
-        if self.full { OPTIMISED } else { "--no-default-features" }
+    fn variant(&self) -> &'static [&'static str] {
+        if self.full {
+            &[OPTIMISED]
+        } else if std::env::var_os(SHARE_FULL_BUILD).is_some() {
+            &["--no-default-features", OPTIMISED]
+        } else {
+            &["--no-default-features"]
+        }
     }
 }

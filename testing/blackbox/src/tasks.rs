@@ -58,7 +58,7 @@ impl Apps {
     pub fn new_tasks(&self, app: &str, count: usize, but: &[Running]) -> Result<Vec<Running>> {
         until(&format!("{count} new tasks of {app}"), SOON, || {
             let running = self.cluster.running(app);
-            let is_new = running.iter().all(|task| !but.contains(task));
+            let is_new = running.iter().all(|task| but.iter().all(|old| old.id != task.id));
             ensure!(running.len() == count && is_new, "{running:?}");
             Ok(running)
         })

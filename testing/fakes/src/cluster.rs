@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::http::runtime;
@@ -46,6 +47,10 @@ pub struct Running {
     pub address: IpAddr,
     /// Its ports on the agent.
     pub ports: Vec<u16>,
+    /// When it was placed.
+    pub staged: Timestamp,
+    /// Whether all its checks pass; `None` while Marathon has no result.
+    pub is_healthy: Option<bool>,
 }
 
 /// A cluster. Its processes are killed when it is dropped.
@@ -96,6 +101,8 @@ impl Handle {
             id: task.id.clone(),
             address: world.agents[task.agent].at.address,
             ports: task.ports.clone(),
+            staged: task.staged,
+            is_healthy: task.health.iter().map(|result| result.alive).min(),
         });
         let mut running: Vec<Running> = running.collect();
         running.sort();
@@ -127,6 +134,37 @@ impl Handle {
         Ok(())
     }
 
+    /// Does what a new leader of Marathon does: it has no health results until [`Handle::resume_checks`].
+    pub fn forget_health(&self) {
+        let mut world = self.world();
+        world.are_checks_paused = true;
+
+        for task in world.apps.values_mut().flat_map(|app| &mut app.tasks) {
+            task.health.clear();
+        }
+    }
+
+    /// Lets the results of checks count again.
+    pub fn resume_checks(&self) {
+        self.world().are_checks_paused = false;
+    }
+
+    /// Places no task of an app for a while, as during Marathon's backoff after a failure.
+    pub fn delay_starts(&self, app: &str, delay: Duration) {
+        self.world().delayed_apps.insert(app.to_owned());
+
+        let shared = Arc::downgrade(&self.0);
+        let app = app.to_owned();
+        runtime().spawn(async move {
+            tokio::time::sleep(delay).await;
+
+            if let Some(cluster) = cluster(&shared) {
+                cluster.world().delayed_apps.remove(&app);
+                cluster.settle(&app);
+            }
+        });
+    }
+
     fn order(&self, task: &str, order: Order) -> Result<()> {
         let world = self.world();
         let task = world.task(task).with_context(|| format!("no task {task}"))?;
@@ -139,7 +177,7 @@ impl Handle {
     }
 
     /// Adds an app, or changes it. The error is the text for the client.
-    pub(crate) fn put(&self, definition: Value) -> Result<String, String> {
+    pub fn put(&self, definition: Value) -> Result<String, String> {
         let id = {
             let mut world = self.world();
             let id = world.define(definition)?;

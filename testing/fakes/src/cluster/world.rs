@@ -1,6 +1,6 @@
 //! The state of a live cluster: places tasks, applies changes, and notifies listeners.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
@@ -118,6 +118,10 @@ pub(crate) struct World {
     pub agents: Vec<Host>,
     pub apps: BTreeMap<String, App>,
     pub completed: VecDeque<Value>,
+    /// While this is set, the results of checks are dropped.
+    pub are_checks_paused: bool,
+    /// The apps for which no task is placed at the moment.
+    pub delayed_apps: BTreeSet<String>,
     listeners: Vec<Listener>,
     placed: usize,
 }
@@ -135,8 +139,18 @@ impl World {
         let agents = agents.into_iter().enumerate();
         let agents = agents.map(|(n, at)| Host { id: format!("{id}-S{n}"), at, is_lost: false });
         let agents = agents.collect();
-        let (apps, completed, listeners) = Default::default();
-        World { id, master, agents, apps, completed, listeners, placed: 0 }
+
+        World {
+            id,
+            master,
+            agents,
+            apps: BTreeMap::new(),
+            completed: VecDeque::new(),
+            are_checks_paused: false,
+            delayed_apps: BTreeSet::new(),
+            listeners: Vec::new(),
+            placed: 0,
+        }
     }
 
     /// The framework's id.
@@ -184,6 +198,10 @@ impl World {
 
     /// How many tasks of its present definition an app lacks.
     pub fn missing(&self, app: &str) -> usize {
+        if self.delayed_apps.contains(app) {
+            return 0;
+        }
+
         let Some(app) = self.apps.get(app) else { return 0 };
         app.instances().saturating_sub(app.current().count())
     }
@@ -249,6 +267,12 @@ impl World {
         let tasks = self.apps.values().flat_map(|app| &app.tasks);
         let mut taken: Vec<u16> =
             tasks.filter(|task| task.agent == agent).flat_map(|task| task.ports.clone()).collect();
+
+        // Tests recognise a task by its address and port, also for a while after it has ended.
+        let of_ended = self.completed.iter().map(|task| &task["discovery"]["ports"]["ports"]);
+        let of_ended = of_ended.filter_map(Value::as_array).flatten();
+        taken.extend(of_ended.filter_map(|port| u16::try_from(port["number"].as_u64()?).ok()));
+
         let declared = ports(&app.definition).into_iter();
         let free = declared.map(|port| {
             let mut number = port.required;
@@ -308,6 +332,10 @@ impl World {
     /// Stores the results of a task's checks. Returns its app if they have changed, which may be the end of its
     /// deployment.
     pub fn set_health(&mut self, id: &str, results: &[Result<(), String>]) -> Option<String> {
+        if self.are_checks_paused {
+            return None;
+        }
+
         let task = self.task_mut(id)?;
         let now = Timestamp::now();
         let health = results.iter().enumerate().map(|(n, result)| {

@@ -9,6 +9,7 @@ use std::net::Ipv4Addr;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use nix::sched::{CloneFlags, setns};
 use tempfile::TempDir;
 
 use crate::tools::{self, printed};
@@ -97,6 +98,20 @@ impl Host {
     /// The output of a program on this host, which must end with status 0.
     pub fn run(&self, words: &[&str]) -> Result<String> {
         printed(self.command(words))
+    }
+
+    /// Moves the calling thread into the host's network. Needs root, or a machine of the test's own.
+    pub fn enter_its_network(&self) -> Result<()> {
+        let network = std::fs::File::open(format!("/proc/{}/ns/net", self.pid()))?;
+        setns(network, CloneFlags::CLONE_NEWNET).context("enter the network of a host")
+    }
+
+    /// Does something in the host's network. The sockets that it opens stay there.
+    pub fn in_its_network<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+        std::thread::scope(|scope| {
+            let thread = scope.spawn(|| self.enter_its_network().and_then(|()| work()));
+            thread.join().expect("the work does not panic")
+        })
     }
 
     /// Changes the rules of the host's packet filter.

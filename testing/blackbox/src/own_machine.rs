@@ -58,12 +58,10 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
         skip("no private network");
     }
     let files = TempDir::with_prefix("rutter-machine-")?;
-    let certificate = workspace().join("testing/fixtures/tls");
-    let mut machine = namespaces();
-    machine.args(["sh", "-c", MACHINE, "sh"]).arg(certificate).arg(std::env::current_exe()?);
+    let mut machine = command(files.path(), rutter());
+    machine.arg(std::env::current_exe()?);
     machine.args(["--include-ignored", "--exact", test, "--nocapture"]);
-    machine.env(INSIDE, "1").env("RUTTER_BIN", rutter()).env("TMPDIR", files.path());
-    let ended = machine.env_remove("XDG_RUNTIME_DIR").output()?;
+    let ended = machine.output()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (out, err) = (text(&ended.stdout), text(&ended.stderr));
     // The lines of the test harness would look like those of the outer one.
@@ -74,6 +72,19 @@ pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S)
     }
     println!("{}", own.trim());
     Ok(())
+}
+
+/// A command that makes a machine, and runs its further arguments there.
+///
+/// `files` becomes its temporary directory, and `rutter` the program under test.
+pub fn command(files: &Path, rutter: &Path) -> Command {
+    let certificate = workspace().join("testing/fixtures/tls");
+
+    let mut machine = namespaces();
+    machine.args(["sh", "-c", MACHINE, "sh"]).arg(certificate);
+    machine.env(INSIDE, "1").env("RUTTER_BIN", rutter).env("TMPDIR", files);
+    machine.env_remove("XDG_RUNTIME_DIR");
+    machine
 }
 
 /// Whether this process runs on a machine of its own.

@@ -134,7 +134,8 @@ impl Stream {
     }
 }
 
-fn socket(endpoint: &LbEndpoint) -> String {
+/// An endpoint as `ADDRESS:PORT`, or the whole message if it has another form.
+pub fn socket(endpoint: &LbEndpoint) -> String {
     let Some(HostIdentifier::Endpoint(it)) = &endpoint.host_identifier else {
         return format!("{endpoint:?}");
     };

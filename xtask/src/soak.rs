@@ -13,7 +13,10 @@ const RELEASED: &str = "6af42be5";
 
 /// What is run, and how long.
 #[derive(clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct Soak {
+    #[command(subcommand)]
+    generator: Option<Generator>,
     /// The parts to run; default: all
     parts: Vec<Part>,
     /// The number of kills, for one server and again for three
@@ -37,6 +40,17 @@ pub struct Soak {
     /// The minutes of partitions, for three servers and again for five
     #[arg(long, default_value_t = 5)]
     minutes: u64,
+}
+
+/// A part that is a program of its own, and so has its own arguments.
+#[derive(clap::Subcommand)]
+enum Generator {
+    /// Let mishaps overlap on real clusters, and judge what their users see; `--help` lists its arguments
+    #[command(disable_help_flag = true)]
+    BadDays {
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -64,6 +78,10 @@ enum Part {
 impl Soak {
     /// Runs the parts one after another, until one fails.
     pub fn run(&self) -> Result<()> {
+        if let Some(Generator::BadDays { arguments }) = &self.generator {
+            return bad_days(arguments);
+        }
+
         let all = <Part as clap::ValueEnum>::value_variants();
         let parts = if self.parts.is_empty() { all } else { &self.parts };
         parts.iter().try_for_each(|part| match part {
@@ -140,6 +158,27 @@ impl Soak {
             jobs.into_iter().try_for_each(|job| job.join().expect("a job does not panic"))
         })
     }
+}
+
+/// Runs the program of `testing/bad-days`.
+fn bad_days(arguments: &[String]) -> Result<()> {
+    let mut generator = cargo(&["run", "--quiet", "--package=bad-days", "--"]);
+    generator.args(arguments);
+
+    let has = |flag: &str| arguments.iter().any(|argument| argument.starts_with(flag));
+    if has("--help") || has("-h") || has("--again") {
+        return run(&mut generator);
+    }
+
+    crate::full_tier::install()?;
+
+    // With a debug build, a processor could carry only one cluster instead of three.
+    if !has("--binary") {
+        run(&mut cargo(&["build", "--locked", "--release", "--package=rutter"]))?;
+        generator.arg("--binary").arg(target_directory()?.join("release/rutter"));
+    }
+
+    run(generator.env("RUTTER_CLIENTS", target_directory()?.join(crate::full_tier::CLIENTS)))
 }
 
 /// Builds the program of a commit of this repository, once, as `target/released/COMMIT/rutter`.

@@ -17,8 +17,9 @@ use crate::shell::{self, cargo};
 use crate::tools::NEXTEST;
 use results::Results;
 
-/// The crate whose tests run the built program.
+/// The crates whose tests run the built program.
 const BLACKBOX: &str = "blackbox";
+const BAD_DAYS: &str = "bad-days";
 
 /// The crates of the quick tier, built as `make dev` builds them.
 const QUICK: &[&str] =
@@ -89,7 +90,7 @@ impl Suite {
             None => {
                 shell::run(cargo(&["build", "--bin=rutter", "--bin=fakes"]).args(self.selection()))
             }
-            Some(BLACKBOX) => {
+            Some(BLACKBOX | BAD_DAYS) => {
                 shell::run(cargo(&["build-as-tested", "--bin=fakes"]).args(self.variant()))
             }
             Some(_) => Ok(()),

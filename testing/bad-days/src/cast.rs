@@ -1,0 +1,151 @@
+//! The nodes, services and orchestrators that every day has.
+
+use std::fmt;
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+/// A machine that runs rutter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Node {
+    S1,
+    S2,
+    S3,
+    A1,
+    A2,
+    /// A client agent that runs HAProxy, the virtual IPs and a template, and no application.
+    Edge,
+}
+
+impl Node {
+    pub const ALL: [Node; 6] = [Node::S1, Node::S2, Node::S3, Node::A1, Node::A2, Node::Edge];
+    pub const SERVERS: [Node; 3] = [Node::S1, Node::S2, Node::S3];
+    pub const AGENTS: [Node; 3] = [Node::A1, Node::A2, Node::Edge];
+
+    /// The machines that run applications. Each of them is also an agent of Mesos.
+    pub const WORKERS: [Node; 2] = [Node::A1, Node::A2];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Node::S1 => "s1",
+            Node::S2 => "s2",
+            Node::S3 => "s3",
+            Node::A1 => "a1",
+            Node::A2 => "a2",
+            Node::Edge => "edge",
+        }
+    }
+
+    pub fn address(self) -> Ipv4Addr {
+        Ipv4Addr::new(10, 0, 77, self as u8 + 1)
+    }
+
+    pub fn is_server(self) -> bool {
+        Node::SERVERS.contains(&self)
+    }
+}
+
+impl fmt::Display for Node {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// A service whose answers are judged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Service {
+    /// Defined in the configuration files of the workers.
+    Billing,
+    /// Registers itself through the API of the agent on its machine.
+    Search,
+    /// An app of Marathon with two tasks.
+    Shop,
+    /// An app of Marathon with one task, and with a host name in HAProxy.
+    Wiki,
+    /// A service of ECS.
+    Cart,
+    /// A Service of Kubernetes, on the days that have Kubernetes.
+    Feed,
+}
+
+impl Service {
+    /// The services that agents register. The sink for Kubernetes exports these.
+    pub const OF_AGENTS: [Service; 2] = [Service::Billing, Service::Search];
+
+    pub const OF_MARATHON: [Service; 2] = [Service::Shop, Service::Wiki];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Service::Billing => "billing",
+            Service::Search => "search",
+            Service::Shop => "shop",
+            Service::Wiki => "wiki",
+            Service::Cart => "cart",
+            Service::Feed => "feed",
+        }
+    }
+
+    /// The orchestrators that know its instances. Any one of them is enough to learn that an instance has ended.
+    pub fn orchestrators(self) -> &'static [Orchestrator] {
+        match self {
+            Service::Billing | Service::Search => &[],
+            Service::Shop | Service::Wiki => &[Orchestrator::Marathon, Orchestrator::Mesos],
+            Service::Cart => &[Orchestrator::Ecs],
+            Service::Feed => &[Orchestrator::Kubernetes],
+        }
+    }
+
+    /// The port that HAProxy opens for it.
+    pub fn frontend_port(self) -> u16 {
+        10_000 + self as u16
+    }
+}
+
+impl fmt::Display for Service {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// A system that the servers read with a source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Orchestrator {
+    Marathon,
+    Mesos,
+    Ecs,
+    Kubernetes,
+}
+
+impl Orchestrator {
+    pub const ALL: [Orchestrator; 4] =
+        [Orchestrator::Marathon, Orchestrator::Mesos, Orchestrator::Ecs, Orchestrator::Kubernetes];
+
+    /// The kind of its source in the configuration.
+    pub fn name(self) -> &'static str {
+        match self {
+            Orchestrator::Marathon => "marathon",
+            Orchestrator::Mesos => "mesos",
+            Orchestrator::Ecs => "ecs",
+            Orchestrator::Kubernetes => "kubernetes",
+        }
+    }
+
+    pub fn port(self) -> u16 {
+        match self {
+            Orchestrator::Marathon => 8080,
+            Orchestrator::Mesos => 5050,
+            Orchestrator::Ecs => 4566,
+            Orchestrator::Kubernetes => 6443,
+        }
+    }
+}
+
+/// How the cluster got TLS, a gossip key and ACLs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Protection {
+    None,
+    /// As in the production guide: servers have certificates in files, and agents get theirs from the servers.
+    AutoEncrypt,
+    /// By `rutter operator secure`, after the servers had started.
+    OperatorSecure,
+}

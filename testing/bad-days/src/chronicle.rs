@@ -1,0 +1,260 @@
+//! What happened on one day: the truth, the troubles and every answer. The judge reads nothing else.
+//!
+//! Every time is counted from the start of the day.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cast::{Node, Orchestrator, Service};
+
+/// The record of one day.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Chronicle {
+    /// From the moment at which all observers first agreed with the truth, to the end of the day.
+    pub watched: Span,
+    pub instances: Vec<Instance>,
+    pub mishaps: Vec<Episode>,
+    pub troubles: Vec<TroubleSpan>,
+    pub observations: Vec<Observation>,
+    pub health_reports: Vec<HealthReport>,
+    /// The timeline for a reader.
+    pub notes: Vec<Note>,
+    /// The longest time for which the machine kept a runnable thread waiting.
+    pub longest_stall: Duration,
+}
+
+/// A period of time, which includes both ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Span {
+    pub from: Duration,
+    pub to: Duration,
+}
+
+impl Span {
+    /// The period of this length that ends at `to`.
+    pub fn before(to: Duration, length: Duration) -> Span {
+        Span { from: to.saturating_sub(length), to }
+    }
+
+    pub fn overlaps(self, other: Span) -> bool {
+        self.from <= other.to && other.from <= self.to
+    }
+
+    pub fn contains(self, time: Duration) -> bool {
+        self.from <= time && time <= self.to
+    }
+
+    /// The same period, which ends this much later.
+    pub fn extended(self, by: Duration) -> Span {
+        Span { from: self.from, to: self.to + by }
+    }
+}
+
+/// The life of an instance. No two instances have the same endpoint, and an instance that has failed never recovers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Instance {
+    pub service: Service,
+    pub endpoint: SocketAddr,
+    /// The node on whose machine it runs. The machines of ECS and Kubernetes run no agent.
+    pub host: Option<Node>,
+    /// When it first passed its check.
+    pub ready: Option<Duration>,
+    pub failed: Option<Duration>,
+    pub ended: Option<Duration>,
+}
+
+impl Instance {
+    pub fn is_healthy_throughout(&self, span: Span) -> bool {
+        let was_ready = self.ready.is_some_and(|ready| ready <= span.from);
+        let is_later = |time: Option<Duration>| time.is_none_or(|time| time > span.to);
+
+        was_ready && is_later(self.failed) && is_later(self.ended)
+    }
+}
+
+/// A mishap that took place.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Episode {
+    pub mishap: String,
+    pub span: Span,
+    /// False if the cluster refused one of its steps for as long as the operator tried.
+    pub is_complete: bool,
+}
+
+/// A condition that a mishap causes. The judge derives from these what the cluster could know and do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Trouble {
+    /// The node's process is dead, paused or unable to start. Its applications go on.
+    Down(Node),
+    /// A client agent has left in order, which needs no attention.
+    Left(Node),
+    /// No packet enters or leaves the machine, so its applications cannot be reached either.
+    CutOff(Node),
+    /// The node reaches no server, or no other server.
+    CutFromServers(Node),
+    CutFromOrchestrators(Node),
+    DiskFull(Node),
+    WrongClock(Node),
+    Unreachable(Orchestrator),
+    /// The names of the orchestrators do not resolve.
+    SiteDnsDown,
+    DnsTokenDeleted,
+    ServiceTokenDeleted(Service),
+    /// A restore or a recovery takes the catalog back to an earlier state.
+    Rewind,
+}
+
+impl Trouble {
+    /// The node that it is about.
+    pub fn node(self) -> Option<Node> {
+        match self {
+            Trouble::Down(node)
+            | Trouble::Left(node)
+            | Trouble::CutOff(node)
+            | Trouble::CutFromServers(node)
+            | Trouble::CutFromOrchestrators(node)
+            | Trouble::DiskFull(node)
+            | Trouble::WrongClock(node) => Some(node),
+            Trouble::Unreachable(_)
+            | Trouble::SiteDnsDown
+            | Trouble::DnsTokenDeleted
+            | Trouble::ServiceTokenDeleted(_)
+            | Trouble::Rewind => None,
+        }
+    }
+
+    /// Whether it keeps this node from exchanging changes with the cluster.
+    pub fn separates(self, node: Node) -> bool {
+        match self {
+            Trouble::Down(other)
+            | Trouble::Left(other)
+            | Trouble::CutOff(other)
+            | Trouble::CutFromServers(other) => other == node,
+            // A server must store a change before it applies it. A client agent need not.
+            Trouble::DiskFull(other) => other == node && node.is_server(),
+            _ => false,
+        }
+    }
+}
+
+/// A trouble, and how long it lasted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TroubleSpan {
+    pub trouble: Trouble,
+    pub span: Span,
+}
+
+/// A way out of the catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Way {
+    ConsulDns,
+    MesosDns,
+    CloudMapDns,
+    HealthRead,
+    BlockingQuery,
+    Xds,
+    HaProxy,
+    VirtualIp,
+    Template,
+    KubernetesSink,
+}
+
+impl Way {
+    /// Whether it leaves out an instance whose check fails. Mesos-DNS lists every running task.
+    pub fn follows_health(self) -> bool {
+        self != Way::MesosDns
+    }
+
+    /// Whether an answer consists of the instances that responded to requests, and so is only a sample.
+    pub fn is_proxy(self) -> bool {
+        matches!(self, Way::HaProxy | Way::VirtualIp)
+    }
+}
+
+/// One client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Observer {
+    pub way: Way,
+    /// The node that serves it; `None` if any of the servers may.
+    pub node: Option<Node>,
+}
+
+impl fmt::Display for Observer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let node = self.node.map_or("any server", Node::name);
+        write!(formatter, "{:?} at {node}", self.way)
+    }
+}
+
+/// What a client was told about a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// The set is empty if the service is said to have no instance, or not to exist.
+    Endpoints(BTreeSet<SocketAddr>),
+    /// An error, which no client takes for an answer.
+    Failed(String),
+}
+
+impl Answer {
+    pub fn endpoints(&self) -> Option<&BTreeSet<SocketAddr>> {
+        match self {
+            Answer::Endpoints(endpoints) => Some(endpoints),
+            Answer::Failed(_) => None,
+        }
+    }
+
+    pub fn contains(&self, instance: &Instance) -> bool {
+        self.endpoints().is_some_and(|endpoints| endpoints.contains(&instance.endpoint))
+    }
+}
+
+impl From<anyhow::Result<BTreeSet<SocketAddr>>> for Answer {
+    fn from(result: anyhow::Result<BTreeSet<SocketAddr>>) -> Answer {
+        match result {
+            Ok(endpoints) => Answer::Endpoints(endpoints),
+            Err(error) => Answer::Failed(format!("{error:#}")),
+        }
+    }
+}
+
+/// One answer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Observation {
+    pub observer: Observer,
+    pub service: Service,
+    /// From the question to the answer.
+    pub span: Span,
+    pub answer: Answer,
+}
+
+/// What `operator health` said at a server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthReport {
+    pub server: Node,
+    pub span: Span,
+    /// What needs attention. If the request failed, its error is the only entry.
+    pub texts: Vec<String>,
+}
+
+/// A line of the timeline.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Note {
+    pub at: Duration,
+    pub text: String,
+}
+
+impl Chronicle {
+    /// The troubles that lasted for at least a moment of this period.
+    pub fn troubles_during(&self, span: Span) -> impl Iterator<Item = Trouble> {
+        let overlapping = self.troubles.iter().filter(move |entry| entry.span.overlaps(span));
+        overlapping.map(|entry| entry.trouble)
+    }
+
+    pub fn instances_of(&self, service: Service) -> impl Iterator<Item = &Instance> {
+        self.instances.iter().filter(move |instance| instance.service == service)
+    }
+}

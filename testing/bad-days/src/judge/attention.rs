@@ -1,0 +1,125 @@
+//! While something is lastingly wrong, `operator health` at a working server says so. When all is well, it is silent.
+
+use super::reach::Situation;
+use super::{CALM_BOUND, Finding, Rule, Subject, TROUBLED_BOUND, is_calm};
+use crate::cast::Node;
+use crate::chronicle::{Chronicle, HealthReport, Span, Trouble, TroubleSpan};
+
+/// The findings about the reports, given the findings about the answers.
+pub(super) fn findings(chronicle: &Chronicle, about_answers: &[Finding]) -> Vec<Finding> {
+    let troubles = chronicle.troubles.iter();
+    let mut findings: Vec<Finding> =
+        troubles.filter_map(|trouble| unreported_trouble(chronicle, trouble)).collect();
+
+    match about_answers.iter().find(|finding| finding.rule == Rule::AllAgree) {
+        Some(disagreement) => findings.extend(unreported_damage(chronicle, disagreement)),
+        None => findings.extend(false_alarm(chronicle)),
+    }
+
+    findings
+}
+
+/// The word by which a report names a trouble; `None` if the trouble need not be reported.
+fn keyword(trouble: Trouble) -> Option<&'static str> {
+    match trouble {
+        Trouble::Down(node)
+        | Trouble::CutOff(node)
+        | Trouble::CutFromServers(node)
+        | Trouble::DiskFull(node)
+        | Trouble::WrongClock(node) => Some(node.name()),
+        Trouble::Unreachable(orchestrator) => Some(orchestrator.name()),
+        Trouble::DnsTokenDeleted | Trouble::ServiceTokenDeleted(_) => Some("token"),
+        // Another server can take over, and open connections need no DNS. So these can be harmless.
+        Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
+        Trouble::Left(_) | Trouble::Rewind => None,
+    }
+}
+
+fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Finding> {
+    let keyword = keyword(entry.trouble)?;
+    if is_blurred(chronicle, entry) {
+        return None;
+    }
+
+    let is_due = |report: &&HealthReport| {
+        report.span.from >= entry.span.from + TROUBLED_BOUND
+            && report.span.to <= entry.span.to
+            && is_from_a_working_cluster(chronicle, report)
+    };
+    let mentions_it = |text: &String| text.to_lowercase().contains(keyword);
+
+    let mut due = chronicle.health_reports.iter().filter(is_due);
+    let silent = due.find(|report| !report.texts.iter().any(mentions_it))?;
+
+    Some(Finding {
+        rule: Rule::TroubleIsReported,
+        at: silent.span.to,
+        subject: Subject::Trouble(entry.trouble),
+        detail: format!("{} reported {:?}", silent.server, silent.texts),
+    })
+}
+
+/// Whether another mishap can have ended or hidden this trouble. For example, a restart ends a pause.
+fn is_blurred(chronicle: &Chronicle, entry: &TroubleSpan) -> bool {
+    let mut others = chronicle.troubles.iter().filter(|other| *other != entry);
+
+    others.any(|other| {
+        let is_same_node =
+            entry.trouble.node().is_some_and(|node| other.trouble.node() == Some(node));
+        let can_undo_it = is_same_node || other.trouble == Trouble::Rewind;
+        can_undo_it && other.span.overlaps(entry.span)
+    })
+}
+
+/// Whether the reporting server has been connected for long enough to know. Without a majority, a report has a worse
+/// thing to tell.
+fn is_from_a_working_cluster(chronicle: &Chronicle, report: &HealthReport) -> bool {
+    let mut recent = chronicle.troubles_during(Span::before(report.span.to, TROUBLED_BOUND));
+
+    !recent.any(|trouble| trouble.separates(report.server))
+        && Situation::at(chronicle, report.span.to).has_majority()
+}
+
+/// Clients got wrong answers in a calm time, and no server had anything to report.
+fn unreported_damage(chronicle: &Chronicle, disagreement: &Finding) -> Option<Finding> {
+    let around = Span::before(disagreement.at, CALM_BOUND).extended(CALM_BOUND);
+    let mut reports = chronicle.health_reports.iter().filter(|report| report.span.overlaps(around));
+
+    if reports.any(|report| !report.texts.is_empty()) {
+        return None;
+    }
+
+    Some(Finding {
+        rule: Rule::TroubleIsReported,
+        at: disagreement.at,
+        subject: Subject::Damage(Box::new(disagreement.clone())),
+        detail: format!("all servers were silent although {}", disagreement.detail),
+    })
+}
+
+/// A server that keeps reporting something in a calm time. Like an answer, a report may lag behind the world for a while.
+fn false_alarm(chronicle: &Chronicle) -> Option<Finding> {
+    Node::SERVERS.into_iter().find_map(|server| {
+        let reports = chronicle.health_reports.iter().filter(|report| report.server == server);
+        let mut alarmed_since = None;
+
+        for report in reports.filter(|report| report.span.from >= chronicle.watched.from) {
+            if report.texts.is_empty() {
+                alarmed_since = None;
+                continue;
+            }
+
+            let since = *alarmed_since.get_or_insert(report.span.from);
+            if report.span.from > since + CALM_BOUND && is_calm(chronicle, report.span) {
+                return Some(Finding {
+                    rule: Rule::CalmIsSilent,
+                    at: report.span.to,
+                    subject: Subject::Report,
+                    detail: format!("{server} reported {:?}", report.texts),
+                });
+            }
+        }
+
+        None
+    })
+}

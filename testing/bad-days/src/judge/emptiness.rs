@@ -1,0 +1,47 @@
+//! A service with a healthy instance that was served is never answered as empty. An error is acceptable.
+
+use super::{Finding, History, Rule, TRUTH_DELAY, reach};
+use crate::chronicle::{Instance, Observation, Span};
+
+/// One finding for each series of wrongly empty answers.
+pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut is_reported = false;
+
+    for observation in history.watched() {
+        let Some(endpoints) = observation.answer.endpoints() else { continue };
+
+        // Endpoints at which the service has never run are of no more use than an empty answer.
+        if history.instances().any(|instance| observation.answer.contains(instance)) {
+            is_reported = false;
+            continue;
+        }
+
+        if !is_reported && let Some(owed) = owed_instance(history, observation) {
+            let detail = format!("the answer was {endpoints:?}, but {} was healthy", owed.endpoint);
+            let at = observation.span.to;
+            findings.push(history.finding(Rule::NeverEmpty, at, Some(owed), detail));
+            is_reported = true;
+        }
+    }
+
+    findings
+}
+
+/// An instance that this client was served before, and that nothing has happened to since.
+fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'h Instance> {
+    history.instances().find(|instance| {
+        let earlier = history.observations.iter().filter(|seen| seen.span.to <= empty.span.from);
+        let Some(last_served) = earlier.rev().find(|seen| seen.answer.contains(instance)) else {
+            return false;
+        };
+
+        let since = Span { from: last_served.span.from, to: empty.span.to + TRUTH_DELAY };
+
+        // The client's node may have been cut off, and learn only now of a doubt from long before it last served the instance.
+        let life = Span { from: instance.ready.unwrap_or_default(), to: since.to };
+
+        instance.is_healthy_throughout(since)
+            && !reach::was_in_doubt(history.chronicle, instance, history.observer, life)
+    })
+}

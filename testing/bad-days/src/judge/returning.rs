@@ -1,0 +1,49 @@
+//! A withdrawn instance never comes back for a client that saw it go, except after a restore or a recovery.
+
+use super::{Finding, History, RECOVERY, Rule};
+use crate::chronicle::{Chronicle, Instance, Span, Trouble};
+
+/// One finding for each instance that came back.
+pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
+    // An instance that is missing from a sample need not have gone.
+    if history.observer.way.is_proxy() {
+        return Vec::new();
+    }
+
+    history.instances().filter_map(|instance| return_of(history, instance)).collect()
+}
+
+fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
+    let ended = instance.ended?;
+    let mut was_served = false;
+    let mut last_absent = None;
+
+    for observation in &history.observations {
+        if observation.answer.endpoints().is_none() {
+            continue;
+        }
+
+        if !observation.answer.contains(instance) {
+            if was_served && observation.span.from > ended {
+                last_absent = Some(observation.span.from);
+            }
+            continue;
+        }
+
+        was_served = true;
+        let Some(absent) = last_absent.take() else { continue };
+
+        let gap = Span { from: absent, to: observation.span.to };
+        if !follows_a_rewind(history.chronicle, gap) {
+            let detail = format!("{} had ended at {ended:.1?}", instance.endpoint);
+            return Some(history.finding(Rule::NothingReturns, gap.to, Some(instance), detail));
+        }
+    }
+
+    None
+}
+
+fn follows_a_rewind(chronicle: &Chronicle, gap: Span) -> bool {
+    let mut rewinds = chronicle.troubles.iter().filter(|entry| entry.trouble == Trouble::Rewind);
+    rewinds.any(|rewind| rewind.span.extended(RECOVERY).overlaps(gap))
+}

@@ -1,0 +1,228 @@
+//! Each rule on small chronicles: one that breaks it, and the neighbouring ones that do not.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+
+use super::*;
+use crate::cast::{Node, Orchestrator};
+use crate::chronicle::{Answer, Episode, HealthReport, TroubleSpan, Way};
+
+/// The length of these days, in seconds.
+const END: u64 = 100;
+
+/// The ports of the two instances.
+const STEADY: u16 = 1;
+const ENDING: u16 = 2;
+
+/// When the second instance ends.
+const ENDED: u64 = 10;
+
+fn span(seconds: Range<u64>) -> Span {
+    Span { from: Duration::from_secs(seconds.start), to: Duration::from_secs(seconds.end) }
+}
+
+fn endpoint(port: u16) -> SocketAddr {
+    (Node::A1.address(), port).into()
+}
+
+/// A day with one service on the worker a1, and one client at the edge that asks each second.
+struct Day(Chronicle);
+
+impl Day {
+    /// The client gets the truth at once, and the monitoring reports nothing.
+    fn of(service: Service) -> Day {
+        let instance = |port, ended: Option<u64>| Instance {
+            service,
+            endpoint: endpoint(port),
+            host: Some(Node::A1),
+            ready: Some(Duration::ZERO),
+            failed: None,
+            ended: ended.map(Duration::from_secs),
+        };
+        let observation = |second| Observation {
+            observer: Observer { way: Way::ConsulDns, node: Some(Node::Edge) },
+            service,
+            span: span(second..second),
+            answer: Answer::Endpoints([endpoint(STEADY)].into()),
+        };
+        let report =
+            |second| HealthReport { server: Node::S1, span: span(second..second), texts: vec![] };
+
+        let chronicle = Chronicle {
+            watched: span(0..END),
+            instances: vec![instance(STEADY, None), instance(ENDING, Some(ENDED))],
+            observations: (0..END).map(observation).collect(),
+            health_reports: (0..END).map(report).collect(),
+            ..Chronicle::default()
+        };
+        Day(chronicle).serving(0..ENDED, &[STEADY, ENDING])
+    }
+
+    fn serving(self, seconds: Range<u64>, ports: &[u16]) -> Day {
+        self.answering(seconds, &Answer::Endpoints(ports.iter().copied().map(endpoint).collect()))
+    }
+
+    fn failing(self, seconds: Range<u64>) -> Day {
+        self.answering(seconds, &Answer::Failed("SERVFAIL".to_owned()))
+    }
+
+    fn answering(mut self, seconds: Range<u64>, answer: &Answer) -> Day {
+        for second in seconds {
+            self.0.observations[second as usize].answer = answer.clone();
+        }
+        self
+    }
+
+    fn reporting(mut self, seconds: Range<u64>, text: &str) -> Day {
+        for second in seconds {
+            self.0.health_reports[second as usize].texts.push(text.to_owned());
+        }
+        self
+    }
+
+    /// A mishap that excuses nothing.
+    fn with_mishap(mut self, seconds: Range<u64>) -> Day {
+        let episode = Episode { mishap: "some".to_owned(), span: span(seconds), is_complete: true };
+        self.0.mishaps.push(episode);
+        self
+    }
+
+    fn with_unreported(mut self, trouble: Trouble, seconds: Range<u64>) -> Day {
+        self.0.troubles.push(TroubleSpan { trouble, span: span(seconds.clone()) });
+        self.with_mishap(seconds)
+    }
+
+    /// A trouble that the monitoring names.
+    fn with(self, trouble: Trouble, seconds: Range<u64>) -> Day {
+        let text = format!("{trouble:?}");
+        self.with_unreported(trouble, seconds.clone())
+            .reporting(seconds.start..seconds.end + 1, &text)
+    }
+
+    #[track_caller]
+    fn breaks(self, expected: &[Rule]) {
+        let mut broken: Vec<Rule> = judge(&self.0).iter().map(|finding| finding.rule).collect();
+        broken.sort();
+        assert_eq!(broken, expected);
+    }
+}
+
+#[test]
+fn a_day_with_true_answers_breaks_no_rule() {
+    Day::of(Service::Billing).breaks(&[]);
+    Day::of(Service::Shop).with(Trouble::Down(Node::S2), 5..40).breaks(&[]);
+}
+
+#[test]
+fn a_healthy_service_must_not_be_empty_but_may_fail() {
+    let day = || Day::of(Service::Billing).with_mishap(5..40);
+
+    day().serving(20..21, &[]).breaks(&[Rule::NeverEmpty]);
+    day().serving(20..30, &[999]).breaks(&[Rule::NeverEmpty]);
+    day().failing(20..60).breaks(&[]);
+}
+
+#[test]
+fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
+    let empty = |service, trouble| Day::of(service).with(trouble, 15..25).serving(20..30, &[]);
+
+    empty(Service::Billing, Trouble::Down(Node::A1)).breaks(&[]);
+    empty(Service::Billing, Trouble::Down(Node::A2)).breaks(&[Rule::NeverEmpty]);
+
+    // Marathon checks a task without the agent on its machine, but not without the network.
+    empty(Service::Shop, Trouble::Down(Node::A1)).breaks(&[Rule::NeverEmpty]);
+    empty(Service::Shop, Trouble::CutOff(Node::A1)).breaks(&[]);
+}
+
+#[test]
+fn an_ended_instance_must_leave_within_its_bound() {
+    let served_until = |second| Day::of(Service::Shop).serving(0..second, &[STEADY, ENDING]);
+
+    served_until(ENDED + 11).breaks(&[]);
+    served_until(ENDED + 12).breaks(&[Rule::EndedInstancesLeave]);
+
+    served_until(ENDED + 21).with_mishap(5..40).breaks(&[]);
+    served_until(ENDED + 22).with_mishap(5..40).breaks(&[Rule::EndedInstancesLeave]);
+}
+
+#[test]
+fn an_ended_instance_may_stay_while_the_news_has_no_way() {
+    let check = |troubles: &[Trouble], expected: &[Rule]| {
+        let day = Day::of(Service::Shop).serving(0..45, &[STEADY, ENDING]);
+        troubles.iter().fold(day, |day, trouble| day.with(*trouble, 5..40)).breaks(expected);
+    };
+    let marathon_down = Trouble::Unreachable(Orchestrator::Marathon);
+    let mesos_down = Trouble::Unreachable(Orchestrator::Mesos);
+
+    check(&[Trouble::Down(Node::S2), Trouble::CutOff(Node::S3)], &[]);
+    check(&[Trouble::CutFromServers(Node::Edge)], &[]);
+    check(&[marathon_down, mesos_down], &[]);
+
+    check(&[marathon_down], &[Rule::EndedInstancesLeave]);
+    check(&[Trouble::Down(Node::S2)], &[Rule::EndedInstancesLeave]);
+    check(&[Trouble::CutFromOrchestrators(Node::S2)], &[Rule::EndedInstancesLeave]);
+}
+
+#[test]
+fn a_withdrawn_instance_comes_back_only_after_a_restore() {
+    let day = || Day::of(Service::Shop).with_mishap(5..40).serving(15..16, &[STEADY, ENDING]);
+
+    day().breaks(&[Rule::NothingReturns]);
+    day().with(Trouble::Rewind, 13..14).breaks(&[]);
+
+    // An error is no sign that the instance has gone.
+    day().failing(ENDED..15).breaks(&[]);
+}
+
+#[test]
+fn all_clients_get_the_truth_after_the_time_for_recovery() {
+    let day = || Day::of(Service::Cart).with_mishap(5..40);
+
+    day().failing(20..72).breaks(&[]);
+    day().failing(20..80).reporting(20..80, "no leader").breaks(&[Rule::AllAgree]);
+}
+
+#[test]
+fn a_client_may_hear_of_an_end_just_before_the_chronicle_does() {
+    let differs_at = |second: u64| {
+        let day = Day::of(Service::Shop).serving(0..END, &[STEADY]);
+        disagreement(&day.0, &day.0.observations[second as usize]).is_some()
+    };
+
+    assert!(differs_at(ENDED - 2));
+    assert!(!differs_at(ENDED - 1));
+}
+
+#[test]
+fn a_client_that_gets_no_answer_any_more_is_noticed() {
+    let mut day = Day::of(Service::Cart).reporting(0..END, "no leader");
+    day.0.observations.truncate(50);
+
+    day.breaks(&[Rule::AllAgree]);
+}
+
+#[test]
+fn a_lasting_trouble_must_be_named() {
+    let down = |seconds| Day::of(Service::Cart).with_unreported(Trouble::Down(Node::A2), seconds);
+
+    down(5..40).breaks(&[Rule::TroubleIsReported]);
+    down(5..40).reporting(5..41, "Server s3 is down.").breaks(&[Rule::TroubleIsReported]);
+    down(5..40).reporting(24..41, "Failed members: a2.").breaks(&[]);
+    down(5..20).breaks(&[]);
+}
+
+#[test]
+fn lasting_wrong_answers_must_be_reported() {
+    Day::of(Service::Cart).failing(20..80).breaks(&[Rule::AllAgree, Rule::TroubleIsReported]);
+}
+
+#[test]
+fn the_report_is_silent_when_all_is_well() {
+    let day = || Day::of(Service::Cart).with_mishap(5..40);
+
+    day().reporting(20..70, "Server s3 is down.").breaks(&[]);
+    day().reporting(20..72, "Server s3 is down.").breaks(&[Rule::CalmIsSilent]);
+
+    day().reporting(80..90, "a1 has no token.").breaks(&[]);
+    day().reporting(80..92, "a1 has no token.").breaks(&[Rule::CalmIsSilent]);
+}

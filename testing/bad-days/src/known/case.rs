@@ -1,0 +1,105 @@
+//! A finding together with its day, and the questions by which a known failure recognises it.
+
+use crate::cast::{Node, Service};
+use crate::chronicle::{Chronicle, Instance, Observer, Span, Trouble, Way};
+use crate::judge::{Finding, RECOVERY, Rule, Subject};
+
+pub(super) struct Case<'c> {
+    pub chronicle: &'c Chronicle,
+    pub finding: &'c Finding,
+}
+
+impl Case<'_> {
+    pub fn breaks(&self, rule: Rule) -> bool {
+        self.finding.rule == rule
+    }
+
+    fn service(&self) -> Option<Service> {
+        match self.finding.subject {
+            Subject::Answers { service, .. } => Some(service),
+            _ => None,
+        }
+    }
+
+    fn observer(&self) -> Option<Observer> {
+        match self.finding.subject {
+            Subject::Answers { observer, .. } => Some(observer),
+            _ => None,
+        }
+    }
+
+    fn instance(&self) -> Option<&Instance> {
+        match &self.finding.subject {
+            Subject::Answers { instance, .. } => instance.as_ref(),
+            _ => None,
+        }
+    }
+
+    pub fn is_about(&self, service: Service) -> bool {
+        self.service() == Some(service)
+    }
+
+    pub fn is_of_marathon(&self) -> bool {
+        Service::OF_MARATHON.into_iter().any(|service| self.is_about(service))
+    }
+
+    pub fn is_orchestrated(&self) -> bool {
+        self.service().is_some_and(|service| !service.orchestrators().is_empty())
+    }
+
+    pub fn is_seen_by(&self, way: Way) -> bool {
+        self.observer().is_some_and(|observer| observer.way == way)
+    }
+
+    /// The client of a virtual IP needs DNS too, to find the address.
+    pub fn needs_dns(&self) -> bool {
+        let ways = [Way::ConsulDns, Way::MesosDns, Way::CloudMapDns, Way::VirtualIp];
+        ways.into_iter().any(|way| self.is_seen_by(way))
+    }
+
+    /// Whether the node that served the client has recently been away from the cluster.
+    pub fn server_was_separated(&self) -> bool {
+        let node = self.observer().and_then(|observer| observer.node);
+        node.is_some_and(|node| self.follows(|trouble| trouble.separates(node)))
+    }
+
+    /// Whether a lease can recently have changed hands.
+    pub fn follows_the_loss_of_a_server(&self) -> bool {
+        self.follows(|trouble| Node::SERVERS.into_iter().any(|server| trouble.separates(server)))
+    }
+
+    /// Whether a matching trouble lasted at the time of the finding, or within the time for recovery before it.
+    pub fn follows(&self, matches: impl FnMut(Trouble) -> bool) -> bool {
+        self.chronicle.troubles_during(Span::before(self.finding.at, RECOVERY)).any(matches)
+    }
+
+    /// The same for a mishap.
+    pub fn is_during(&self, mishap: &str) -> bool {
+        let mut episodes = self.chronicle.mishaps.iter().filter(|episode| episode.mishap == mishap);
+        episodes.any(|episode| episode.span.extended(RECOVERY).contains(self.finding.at))
+    }
+
+    /// Whether the agent on the machine of the instance has recently been away from the cluster.
+    pub fn host_was_separated(&self) -> bool {
+        let host = self.instance().and_then(|instance| instance.host);
+        host.is_some_and(|host| self.follows(|trouble| trouble.separates(host)))
+    }
+
+    /// Whether an instance of the service had ended before the finding.
+    pub fn has_lost_an_instance(&self) -> bool {
+        let has_ended =
+            |instance: &Instance| instance.ended.is_some_and(|end| end <= self.finding.at);
+        self.service().is_some_and(|service| self.chronicle.instances_of(service).any(has_ended))
+    }
+
+    pub fn is_unreported(&self, matches: impl FnOnce(Trouble) -> bool) -> bool {
+        match self.finding.subject {
+            Subject::Trouble(trouble) => matches(trouble),
+            _ => false,
+        }
+    }
+
+    pub fn mentions(&self, text: &str) -> bool {
+        self.finding.detail.contains(text)
+    }
+}

@@ -1,0 +1,174 @@
+//! The mishaps. To add one, copy a file of this directory and list it in [`ALL`].
+//!
+//! A mishap reads from top to bottom: it begins a [`Trouble`], causes it, lets time pass, and repairs it. Whatever it
+//! holds is released when it returns, in reverse order, so the trouble ends last.
+
+mod clock_step;
+mod cut;
+mod cut_from_orchestrators;
+mod cut_from_servers;
+mod delete_dns_token;
+mod delete_service_token;
+mod disk_full;
+mod disk_read_only;
+mod disk_rolled_back;
+mod disk_wiped;
+mod kill_agent;
+mod kill_all_servers;
+mod kill_server;
+mod new_marathon_leader;
+mod only_task_crashes;
+mod orchestrator_down;
+mod orchestrator_hangs;
+mod pause;
+mod recover;
+mod reinstall;
+mod reload;
+mod replace_server;
+mod restore;
+mod rotate_gossip_key;
+mod rotate_root;
+mod site_dns_down;
+mod stop;
+mod stuck_check;
+mod stuck_port;
+mod takeover;
+
+use std::time::Duration;
+
+use anyhow::Result;
+use blackbox::wait::let_pass;
+
+use crate::cast::{Node, Protection};
+use crate::chronicle::Trouble;
+use crate::diary::{Diary, Lasting};
+use crate::dice::Dice;
+use crate::judge::TROUBLED_BOUND;
+use crate::site::Site;
+use crate::stage::Stage;
+use crate::world::World;
+
+/// Processes, networks, disks, operations and orchestrators, in this order.
+pub static ALL: &[&Mishap] = &[
+    &kill_server::MISHAP,
+    &kill_agent::MISHAP,
+    &stop::MISHAP,
+    &pause::MISHAP,
+    &reload::MISHAP,
+    &takeover::MISHAP,
+    &kill_all_servers::MISHAP,
+    &cut::MISHAP,
+    &cut_from_servers::MISHAP,
+    &cut_from_orchestrators::MISHAP,
+    &site_dns_down::MISHAP,
+    &disk_full::MISHAP,
+    &disk_read_only::MISHAP,
+    &disk_wiped::MISHAP,
+    &disk_rolled_back::MISHAP,
+    &restore::MISHAP,
+    &recover::MISHAP,
+    &replace_server::MISHAP,
+    &reinstall::MISHAP,
+    &rotate_root::MISHAP,
+    &rotate_gossip_key::MISHAP,
+    &delete_dns_token::MISHAP,
+    &delete_service_token::MISHAP,
+    &clock_step::MISHAP,
+    &orchestrator_down::MISHAP,
+    &orchestrator_hangs::MISHAP,
+    &new_marathon_leader::MISHAP,
+    &stuck_check::MISHAP,
+    &stuck_port::MISHAP,
+    &only_task_crashes::MISHAP,
+];
+
+/// Longer than the judge's bound, so that the cluster must cope with a trouble while it lasts.
+const LONG_HOLD: Duration = TROUBLED_BOUND.saturating_add(Duration::from_secs(8));
+
+/// Something that goes wrong.
+#[derive(Debug)]
+pub struct Mishap {
+    /// Its name on the command line.
+    pub name: &'static str,
+    /// An error means that the cluster kept refusing a step.
+    pub(crate) befall: fn(&mut Scene) -> Result<()>,
+    needs_protection: bool,
+}
+
+impl Mishap {
+    const fn new(name: &'static str, befall: fn(&mut Scene) -> Result<()>) -> Mishap {
+        Mishap { name, befall, needs_protection: false }
+    }
+
+    /// A mishap that concerns tokens, certificates or the gossip key.
+    const fn with_protection(name: &'static str, befall: fn(&mut Scene) -> Result<()>) -> Mishap {
+        Mishap { name, befall, needs_protection: true }
+    }
+
+    /// Finds a mishap. The error lists all names.
+    pub fn named(name: &str) -> Result<&'static Mishap, String> {
+        let found = ALL.iter().copied().find(|mishap| mishap.name == name);
+        let names = || Vec::from_iter(ALL.iter().map(|mishap| mishap.name)).join(", ");
+
+        found.ok_or_else(|| format!("there is no such mishap; these exist: {}", names()))
+    }
+
+    pub(crate) fn can_befall(&self, protection: Protection) -> bool {
+        !self.needs_protection || protection != Protection::None
+    }
+}
+
+/// What one mishap works with.
+pub(crate) struct Scene {
+    site: &'static Site,
+    world: &'static World,
+    diary: &'static Diary,
+    dice: Dice,
+    /// The only server that loses data today. A cluster promises nothing after it has lost the data of a majority.
+    unlucky_server: Node,
+}
+
+impl Scene {
+    pub(crate) fn new(stage: Stage, seed: u64, mishap: &str) -> Scene {
+        let Stage { site, world, diary } = stage;
+        let unlucky_server = Dice::new(seed, "unlucky server").pick(&Node::SERVERS);
+
+        Scene { site, world, diary, dice: Dice::new(seed, mishap), unlucky_server }
+    }
+
+    /// The time from the morning to the start of the mishap. It decides the order of a day's mishaps.
+    pub(crate) fn delay(&mut self) -> Duration {
+        self.dice.seconds(1..9)
+    }
+
+    fn begin(&self, trouble: Trouble) -> Lasting<'static> {
+        self.diary.begin(trouble)
+    }
+
+    fn hold(&self) {
+        let_pass(LONG_HOLD);
+    }
+
+    /// A brief trouble ends before the others have noticed it, and while the other mishaps of the day last.
+    fn hold_briefly_or_long(&mut self) {
+        match self.dice.one_in(2) {
+            true => let_pass(self.dice.seconds(1..12)),
+            false => self.hold(),
+        }
+    }
+
+    fn server_that_may_lose_data(&self) -> Node {
+        self.unlucky_server
+    }
+
+    fn server_that_keeps_its_data(&self) -> Node {
+        Node::SERVERS[(self.unlucky_server as usize + 1) % Node::SERVERS.len()]
+    }
+
+    fn node_that_may_lose_data(&mut self) -> Node {
+        match self.dice.one_in(2) {
+            true => self.unlucky_server,
+            false => self.dice.pick(&Node::AGENTS),
+        }
+    }
+}

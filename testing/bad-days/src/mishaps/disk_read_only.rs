@@ -1,0 +1,20 @@
+//! A node restarts after an error of its file system, which is read-only until somebody repairs it.
+
+use anyhow::Result;
+
+use super::{Mishap, Scene};
+use crate::cast::Node;
+use crate::chronicle::Trouble;
+
+pub(super) static MISHAP: Mishap = Mishap::new("disk-read-only", befall);
+
+fn befall(scene: &mut Scene) -> Result<()> {
+    let node = scene.dice.pick(&Node::ALL);
+    let machine = scene.site.machine(node);
+
+    let _trouble = scene.begin(Trouble::Down(node));
+    machine.kill()?.protect_disk()?;
+
+    scene.hold();
+    machine.mend_disk()
+}

@@ -1,0 +1,141 @@
+//! The clients on every way out. They only record what they are told; the judge decides later what was wrong.
+//!
+//! A client runs in the network of the node that it uses, and reaches the node over loopback, as in the production guide.
+
+mod dns;
+mod health;
+mod held;
+mod kubernetes;
+mod monitor;
+mod proxies;
+mod template;
+mod xds;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anyhow::Result;
+
+use crate::background::{repeat, spawn};
+use crate::cast::{Node, Service};
+use crate::chronicle::{Observer, Way};
+use crate::stage::Stage;
+pub use template::TEMPLATE;
+
+/// The pause of a client between two rounds of questions.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The nodes whose DNS and HTTP API are read. Unlike the edge, a worker holds only the rows that were requested from it.
+const READ_NODES: [Node; 5] = [Node::S1, Node::S2, Node::S3, Node::A1, Node::Edge];
+
+/// What a question yields: the endpoints, or an error that no client takes for an answer.
+type Endpoints = Result<BTreeSet<SocketAddr>>;
+
+/// One client, and one of the services that it asks about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Interest {
+    pub observer: Observer,
+    pub service: Service,
+}
+
+/// Starts all clients, and returns what they ask about.
+pub fn start(stage: Stage) -> Vec<Interest> {
+    let mut clients = Clients { stage, interests: Vec::new() };
+    let all = stage.world.services();
+
+    for node in READ_NODES {
+        clients.poll(Way::ConsulDns, Some(node), &all, dns::consul_name);
+        clients.poll(Way::HealthRead, Some(node), &all, health::read);
+    }
+
+    for node in [Node::S1, Node::S2, Node::S3, Node::Edge] {
+        clients.poll(Way::MesosDns, Some(node), &Service::OF_MARATHON, dns::mesos_name);
+        clients.poll(Way::CloudMapDns, Some(node), &[Service::Cart], dns::cloud_map_name);
+    }
+
+    for node in [Node::S1, Node::A2] {
+        for service in &all {
+            clients.follow(Way::BlockingQuery, Some(node), &[*service], health::watch);
+        }
+    }
+
+    clients.follow(Way::Xds, Some(Node::A1), &all, xds::subscribe);
+    clients.follow(Way::Xds, None, &all, xds::subscribe);
+
+    clients.poll(Way::HaProxy, Some(Node::Edge), &all, proxies::through_haproxy);
+    clients.poll(Way::VirtualIp, Some(Node::Edge), &all, proxies::through_virtual_ip);
+    clients.poll(Way::Template, Some(Node::Edge), &all, template::read);
+
+    if stage.world.kubernetes.is_some() {
+        clients.poll(Way::KubernetesSink, None, &Service::OF_AGENTS, kubernetes::read);
+    }
+
+    for server in Node::SERVERS {
+        clients.spawn_at(Some(server), move || monitor::watch(stage, server));
+    }
+
+    clients.interests
+}
+
+struct Clients {
+    stage: Stage,
+    interests: Vec<Interest>,
+}
+
+impl Clients {
+    /// Starts a client that asks again and again.
+    fn poll(
+        &mut self,
+        way: Way,
+        node: Option<Node>,
+        services: &[Service],
+        ask: fn(Stage, Service) -> Endpoints,
+    ) {
+        let stage = self.stage;
+        let observer = self.enlist(way, node, services);
+
+        // A service whose requests time out must not keep the client from asking about the others.
+        for service in services.iter().copied() {
+            let step = move || {
+                let asked = stage.diary.now();
+                let answer = ask(stage, service).into();
+                stage.diary.observe(observer, service, asked, answer);
+                Ok(())
+            };
+            self.spawn_at(node, move || repeat(PAUSE, step));
+        }
+    }
+
+    /// Starts a client that is told of changes, and uses what it was told last.
+    fn follow(
+        &mut self,
+        way: Way,
+        node: Option<Node>,
+        services: &[Service],
+        listen: fn(Stage, &held::Held) -> Result<()>,
+    ) {
+        let stage = self.stage;
+        let observer = self.enlist(way, node, services);
+        let held = held::Held::start(observer, services, stage.diary);
+
+        self.spawn_at(node, move || listen(stage, held));
+    }
+
+    fn enlist(&mut self, way: Way, node: Option<Node>, services: &[Service]) -> Observer {
+        let observer = Observer { way, node };
+        self.interests.extend(services.iter().map(|&service| Interest { observer, service }));
+        observer
+    }
+
+    fn spawn_at(&self, node: Option<Node>, work: impl FnOnce() -> Result<()> + Send + 'static) {
+        let site = self.stage.site;
+
+        spawn("observer", move || {
+            if let Some(node) = node {
+                site.machine(node).host.enter_its_network()?;
+            }
+            work()
+        });
+    }
+}

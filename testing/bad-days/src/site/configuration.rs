@@ -1,0 +1,157 @@
+//! The configuration files of the nodes.
+
+use anyhow::Result;
+use blackbox::cluster::CLIENT;
+
+use super::{DOMAIN, Site, Token};
+use crate::cast::{Node, Orchestrator, Protection, Service};
+use crate::observers::TEMPLATE;
+use crate::world::{ECS_REGISTRY, SINK_NAMESPACE};
+
+/// Certificates last for a part of a day, so that every node renews its certificate during and after the mishaps.
+const SHORT_CERTIFICATES: &str =
+    r#"connect { enabled = true ca_config { leaf_cert_ttl = "30s" skip_validate = true } }"#;
+
+/// The names of Mesos-DNS and of Cloud Map, and xDS.
+const FURTHER_PROTOCOLS: &str = r#"mesos_dns {} cloud_map {} xds { listener = "0.0.0.0" }"#;
+
+impl Site {
+    pub(super) fn write_configuration(&self, node: Node) -> Result<()> {
+        let role = match node {
+            Node::S1 | Node::S2 | Node::S3 => self.server_settings(),
+            Node::A1 | Node::A2 => "xds {}".to_owned(),
+            Node::Edge => self.edge_settings(),
+        };
+        let parts = [self.common_settings(node), role, self.protection_settings(node)];
+
+        self.machine(node).configure("node.hcl", &parts.join("\n"))
+    }
+
+    /// Gives all nodes the gossip key with which a new node begins.
+    pub fn configure_gossip_key(&self, key: &str) -> Result<()> {
+        // After `operator secure`, a new node gets the key by `-prepare`.
+        if self.protection != Protection::AutoEncrypt {
+            return Ok(());
+        }
+
+        for node in Node::ALL {
+            self.machine(node).configure("key.hcl", &format!("encrypt = {key:?}"))?;
+        }
+        Ok(())
+    }
+
+    fn common_settings(&self, node: Node) -> String {
+        let data = self.machine(node).data();
+        let servers = Node::SERVERS.map(|server| server.address().to_string());
+
+        format!(
+            r#"data_dir = {data:?}
+            retry_join = {servers:?}
+            retry_interval = "3s"
+            recursors = ["{CLIENT}"]"#
+        )
+    }
+
+    fn server_settings(&self) -> String {
+        let url =
+            |system: Orchestrator| format!("http://{}.{DOMAIN}:{}", system.name(), system.port());
+        let marathon = url(Orchestrator::Marathon);
+        let mesos = url(Orchestrator::Mesos);
+        let ecs = url(Orchestrator::Ecs);
+
+        format!(
+            r#"server = true
+            bootstrap_expect = 3
+            autopilot {{ server_stabilization_time = "1s" }}
+            {FURTHER_PROTOCOLS}
+            source "marathon" "main" {{ urls = ["{marathon}"] resync = "5s" }}
+            source "mesos" "main" {{ masters = ["{mesos}"] resync = "5s" }}
+            source "ecs" "main" {{
+              region = "{region}" anonymous = true endpoint = "{ecs}" clusters = ["prod"]
+              interval = "2s" services_interval = "2s"
+              registries {{ "{ECS_REGISTRY}" = ["prod.local/{cart}"] }}
+            }}
+            {kubernetes}"#,
+            region = fakes::ecs::REGION,
+            cart = Service::Cart,
+            kubernetes = self.kubernetes_settings(),
+        )
+    }
+
+    fn kubernetes_settings(&self) -> String {
+        let Some(kubeconfig) = &self.kubeconfig else { return String::new() };
+        let exported = Service::OF_AGENTS.map(Service::name);
+        let reader = self.secret(Token::Reader);
+
+        format!(
+            r#"source "kubernetes" "main" {{ kubeconfig = {kubeconfig:?} add_namespace = false }}
+            sink "kubernetes" "main" {{
+              kubeconfig = {kubeconfig:?} namespace = "{SINK_NAMESPACE}" services = {exported:?} token = "{reader}"
+            }}"#
+        )
+    }
+
+    fn edge_settings(&self) -> String {
+        let edge = self.machine(Node::Edge);
+        let haproxy = edge.file("haproxy.cfg");
+        let rendered = edge.file("rendered");
+        let reader = self.secret(Token::Reader);
+        let virtual_ips = self.secret(Token::VirtualIps);
+
+        format!(
+            r#"{FURTHER_PROTOCOLS}
+            sink "haproxy" "edge" {{ token = "{reader}" groups = ["external"] config = {haproxy:?} maxconn = 200 }}
+            sink "template" "list" {{ token = "{reader}" contents = {TEMPLATE:?} destination = {rendered:?} }}
+            sink "vip" "l4lb" {{ token = "{virtual_ips}" datapath = "kernel" }}"#
+        )
+    }
+
+    fn protection_settings(&self, node: Node) -> String {
+        let dns = self.secret(Token::Dns);
+        let tokens = match node.is_server() {
+            true => format!(r#"tokens {{ dns = "{dns}" }}"#),
+            false => format!(
+                r#"tokens {{ dns = "{dns}" agent = "{}" }}"#,
+                self.secret(Token::Agent(node))
+            ),
+        };
+
+        match self.protection {
+            Protection::None => String::new(),
+            Protection::OperatorSecure if node.is_server() => {
+                format!("acl {{ {tokens} }}\n{SHORT_CERTIFICATES}")
+            }
+            Protection::OperatorSecure => format!("acl {{ {tokens} }}"),
+            Protection::AutoEncrypt => {
+                let tls = self.tls_settings(node);
+                format!("acl {{ enabled = true default_policy = \"deny\" {tokens} }}\n{tls}")
+            }
+        }
+    }
+
+    /// As in steps 3 and 5 of the production guide.
+    fn tls_settings(&self, node: Node) -> String {
+        let authority = self.file("consul-agent-ca.pem");
+
+        if !node.is_server() {
+            return format!(
+                "tls {{
+                  defaults {{ ca_file = {authority:?} }}
+                  internal_rpc {{ verify_outgoing = true verify_server_hostname = true }}
+                }}
+                auto_encrypt {{ tls = true }}"
+            );
+        }
+
+        let certificate = self.file(&format!("dc1-server-consul-{}.pem", node as usize));
+        let key = self.file(&format!("dc1-server-consul-{}-key.pem", node as usize));
+        format!(
+            "tls {{
+              defaults {{ ca_file = {authority:?} cert_file = {certificate:?} key_file = {key:?} }}
+              internal_rpc {{ verify_incoming = true verify_server_hostname = true }}
+            }}
+            auto_encrypt {{ allow_tls = true }}
+            {SHORT_CERTIFICATES}"
+        )
+    }
+}

@@ -1,0 +1,93 @@
+//! The first start of the cluster, in each kind of protection.
+
+use anyhow::{Context, Result, ensure};
+use blackbox::commands::Cli;
+use blackbox::tools::printed;
+use serde_json::Value;
+
+use super::Site;
+use crate::cast::{Node, Protection};
+
+impl Site {
+    /// Starts the servers, protects the cluster, and starts the client agents.
+    pub fn found(&self) -> Result<()> {
+        if self.protection == Protection::AutoEncrypt {
+            self.create_secrets()?;
+        }
+        for node in Node::ALL {
+            self.write_configuration(node)?;
+        }
+
+        for server in Node::SERVERS {
+            self.machine(server).switch_on();
+        }
+        self.wait_for_voters()?;
+
+        match self.protection {
+            Protection::None => {}
+            Protection::AutoEncrypt => self.bootstrap_acls()?,
+            Protection::OperatorSecure => self.secure()?,
+        }
+        if self.protection != Protection::None {
+            self.operate(&["operator", "agents", "-require-tokens=true"])?;
+            self.issue_all_tokens()?;
+        }
+
+        for agent in Node::AGENTS {
+            self.prepare_new_node(agent)?;
+            self.machine(agent).switch_on();
+        }
+        Ok(())
+    }
+
+    pub fn new_gossip_key(&self) -> Result<String> {
+        Ok(Cli::new().output(&["keygen"])?.trim().to_owned())
+    }
+
+    /// Step 2 of the production guide.
+    fn create_secrets(&self) -> Result<()> {
+        let tls = |words: &[&str]| {
+            let mut command = Cli::new().command(&[&["tls"], words].concat());
+            command.current_dir(&self.directory);
+            printed(command)
+        };
+
+        tls(&["ca", "create"])?;
+        for _ in Node::SERVERS {
+            tls(&["cert", "create", "-server"])?;
+        }
+
+        self.configure_gossip_key(&self.new_gossip_key()?)
+    }
+
+    fn wait_for_voters(&self) -> Result<()> {
+        self.persist("three voters", |server| {
+            let peers = self.get(server, "/v1/status/peers")?;
+            ensure!(peers.as_array().map(Vec::len) == Some(Node::SERVERS.len()), "{peers}");
+            Ok(())
+        })
+    }
+
+    fn bootstrap_acls(&self) -> Result<()> {
+        let token = self.persist("the first token", |server| {
+            self.machine(server).call("PUT", "/v1/acl/bootstrap", "", &Value::Null)
+        })?;
+
+        self.use_management_token(token["SecretID"].as_str().context("the token has no secret")?);
+        Ok(())
+    }
+
+    fn secure(&self) -> Result<()> {
+        let token_file = self.file("management.token");
+        self.operate(&["operator", "secure", &format!("-token-out={}", token_file.display())])?;
+        self.use_management_token(std::fs::read_to_string(token_file)?.trim());
+
+        self.operate(&["acl", "policy", "delete", "-name=before-acls"]).map(drop)
+    }
+
+    fn use_management_token(&self, secret: &str) {
+        let mut token =
+            self.management_token.lock().expect("no thread panics while it holds the token");
+        secret.clone_into(&mut token);
+    }
+}

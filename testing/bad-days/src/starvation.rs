@@ -1,0 +1,40 @@
+//! Notices when the machine is too busy for the product to keep its bounds.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use blackbox::wait::let_pass;
+use nix::time::{ClockId, clock_gettime};
+
+use crate::background::repeat;
+use crate::diary::Diary;
+
+/// A day with a longer stall is not judged. Servers begin an election after one second of silence.
+pub const LONGEST_STALL: Duration = Duration::from_secs(1);
+
+/// The scheduler prefers a thread that has just slept, so the probe must also work for a while to feel the load.
+const WORK: Duration = Duration::from_millis(5);
+
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Records for the rest of the day how late a small, regular piece of work gets done.
+pub fn watch(diary: &Diary) -> Result<()> {
+    repeat(Duration::ZERO, || {
+        let began = Instant::now();
+        let_pass(PAUSE);
+        work()?;
+
+        let stall = began.elapsed().saturating_sub(PAUSE + WORK);
+        let mut chronicle = diary.chronicle();
+        chronicle.longest_stall = chronicle.longest_stall.max(stall);
+        Ok(())
+    })
+}
+
+fn work() -> Result<()> {
+    let used = || clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from);
+
+    let goal = used()? + WORK;
+    while used()? < goal {}
+    Ok(())
+}

@@ -1,0 +1,97 @@
+//! The two ways in through a client agent: definition files, and its API.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+use super::fleet::{HEALTH_PATH, Member, Publish, Publisher};
+use super::labels;
+use crate::cast::{Node, Service};
+use crate::site::{Site, Token};
+
+/// Keeps a file in the configuration of each worker equal to the instances that run there, as Puppet would.
+pub(super) fn definitions(site: &'static Site, service: Service) -> Publisher {
+    let on_worker = |worker: Node| -> Publish {
+        let mut written = String::new();
+
+        Box::new(move |members| {
+            let with_token = |member: &Member| {
+                let mut definition = definition(service, member);
+                definition["token"] = site.secret(Token::Service(service)).into();
+                definition
+            };
+            let definitions = Vec::from_iter(running_on(worker, members).map(with_token));
+            let text = json!({ "services": definitions }).to_string();
+
+            if text != written {
+                site.machine(worker).configure("services.json", &text)?;
+                site.machine(worker).reload();
+                written = text;
+            }
+            Ok(())
+        })
+    };
+
+    Publisher { service, steps: Node::WORKERS.map(on_worker).into() }
+}
+
+/// Registers and deregisters instances at the agent of their machine, as Registrator would.
+pub(super) fn registrations(site: &'static Site, service: Service) -> Publisher {
+    let on_worker = |worker: Node| -> Publish {
+        Box::new(move |members| {
+            // The agent may be down, or refuse the request. The next round tries again.
+            let _ = reconcile(site, service, worker, members);
+            Ok(())
+        })
+    };
+
+    Publisher { service, steps: Node::WORKERS.map(on_worker).into() }
+}
+
+fn reconcile(site: &Site, service: Service, worker: Node, members: &[Member]) -> Result<()> {
+    let token = site.secret(Token::Service(service));
+    let call =
+        |method, path: &str, body: &Value| site.machine(worker).call(method, path, &token, body);
+
+    let listed = call("GET", "/v1/agent/services", &Value::Null)?;
+    let listed = listed.as_object().context("the agent's services are no object")?;
+    let own = listed.iter().filter(|(_, instance)| instance["Service"] == service.name());
+    let mut surplus: BTreeSet<&String> = own.map(|(id, _)| id).collect();
+
+    // One request that is refused must not hold back the others.
+    let mut outcome = Ok(Value::Null);
+
+    for member in running_on(worker, members) {
+        if !surplus.remove(&id(service, member)) {
+            outcome = call("PUT", "/v1/agent/service/register", &definition(service, member))
+                .and(outcome);
+        }
+    }
+    for id in surplus {
+        outcome =
+            call("PUT", &format!("/v1/agent/service/deregister/{id}"), &Value::Null).and(outcome);
+    }
+
+    outcome.map(drop)
+}
+
+fn running_on(worker: Node, members: &[Member]) -> impl Iterator<Item = &Member> {
+    members.iter().filter(move |member| member.host == Some(worker))
+}
+
+fn id(service: Service, member: &Member) -> String {
+    format!("{service}-{}", member.number)
+}
+
+fn definition(service: Service, member: &Member) -> Value {
+    let url = format!("http://{}{HEALTH_PATH}", member.endpoint);
+
+    json!({
+        "id": id(service, member),
+        "name": service.name(),
+        "port": member.endpoint.port(),
+        "meta": labels(service),
+        "check": { "http": url, "interval": "1s", "timeout": "5s" },
+    })
+}

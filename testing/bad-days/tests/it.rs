@@ -1,0 +1,67 @@
+//! The fixed selection of bad days in the full tier, and the command line.
+
+use std::process::{Command, Output};
+
+use anyhow::{Result, bail, ensure};
+use blackbox::binary::rutter;
+use blackbox::expect::contains;
+use blackbox::tools::require;
+
+/// A cluster that `operator secure` has protected.
+const SEED: &str = "--seed=671995";
+
+/// A mishap of each group: processes, networks, disks, operations and orchestrators.
+const DAYS: [&str; 2] = [
+    "--mishaps=kill-server,rotate-root,delete-dns-token,orchestrator-down",
+    "--mishaps=reload,cut,disk-full,stuck-port",
+];
+
+/// How often the days are tried on a machine that is too busy for a verdict.
+const TRIES: usize = 3;
+
+fn bad_days(arguments: &[&str]) -> Result<Output> {
+    Ok(Command::new(env!("CARGO_BIN_EXE_bad-days")).args(arguments).output()?)
+}
+
+fn text(output: &Output) -> String {
+    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn two_bad_days_show_only_known_failures_and_a_strict_run_fails_on_them() -> Result<()> {
+    require(&["cc", "dnsmasq", "haproxy", "ip", "nft", "nginx", "nsenter", "setpriv", "unshare"]);
+    let directory = tempfile::tempdir()?;
+    let output = format!("--output={}", directory.path().display());
+    let program = format!("--binary={}", rutter().display());
+
+    for _ in 0..TRIES {
+        let run = bad_days(&[&program, &output, SEED, DAYS[0], DAYS[1]])?;
+        if text(&run).contains("because the machine was too busy") {
+            continue;
+        }
+        ensure!(run.status.success(), "{}", text(&run));
+
+        // These failures also show that the clients and the judge see what happens. Replace one when it is fixed.
+        let strict = bad_days(&[&output, "--again", "--strict"])?;
+        ensure!(!strict.status.success(), "{}", text(&strict));
+        return contains(
+            &text(&strict),
+            &[
+                "FINDING (deleted-dns-token)",
+                "FINDING (newest-port)",
+                "replay: cargo xtask soak bad-days --seed",
+            ],
+        );
+    }
+
+    bail!("the machine was too busy for a verdict, {TRIES} times")
+}
+
+#[test]
+fn an_unknown_mishap_is_refused_with_the_list_of_all() -> Result<()> {
+    let run = bad_days(&[SEED, "--mishaps=cut,flood"])?;
+
+    ensure!(!run.status.success());
+    contains(&text(&run), &["no such mishap", "kill-server", "only-task-crashes"])
+}

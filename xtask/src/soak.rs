@@ -162,7 +162,11 @@ impl Soak {
 
 /// Runs the program of `testing/bad-days`.
 fn bad_days(arguments: &[String]) -> Result<()> {
-    let mut generator = cargo(&["run", "--quiet", "--package=bad-days", "--"]);
+    // With the whole workspace selected, the libraries are those that `make dev` has built.
+    let mut build = cargo(&["build", "--workspace", "--no-default-features", "--bin=bad-days"]);
+    run(build.arg("--features=rutter-consensus/simulation"))?;
+
+    let mut generator = Command::new(target_directory()?.join("debug/bad-days"));
     generator.args(arguments);
 
     let has = |flag: &str| arguments.iter().any(|argument| argument.starts_with(flag));

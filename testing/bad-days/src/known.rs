@@ -33,10 +33,10 @@ pub static ALL: &[KnownFailure] = &[
     // Sources and leases.
     KnownFailure {
         name: "failing-holder",
-        cause: "a server that cannot read an orchestrator keeps the lease",
+        cause: "a server that cannot reach an orchestrator keeps the lease of its source or sink",
         explains: |case| {
             case.breaks(Rule::EndedInstancesLeave)
-                && case.is_orchestrated()
+                && (case.is_orchestrated() || case.is_seen_by(Way::KubernetesSink))
                 && case.follows(|trouble| matches!(trouble, Trouble::CutFromOrchestrators(_)))
         },
     },
@@ -64,6 +64,17 @@ pub static ALL: &[KnownFailure] = &[
             case.breaks(Rule::NeverEmpty)
                 && case.is_of_marathon()
                 && case.is_during("new-marathon-leader")
+                && case.follows_the_loss_of_a_server()
+        },
+    },
+    KnownFailure {
+        name: "newest-check",
+        cause: "after a takeover during a deployment, HAProxy checks old tasks as the new version says",
+        explains: |case| {
+            case.breaks(Rule::NeverEmpty)
+                && case.is_about(Service::Shop)
+                && case.is_seen_by(Way::HaProxy)
+                && case.is_during("stuck-check")
                 && case.follows_the_loss_of_a_server()
         },
     },
@@ -103,6 +114,16 @@ pub static ALL: &[KnownFailure] = &[
         },
     },
     KnownFailure {
+        name: "locked-out-by-its-clock",
+        cause: "a running node judges certificates by its own wrong clock, and so loses its servers",
+        explains: |case| {
+            case.breaks(Rule::EndedInstancesLeave)
+                && case.follows(
+                    |trouble| matches!(trouble, Trouble::WrongClock(node) if case.depends_on(node)),
+                )
+        },
+    },
+    KnownFailure {
         name: "deleted-dns-token",
         cause: "without its token, DNS denies all names",
         explains: |case| {
@@ -111,20 +132,56 @@ pub static ALL: &[KnownFailure] = &[
                 && case.follows(|trouble| trouble == Trouble::DnsTokenDeleted)
         },
     },
+    KnownFailure {
+        name: "deleted-service-token",
+        cause: "a healthy instance from a definition file is deregistered when its token has been deleted",
+        explains: |case| {
+            case.breaks(Rule::NeverEmpty)
+                && case.is_about(Service::Billing)
+                && case.follows(|trouble| trouble == Trouble::ServiceTokenDeleted(Service::Billing))
+        },
+    },
     // Resolvers and xDS.
     KnownFailure {
         name: "unknown-zone-denied",
         cause: "a node that does not have the catalog yet passes the names of Cloud Map to the recursor",
         explains: |case| {
-            case.breaks(Rule::NeverEmpty)
+            (case.breaks(Rule::NeverEmpty) || case.breaks(Rule::NothingReturns))
                 && case.is_seen_by(Way::CloudMapDns)
                 && case.server_was_separated()
         },
     },
     KnownFailure {
+        name: "xds-goes-backwards",
+        cause: "a node that has restarted sends older endpoints to a client of xDS that holds newer ones",
+        explains: |case| {
+            let has_restarted = match case.is_xds_at_any_server() {
+                true => case.follows_the_loss_of_a_server(),
+                false => case.server_was_separated(),
+            };
+
+            case.breaks(Rule::NothingReturns) && case.is_seen_by(Way::Xds) && has_restarted
+        },
+    },
+    KnownFailure {
+        name: "xds-stays-behind",
+        cause: "a server that is cut off from the others keeps its clients of xDS",
+        explains: |case| {
+            case.breaks(Rule::EndedInstancesLeave)
+                && case.is_xds_at_any_server()
+                && case.follows(
+                    |trouble| matches!(trouble, Trouble::CutFromServers(node) if node.is_server()),
+                )
+        },
+    },
+    KnownFailure {
         name: "older-server",
-        cause: "a server that starts with older data serves it to clients that have seen newer data",
-        explains: |case| case.breaks(Rule::NothingReturns) && case.is_during("disk-rolled-back"),
+        cause: "a node that starts with older data serves it to clients that have seen newer data",
+        explains: |case| {
+            case.breaks(Rule::NothingReturns)
+                && case.is_during("disk-rolled-back")
+                && case.server_was_separated()
+        },
     },
     // What `operator health` reports.
     KnownFailure {
@@ -133,6 +190,14 @@ pub static ALL: &[KnownFailure] = &[
         explains: |case| {
             case.breaks(Rule::CalmIsSilent)
                 && case.mentions("has no token that may write all services")
+        },
+    },
+    KnownFailure {
+        name: "old-refusal",
+        cause: "`operator health` reports a refused write for 70 s, also when the token is back",
+        explains: |case| {
+            case.breaks(Rule::CalmIsSilent)
+                && case.mentions("cannot write: the token does not exist")
         },
     },
     KnownFailure {

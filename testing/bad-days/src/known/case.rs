@@ -51,6 +51,10 @@ impl Case<'_> {
         self.observer().is_some_and(|observer| observer.way == way)
     }
 
+    pub fn is_xds_at_any_server(&self) -> bool {
+        self.observer() == Some(Observer { way: Way::Xds, node: None })
+    }
+
     /// The client of a virtual IP needs DNS too, to find the address.
     pub fn needs_dns(&self) -> bool {
         let ways = [Way::ConsulDns, Way::MesosDns, Way::CloudMapDns, Way::VirtualIp];
@@ -61,6 +65,14 @@ impl Case<'_> {
     pub fn server_was_separated(&self) -> bool {
         let node = self.observer().and_then(|observer| observer.node);
         node.is_some_and(|node| self.follows(|trouble| trouble.separates(node)))
+    }
+
+    /// Whether this node served the client, or was the agent that reported the instance.
+    pub fn depends_on(&self, node: Node) -> bool {
+        let has_served = self.observer().is_some_and(|observer| observer.node == Some(node));
+        let is_host = self.instance().is_some_and(|instance| instance.host == Some(node));
+
+        has_served || (is_host && !self.is_orchestrated())
     }
 
     /// Whether a lease can recently have changed hands.

@@ -114,6 +114,14 @@ pub static ALL: &[KnownFailure] = &[
         },
     },
     KnownFailure {
+        name: "missed-rotations",
+        cause: "a node that was away during two rotations of the root stays locked out",
+        explains: |case| {
+            (case.breaks(Rule::EndedInstancesLeave) || case.breaks(Rule::AllAgree))
+                && case.server_has_missed("rotate-root")
+        },
+    },
+    KnownFailure {
         name: "locked-out-by-its-clock",
         cause: "a running node judges certificates by its own wrong clock, and so loses its servers",
         explains: |case| {

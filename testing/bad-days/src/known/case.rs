@@ -67,6 +67,18 @@ impl Case<'_> {
         node.is_some_and(|node| self.follows(|trouble| trouble.separates(node)))
     }
 
+    /// Whether the node that served the client was away for the whole of a mishap, however long ago.
+    pub fn server_has_missed(&self, mishap: &str) -> bool {
+        let Some(node) = self.observer().and_then(|observer| observer.node) else { return false };
+        let was_away_at = |time| {
+            let mut troubles = self.chronicle.troubles_during(Span { from: time, to: time });
+            troubles.any(|trouble| trouble.separates(node))
+        };
+
+        let mut episodes = self.chronicle.mishaps.iter().filter(|episode| episode.mishap == mishap);
+        episodes.any(|episode| was_away_at(episode.span.from) && was_away_at(episode.span.to))
+    }
+
     /// Whether this node served the client, or was the agent that reported the instance.
     pub fn depends_on(&self, node: Node) -> bool {
         let has_served = self.observer().is_some_and(|observer| observer.node == Some(node));

@@ -38,6 +38,9 @@ fn befall(scene: &mut Scene) -> Result<()> {
     drop(trouble);
     drop(rewind);
 
+    // The manual starts the survivor first. Another mishap may still keep it down.
+    site.wait_for_new_node(survivor)?;
+
     for lost in lost {
         lost.outage.wipe()?;
         site.prepare_new_node(lost.server)?;

@@ -167,13 +167,11 @@ impl Campaign {
             let Some(symptom) = verdict.failures(self.strict).next() else { continue };
             println!("\n{}", verdict.report(self.strict));
 
-            if !may_reduce
-                || verdict.plan.mishaps.len() < 2
-                || reduced.len() >= self.reduce
-                || !reduced.insert(symptom.kind)
-            {
+            let has_room = may_reduce && reduced.len() < self.reduce;
+            if !has_room || verdict.plan.mishaps.len() < 2 || reduced.contains(&symptom.kind) {
                 continue;
             }
+            reduced.insert(symptom.kind);
 
             println!("Reducing this day:");
             let replay =

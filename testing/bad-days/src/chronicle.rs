@@ -254,6 +254,10 @@ impl Chronicle {
         overlapping.map(|entry| entry.trouble)
     }
 
+    pub fn troubles_at(&self, time: Duration) -> impl Iterator<Item = Trouble> {
+        self.troubles_during(Span { from: time, to: time })
+    }
+
     pub fn instances_of(&self, service: Service) -> impl Iterator<Item = &Instance> {
         self.instances.iter().filter(move |instance| instance.service == service)
     }

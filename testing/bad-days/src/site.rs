@@ -163,8 +163,8 @@ impl Site {
         self.persist("the files of a new node", |server| self.rutter(server, &words)).map(drop)
     }
 
-    /// Waits until a node that has started without data counts. A new server does so only once it has its vote.
-    pub fn wait_for_new_node(&self, node: Node) -> Result<()> {
+    /// Waits until a server has its vote. Before that it does not count for the majority. A client agent needs none.
+    pub fn wait_for_vote(&self, node: Node) -> Result<()> {
         if !node.is_server() {
             return Ok(());
         }

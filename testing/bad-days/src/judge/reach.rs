@@ -11,7 +11,7 @@ pub(super) struct Situation(Vec<Trouble>);
 
 impl Situation {
     pub(super) fn at(chronicle: &Chronicle, time: Duration) -> Situation {
-        Situation(chronicle.troubles_during(Span { from: time, to: time }).collect())
+        Situation(chronicle.troubles_at(time).collect())
     }
 
     fn has(&self, trouble: Trouble) -> bool {

@@ -70,10 +70,8 @@ impl Case<'_> {
     /// Whether the node that served the client was away for the whole of a mishap, however long ago.
     pub fn server_has_missed(&self, mishap: &str) -> bool {
         let Some(node) = self.observer().and_then(|observer| observer.node) else { return false };
-        let was_away_at = |time| {
-            let mut troubles = self.chronicle.troubles_during(Span { from: time, to: time });
-            troubles.any(|trouble| trouble.separates(node))
-        };
+        let was_away_at =
+            |time| self.chronicle.troubles_at(time).any(|trouble| trouble.separates(node));
 
         let mut episodes = self.chronicle.mishaps.iter().filter(|episode| episode.mishap == mishap);
         episodes.any(|episode| was_away_at(episode.span.from) && was_away_at(episode.span.to))

@@ -17,5 +17,5 @@ fn befall(scene: &mut Scene) -> Result<()> {
     scene.site.prepare_new_node(node)?;
     drop(outage);
 
-    scene.site.wait_for_new_node(node)
+    scene.site.wait_for_vote(node)
 }

@@ -39,14 +39,14 @@ fn befall(scene: &mut Scene) -> Result<()> {
     drop(rewind);
 
     // The manual starts the survivor first. Another mishap may still keep it down.
-    site.wait_for_new_node(survivor)?;
+    site.wait_for_vote(survivor)?;
 
     for lost in lost {
         lost.outage.wipe()?;
         site.prepare_new_node(lost.server)?;
         drop(lost.outage);
 
-        site.wait_for_new_node(lost.server)?;
+        site.wait_for_vote(lost.server)?;
     }
 
     Ok(())

@@ -23,5 +23,5 @@ fn befall(scene: &mut Scene) -> Result<()> {
     site.prepare_new_node(server)?;
     drop(outage);
 
-    site.wait_for_new_node(server)
+    site.wait_for_vote(server)
 }

@@ -11,11 +11,11 @@ use crate::wire::{Claim, Record, StateWriter};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How many members are written, or records read, before the node handles its datagrams again.
-pub(super) const STEP: usize = 1024;
-
 /// A state begins with this many records about its sender: its profile and its status.
 pub(super) const SENDER_RECORDS: usize = 2;
+
+/// How many members are written, or records read, before the node handles its datagrams again.
+pub(super) const STEP: usize = 1024;
 
 /// How many of foca's members are passed in searches before that.
 const SEARCHED_MAX: usize = 1 << 22;

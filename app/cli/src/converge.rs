@@ -13,8 +13,8 @@ use std::time::Duration;
 #[derive(Args)]
 #[command(
     long_about = "Waits until the agent's DNS server and all its sinks have applied the catalog up to an index, by \
-                  default the newest: changes that were made before the command are then in effect everywhere. At the \
-                  time limit it names those that are missing, and exits with 2.",
+                  default the newest. That includes sinks whose one writer is another node. Changes that were made \
+                  before the command are then in effect. At the time limit it names those that are missing, and exits with 2.",
     after_help = "Examples:\n  $ rutter converge\n  $ rutter converge -index=1205 -timeout=10s"
 )]
 pub struct Converge {

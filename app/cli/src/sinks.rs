@@ -4,18 +4,23 @@ use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell, items};
 use super::status;
-use clap::Args;
-use client::Query;
+use clap::{Args, Subcommand};
+use client::{Query, path};
+use http::Method;
 use serde_json::Value;
 
 /// Lists the sinks of the agent with their state and errors.
 #[derive(Args)]
 #[command(
-    long_about = "Lists the sinks of the agent: up to which index each has applied the catalog, how long it has been \
-                  behind, and what is wrong, by cause. Exits with 2 if one of them has a complaint.",
-    after_help = "Examples:\n  $ rutter sinks\n  $ rutter sinks -format=json"
+    long_about = "Lists the sinks of the agent, and those that have one writer for the cluster: up to which index each \
+                  has applied the catalog, how long it has been behind, and what is wrong, by cause. Exits with 2 if one \
+                  of them has a complaint.",
+    after_help = "Examples:\n  $ rutter sinks\n  $ rutter sinks -format=json\n  $ rutter sinks remove kubernetes/old",
+    args_conflicts_with_subcommands = true
 )]
 pub struct Sinks {
+    #[command(subcommand)]
+    command: Option<SinksCommand>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -23,9 +28,47 @@ pub struct Sinks {
     client: ClientFlags,
 }
 
+#[derive(Subcommand)]
+enum SinksCommand {
+    /// Forget a sink that no node will run again
+    Remove(Remove),
+}
+
+/// Frees the lease of a sink that is gone for good.
+#[derive(Args)]
+#[command(
+    long_about = "Forgets a sink with one writer that no node runs any more, so that `converge` and `drain -wait` no \
+                  longer wait for it. What the sink has written stays as it is.",
+    after_help = "Examples:\n  $ rutter sinks remove kubernetes/old"
+)]
+struct Remove {
+    /// The sink, as `rutter sinks` lists it
+    #[arg(value_name = "KIND/NAME")]
+    sink: String,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Remove {
+    async fn run(self) -> Outcome {
+        let client = self.client.client()?;
+        let path = path("/v1/rutter/sinks/", &self.sink);
+
+        let response = client.request(Method::DELETE, &path, &Query::new(), "").await;
+        response.map_err(|why| format!("Error removing the sink: {}", status::reason(why)))?;
+
+        output::print(&format!("Removed {}; what it has written stays as it is", self.sink));
+        Ok(())
+    }
+}
+
 impl Sinks {
     /// Prints a table, followed by the errors.
     pub async fn run(self) -> Outcome {
+        if let Some(SinksCommand::Remove(remove)) = self.command {
+            return remove.run().await;
+        }
+
         let client = self.client.client()?;
         let found = client.get_json("/v1/rutter/sinks", &Query::new()).await;
         let found = found.map_err(|why| format!("Error listing sinks: {why}"))?;
@@ -46,6 +89,15 @@ fn table(sinks: &[Value]) -> String {
         let behind = status::time(&sink["BehindSeconds"], "-");
         vec![status::name(sink), cell(&sink["State"]), index, behind]
     }));
+
+    if sinks.iter().any(|sink| sink["Holder"].is_string()) {
+        rows[0].push("Writer".to_owned());
+        for (row, sink) in rows[1..].iter_mut().zip(sinks) {
+            let has_writer = sink["Holder"].is_string() && sink["HolderState"] != "vacant";
+            row.push(if has_writer { cell(&sink["Holder"]) } else { "-".to_owned() });
+        }
+    }
+
     let mut text = output::columns(&rows);
     for sink in sinks {
         status::add_complaints(&mut text, &status::name(sink), &sink["Complaints"]);

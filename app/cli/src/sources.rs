@@ -4,8 +4,9 @@ use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::output::{self, Format, cell, items};
 use super::status;
-use clap::Args;
-use client::Query;
+use clap::{Args, Subcommand};
+use client::{Query, path};
+use http::Method;
 use serde_json::Value;
 
 /// The most parts of a source in the table.
@@ -14,11 +15,15 @@ const MAX_PARTS: usize = 20;
 /// Lists the sources of the agent with their age, counts and errors.
 #[derive(Args)]
 #[command(
-    long_about = "Lists the sources of the agent: when each was last read, how many instances it lists, and \
-                  what is wrong, by cause. Exits with 2 if one of them cannot be read or has a complaint.",
-    after_help = "Examples:\n  $ rutter sources\n  $ rutter sources -format=json"
+    long_about = "Lists the sources of the agent, and those that other nodes run for the cluster: when each was last \
+                  read, how many instances it lists, and what is wrong, by cause. Exits with 2 if one of them cannot be \
+                  read or has a complaint.",
+    after_help = "Examples:\n  $ rutter sources\n  $ rutter sources -format=json\n  $ rutter sources remove marathon/old",
+    args_conflicts_with_subcommands = true
 )]
 pub struct Sources {
+    #[command(subcommand)]
+    command: Option<SourcesCommand>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -26,9 +31,57 @@ pub struct Sources {
     client: ClientFlags,
 }
 
+#[derive(Subcommand)]
+enum SourcesCommand {
+    /// Remove the instances of a source that no node will run again
+    Remove(Remove),
+}
+
+/// Removes the rows of a source that is gone for good.
+#[derive(Args)]
+#[command(
+    long_about = "Removes the instances and apps of a source that no node runs any more, for example because its node \
+                  was replaced or its block was renamed. It refuses while a node runs the source.",
+    after_help = "Examples:\n  $ rutter sources remove marathon/old\n  $ rutter sources remove -node=n7 file/static"
+)]
+struct Remove {
+    /// The source, as `rutter sources` lists it
+    #[arg(value_name = "KIND/NAME")]
+    source: String,
+    /// The node, for a source that each node reads for itself
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Remove {
+    async fn run(self) -> Outcome {
+        let client = self.client.client()?;
+        let path = path("/v1/rutter/sources/", &self.source);
+        let query = Query::new().with_some("node", self.node.as_deref());
+
+        let response = client.request(Method::DELETE, &path, &query, "").await;
+        let removed = response.and_then(|response| response.json());
+        let removed =
+            removed.map_err(|why| format!("Error removing the source: {}", status::reason(why)))?;
+
+        output::print(&format!(
+            "Removed {} with its instances ({})",
+            self.source,
+            cell(&removed["Instances"])
+        ));
+        Ok(())
+    }
+}
+
 impl Sources {
     /// Prints a table, followed by the errors.
     pub async fn run(self) -> Outcome {
+        if let Some(SourcesCommand::Remove(remove)) = self.command {
+            return remove.run().await;
+        }
+
         let client = self.client.client()?;
         let found = client.get_json("/v1/rutter/sources", &Query::new()).await;
         let found = found.map_err(|why| format!("Error listing sources: {why}"))?;
@@ -76,10 +129,14 @@ fn table(sources: &[Value]) -> String {
     text
 }
 
-/// When this server has read a source, or the server that does.
+/// When a source was read last, and by which node if that is another one.
 fn read_at(source: &Value) -> String {
     match (&source["RunsOn"], &source["AgeSeconds"]) {
-        (Value::String(_), _) => format!("by {}", cell(&source["RunsOn"])),
+        (node @ Value::String(_), Value::Null) => format!("by {}", cell(node)),
+        (node @ Value::String(_), age) => {
+            format!("{} ago by {}", status::time(age, ""), cell(node))
+        }
+        (_, Value::Null) if source["State"] == "vacant" => "-".to_owned(),
         (_, Value::Null) => "never".to_owned(),
         (_, age) => format!("{} ago", status::time(age, "")),
     }

@@ -131,11 +131,11 @@ impl Process {
         self.watches.get_or_init(|| watches::Running::start(api.local(), &own.watches));
     }
 
-    /// Ends the sinks, and the watches with their running handlers.
+    /// Ends the sources and sinks, which hand their leases over, and the watches with their running handlers.
     pub async fn stop_followers(&self) {
         self.adapt(|adapters| adapters.may_run = false);
         if let Some(parts) = self.parts.get() {
-            parts.sinks.stop().await;
+            tokio::join!(parts.sinks.stop(), parts.sources.stop());
         }
         if let Some(watches) = self.watches.get() {
             watches.stop().await;

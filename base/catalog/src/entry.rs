@@ -4,11 +4,11 @@
 //! a CAS with a stale index) is not a refusal: the reply is [`Reply::ConditionFailed`], and the other
 //! commands are applied.
 
-use crate::{Operation, Rejection, Shown, cloud_map};
+use crate::{Operation, Rejection, Shown, Tenure, cloud_map};
 use model::{
-    Author, Check, CheckId, ConfigEntry, Index, Instance, InstanceId, KvKey, Node, NodeCoordinate,
-    NodeName, Owner, PreparedQuery, QueryId, RequestKey, Session, SessionId, Tenant, Text,
-    Timestamp,
+    Author, Check, CheckId, ConfigEntry, DefinedApp, Index, Instance, InstanceId, KvKey, Node,
+    NodeCoordinate, NodeName, Owner, PreparedQuery, QueryId, RequestKey, Session, SessionId,
+    Tenant, Text, Timestamp,
 };
 use std::sync::Arc;
 
@@ -106,6 +106,12 @@ pub enum Command {
     SetTime(Timestamp),
     /// Give the lease of the entry's owner to a server, if its term is still the expected one.
     TakeLease(TakeLease),
+    /// Write an app of the entry's owner.
+    PutApp(Box<DefinedApp>),
+    /// Remove the app of the entry's owner that has this id.
+    RemoveApp(Text),
+    /// Remove an instance whose task has ended, and the row that another source has for the same task.
+    EndTask(NodeName, InstanceId),
     /// Change a resource of AWS Cloud Map.
     CloudMap(Box<cloud_map::Request>),
     /// Change a token, a policy or another object of access control.
@@ -148,6 +154,8 @@ pub struct TakeLease {
     pub holder: Option<NodeName>,
     /// The term that the lease must have; `None` if there must be no lease yet.
     pub expected: Option<Index>,
+    /// See [`Lease::tenure`](crate::Lease::tenure).
+    pub tenure: Option<Tenure>,
 }
 
 /// A value to write, with a condition.

@@ -19,6 +19,7 @@
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034.
 
 pub mod acl;
+pub mod ageing;
 mod apply;
 pub mod cloud_map;
 pub mod damping;
@@ -61,7 +62,7 @@ pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;
 pub use tables::history::HistoryEntry;
 pub use tables::holds::{Hold, MAX_HOLD};
-pub use tables::leases::Lease;
+pub use tables::leases::{Lease, Tenure};
 pub use tables::owners::Owned;
 pub use tables::requests::{REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT};
 pub use tables::sessions::MAX_LOCK_DELAY;

@@ -9,7 +9,7 @@
 use crate::keys::{NodeKey, ServiceKey};
 use crate::state::{State, Tx};
 use crate::tables::sorted::SortKey;
-use model::{Instance, Mesos, Row, Tenant};
+use model::{Instance, InstanceId, Mesos, Row, Tenant};
 use std::sync::Arc;
 
 /// The prefix of the ids of instances that are served.
@@ -21,6 +21,14 @@ const WITHHELD: &str = "mesos:";
 #[inline]
 pub(crate) fn is_task(instance: &Instance) -> bool {
     matches!(instance.mesos.as_deref(), Some(Mesos::Task(_)))
+}
+
+/// The id that the other source gives to the task with this instance id.
+pub(crate) fn other_id(id: &InstanceId) -> Option<InstanceId> {
+    let replaced =
+        |own, other| Some(InstanceId::new([other, id.as_str().strip_prefix(own)?].concat()));
+
+    replaced(SERVED, WITHHELD).or_else(|| replaced(WITHHELD, SERVED))
 }
 
 impl State {

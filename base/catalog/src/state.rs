@@ -10,6 +10,7 @@ use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::restore::Restores;
 use crate::tables::Before;
+use crate::tables::apps::AppKey;
 use crate::tables::cloud_map::CloudMap;
 use crate::tables::history::History;
 use crate::tables::leases::Lease;
@@ -20,8 +21,9 @@ use crate::tables::vips::Vips;
 use crate::watch::EntryChanges;
 use imbl::{OrdMap, OrdSet};
 use model::{
-    Check, ConfigEntry, Folded, Index, Instance, KvEntry, KvKey, Node, NodeCoordinate, NodeId,
-    NodeName, Owner, PreparedQuery, QueryId, Row, Session, SessionId, Tenant, Text, Timestamp,
+    Check, ConfigEntry, DefinedApp, Folded, Index, Instance, KvEntry, KvKey, Node, NodeCoordinate,
+    NodeId, NodeName, Owner, PreparedQuery, QueryId, Row, Session, SessionId, Tenant, Text,
+    Timestamp,
 };
 use std::sync::Arc;
 
@@ -42,6 +44,8 @@ pub struct State {
     pub(crate) by_source: BySource,
     pub(crate) holds: OrdMap<InstanceKey, Timestamp>,
     pub(crate) leases: OrdMap<(Tenant, Owner), Lease>,
+    pub(crate) apps: OrdMap<AppKey, Arc<Row<DefinedApp>>>,
+    pub(crate) task_ends: OrdMap<InstanceKey, Owner>,
     pub(crate) kv: OrdMap<KvRowKey, Arc<Row<KvEntry>>>,
     pub(crate) tombstones: OrdMap<KvRowKey, Tombstone>,
     pub(crate) lock_delays: OrdMap<KvRowKey, Timestamp>,

@@ -35,6 +35,8 @@ pub enum Watch {
     ConfigEntries(Tenant),
     /// The coordinates of all nodes.
     Coordinates(Tenant),
+    /// The leases of all sources and sinks.
+    Leases(Tenant),
     /// The roots and the settings of the certificate authority.
     Authority,
     /// All objects of access control.

@@ -72,9 +72,11 @@ impl Denied {
 impl CatalogAccess {
     /// The same access, whose writes have this credential in place of the agent's own permissions.
     pub fn acting_as(&self, credential: Credential) -> CatalogAccess {
-        let writer: Arc<dyn Writer> = Arc::new(ActingAs(Arc::clone(&self.writer), credential));
-        let leases =
-            self.leases.written_by(Arc::clone(&writer)).unwrap_or_else(|| Arc::clone(&self.leases));
+        let writer = ActingAs(Arc::clone(&self.writer), credential.clone());
+        let writer: Arc<dyn Writer> = Arc::new(writer);
+        let leases = self.leases.acting_as(Arc::clone(&writer), credential);
+        let leases = leases.unwrap_or_else(|| Arc::clone(&self.leases));
+
         CatalogAccess { writer, leases, ..self.clone() }
     }
 }

@@ -18,7 +18,7 @@ pub struct CatalogAccess {
     pub writer: Arc<dyn Writer>,
     /// Renews sessions.
     pub sessions: Arc<dyn Sessions>,
-    /// Decides on which server each source runs.
+    /// Decides on which node each source runs, and each sink that has one writer.
     pub leases: Arc<dyn Leases>,
 }
 

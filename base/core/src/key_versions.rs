@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const SLOTS: usize = 8192;
 
 /// Number of slots for whole tables. Every write marks some, so each table has its own, for all tenants together.
-const TABLES: usize = 13;
+const TABLES: usize = 14;
 
 /// The slot of all KV prefixes among those for tables.
 const PREFIXES: usize = 0;
@@ -101,6 +101,7 @@ impl KeyVersions {
             Watch::Coordinates(_) => 10,
             Watch::Namespaces(_) => 11,
             Watch::CloudMapServices(_) => 12,
+            Watch::Leases(_) => 13,
         };
         &self.tables[table]
     }
@@ -148,6 +149,7 @@ mod tests {
             Watch::Queries,
             Watch::ConfigEntries,
             Watch::Coordinates,
+            Watch::Leases,
             Watch::Namespaces,
             Watch::CloudMapServices,
         ];

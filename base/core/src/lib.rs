@@ -53,7 +53,10 @@ pub use datacenters::{CatalogAccess, Datacenters, Replication, Site, SiteGossip,
 pub use failover::fail_over;
 pub use join::{Expect, Finding, Join, Lookup};
 pub use key_versions::KeyVersions;
-pub use leases::{Candidacy, Leases, NoLeases, RunsOn};
+pub use leases::{
+    Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
+    Trial, sink_of, sink_owner,
+};
 pub use lifecycle::{Lifecycle, ReloadError};
 pub use logged::LoggedDiagnostics;
 pub use membership::{
@@ -80,9 +83,9 @@ pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, Sink, SinkAccess, SinkReport, Sinks};
 pub use source::{
-    CloudMapInstance, CloudMapSet, ConsulName, Diagnostic, Ends, EventError, Inbox, Item, Listed,
-    NamedService, Part, PartReport, Published, Publisher, Recipe, ServiceInstances, ServiceRef,
-    Set, Source, SourceReport, Sources, Unread, publishing,
+    CloudMapInstance, CloudMapSet, ConsulName, Diagnostic, Earlier, Ends, EventError, Inbox, Item,
+    Listed, NamedService, Part, PartReport, Published, Publisher, Recipe, ServiceInstances,
+    ServiceRef, Set, Source, SourceReport, Sources, Unread, publishing,
 };
 pub use subscribers::{Subscriber, Subscribers};
 pub use tokens::{AgentTokens, TokenUse};

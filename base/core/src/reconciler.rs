@@ -130,7 +130,11 @@ impl Reconciler {
 fn removes(command: &Command) -> bool {
     matches!(
         command,
-        Command::RemoveNode(_) | Command::RemoveInstance(..) | Command::RemoveCheck(..)
+        Command::RemoveNode(_)
+            | Command::RemoveInstance(..)
+            | Command::RemoveCheck(..)
+            | Command::EndTask(..)
+            | Command::RemoveApp(_)
     )
 }
 

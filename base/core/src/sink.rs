@@ -3,7 +3,7 @@
 //! A sink gets the newest view after each change of the keys that it watches. It is not called for every view, so it must
 //! compare the view with what it has applied, not with the previous view.
 
-use crate::{BoxFuture, Diagnostic, Position};
+use crate::{BoxFuture, Diagnostic, Job, Position};
 use catalog::{InstanceKey, View, Watch};
 use model::Index;
 use std::collections::BTreeSet;
@@ -40,6 +40,11 @@ pub trait Sink: Send {
     /// calling again must not lose such a change.
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::pending())
+    }
+
+    /// The part that writes, if all nodes with the same block update the same thing. It then runs only under a lease.
+    fn writer(&self) -> Option<Arc<dyn Job>> {
+        None
     }
 
     /// Access to the sink for others, while it runs.

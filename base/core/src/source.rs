@@ -16,7 +16,7 @@ use std::time::Duration;
 pub use cloud_map::{
     CloudMapInstance, CloudMapSet, ConsulName, NamedService, ServiceInstances, ServiceRef,
 };
-pub use publisher::{Published, Publisher, publishing};
+pub use publisher::{Earlier, Published, Publisher, publishing};
 pub use recipe::Recipe;
 pub use set::{Ends, Item, Part, Set, Unread};
 

@@ -109,6 +109,11 @@ impl Owner {
         &self.0
     }
 
+    /// The same as a text that shares its bytes.
+    pub fn text(&self) -> &Text {
+        &self.0
+    }
+
     /// Whether the owner is a reconciler, so that no other reconciler may change its rows.
     pub fn reconciles(&self) -> bool {
         self.as_str() == "leader" || self.0.starts_with("agent/") || self.is_source()

@@ -54,8 +54,8 @@ pub use instance::{
 pub use kv::{KvEntry, KvKey};
 pub use label::LabelRules;
 pub use mesos::{
-    ALSO_DEFINED, AddressSource, App, AppCheck, Mesos, MesosAgent, MesosFramework, MesosMaster,
-    MesosTask, NO_RESULT, PortPlace, PortScope, TaskAddress, TaskPort,
+    ALSO_DEFINED, AddressSource, App, AppCheck, DefinedApp, Mesos, MesosAgent, MesosFramework,
+    MesosMaster, MesosTask, NO_RESULT, PortPlace, PortScope, TaskAddress, TaskPort,
 };
 pub use name::{CheckId, Folded, InstanceId, NodeName, ServiceName};
 pub use node::{Node, NodeId};

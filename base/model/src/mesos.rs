@@ -1,6 +1,6 @@
 //! What an instance is in a Mesos cluster: the facts behind its names in Mesos-DNS and its virtual IPs.
 
-use crate::{Text, TextMap};
+use crate::{Owner, ServiceName, Text, TextMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -111,6 +111,28 @@ pub struct App {
     pub service_ports: Vec<u16>,
     /// Its health checks.
     pub checks: Vec<AppCheck>,
+}
+
+impl App {
+    /// The id under which an app is published while another source has an app with the same id: `/web@team`.
+    pub fn id_in_source(id: &str, source: &Owner) -> Text {
+        let name = source.as_source().map(|scope| scope.name).unwrap_or_default();
+
+        format!("{id}@{name}").into()
+    }
+}
+
+/// An app as it is defined now. Unlike the definitions in the rows of its tasks, it exists while the app has no task.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DefinedApp {
+    /// Its id, service ports and health checks.
+    pub app: Arc<App>,
+    /// The service of its tasks. The permissions for this service apply to the app too.
+    pub service: ServiceName,
+    /// Its labels for load balancers.
+    pub labels: TextMap,
+    /// Whether it is scaled to zero tasks.
+    pub is_suspended: bool,
 }
 
 /// The label of a mapped port that is also among the `portDefinitions` of its app, as up to Marathon 1.4.

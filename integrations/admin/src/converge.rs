@@ -1,5 +1,7 @@
-//! `GET /v1/rutter/converge`: waits until everything that follows the catalog on this agent has applied an index.
+//! `GET /v1/rutter/converge`: waits until everything that follows the catalog on this agent has applied an index,
+//! and every sink that has one writer for the whole cluster.
 
+use super::leases;
 use super::response::seconds;
 use consul_api::params;
 use model::Index;
@@ -9,9 +11,13 @@ use rutter_http::call::Call;
 use rutter_http::diagnostics::{DiagnosticJson, by_cause};
 use rutter_http::problem::Problem;
 use serde::Serialize;
+use std::time::Duration;
 
 /// The DNS table in responses.
 const DNS: &str = "dns";
+
+/// How often the leader is asked how far the sinks on other nodes are.
+const PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -63,6 +69,9 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
         for clients in subscribers {
             super::subscribers::reached(&**clients, index).await;
         }
+        while !leases::sinks_behind(&call, index).await.is_empty() {
+            tokio::time::sleep(PAUSE).await;
+        }
     };
     tokio::select! {
         () = all_reached => {}
@@ -70,37 +79,72 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
         () = call.ending.cancelled() => {}
     }
     let reports = sinks.map(|sinks| sinks.reports()).unwrap_or_default();
-    let missing = all.iter().filter(|(_, position)| position.index(index) != Some(index));
+    let elsewhere = behind_elsewhere(&call, index).await;
+    let missing = all.iter().filter(|(name, position)| {
+        position.index(index) != Some(index) && elsewhere.iter().all(|sink| sink.name != *name)
+    });
     let missing = missing.map(|(name, position)| Missing {
         name,
         index: position.index(newest).map(|index| index.0),
         behind_seconds: position.behind().map(seconds),
         complaints: by_cause(complaints_of(&reports, name)),
     });
-    let lagging = subscribers.iter().map(|it| (it.protocol(), it.behind(index)));
-    let lagging = lagging.filter(|(_, clients)| !clients.is_empty()).map(|(name, clients)| {
-        let complaint =
-            |it: &Subscriber| Diagnostic { cause: "client is behind", detail: it.to_string() };
-        (
-            name,
-            clients.iter().map(|it| it.version).min().flatten(),
-            Vec::from_iter(clients.iter().map(complaint)),
-        )
+    let clients = behind_clients(&call, index);
+    let others = elsewhere.iter().chain(&clients).map(|it| Missing {
+        name: &it.name,
+        index: it.index.map(|index| index.0),
+        behind_seconds: it.behind.map(seconds),
+        complaints: by_cause(&it.complaints),
     });
-    let lagging = Vec::from_iter(lagging);
-    let of_clients = lagging.iter().map(|(name, oldest, complaints)| Missing {
-        name,
-        index: oldest.map(|index| index.0),
-        behind_seconds: None,
-        complaints: by_cause(complaints),
-    });
-    let missing = missing.chain(of_clients).collect();
+    let missing = missing.chain(others).collect();
     let consumers = all
         .iter()
         .map(|(name, _)| *name)
         .chain(subscribers.iter().map(|it| it.protocol()))
         .collect();
     Ok(Answer::json(&Convergence { index: index.0, consumers, missing }))
+}
+
+/// A consumer outside of this process that has not applied the index.
+struct Lagging {
+    name: String,
+    index: Option<Index>,
+    behind: Option<Duration>,
+    complaints: Vec<Diagnostic>,
+}
+
+async fn behind_elsewhere(call: &Call, index: Index) -> Vec<Lagging> {
+    let reports = leases::sinks_behind(call, index).await;
+
+    let lagging = reports.iter().map(|lease| Lagging {
+        name: leases::name(&lease.owner),
+        index: leases::status(lease).and_then(|status| status.applied),
+        behind: leases::status(lease).and_then(|status| status.behind),
+        complaints: leases::complaints(lease),
+    });
+    lagging.collect()
+}
+
+fn behind_clients(call: &Call, index: Index) -> Vec<Lagging> {
+    let complaint =
+        |it: &Subscriber| Diagnostic { cause: "client is behind", detail: it.to_string() };
+
+    let mut lagging = Vec::new();
+    for protocol in &call.context.subscribers {
+        let clients = protocol.behind(index);
+        if clients.is_empty() {
+            continue;
+        }
+
+        lagging.push(Lagging {
+            name: protocol.protocol().to_owned(),
+            index: clients.iter().map(|it| it.version).min().flatten(),
+            behind: None,
+            complaints: clients.iter().map(complaint).collect(),
+        });
+    }
+
+    lagging
 }
 
 fn complaints_of<'r>(reports: &'r [SinkReport], name: &str) -> &'r [Diagnostic] {

@@ -53,7 +53,8 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     };
     let rights = view.authorizer(&call.token);
     let names = call.context.names.as_deref().filter(|_| is_own);
-    let of_sources = super::sources::findings(&call);
+    let mut of_sources = super::sources::findings(&call);
+    of_sources.extend(super::leases::findings(&call).await);
     let report = |view: &View| -> Result<ReadOutput, Stop> {
         let mut findings = examine(view, &rights, reader.now())?;
         findings.extend(

@@ -3,6 +3,7 @@
 //! `PUT` writes the check that drains them (`catalog/drain`) and `DELETE` removes it. `GET` says what still uses them, and
 //! can wait for a change: connections of sinks, and DNS responses that clients may have kept.
 
+use super::leases;
 use super::response::seconds;
 use catalog::why::{Judge, Terms, nearest};
 use catalog::{Command, InstanceKey, NodeKey, ServiceKey, View, drain};
@@ -144,6 +145,18 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
         for row in &subject {
             uses.extend(uses_of(&call, &view, row).await);
         }
+
+        // A sink with one writer may run on another node.
+        let checks = subject.iter().filter_map(|row| view.draining(Tenant::DEFAULT, row));
+        if let Some(index) = checks.map(|check| check.modified).max() {
+            for lease in leases::sinks_behind(&call, index).await {
+                let name = leases::name(&lease.owner);
+                if uses.iter().all(|known| known.by != name) {
+                    uses.extend(sink_use(name, "", None));
+                }
+            }
+        }
+
         let names: Vec<String> =
             uses.iter().map(|one| format!("{}:{}", one.by, one.state)).collect();
         if names.join(",") != known || Instant::now() >= ends || call.ending.is_cancelled() {

@@ -2,10 +2,11 @@
 //!
 //! Unlike autopilot's health, it also responds without a leader, with what this node knows.
 
+use super::leases;
 use consul_api::autopilot::{Server, examine, tolerance};
 use consul_api::members::{self, is_server};
 use rutter_core::{
-    Condition, ConditionKind, DiskSpace, LogServer, Member, MemberStatus, ServerHealth,
+    Condition, ConditionKind, DiskSpace, HolderState, LogServer, Member, MemberStatus, ServerHealth,
 };
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -37,6 +38,7 @@ pub(super) enum Kind {
     NoVote,
     NotInLog,
     MembersFailed,
+    Abandoned,
     Datacenter,
 }
 
@@ -68,6 +70,7 @@ impl Kind {
             Kind::NoVote => "no-vote",
             Kind::NotInLog => "not-in-log",
             Kind::MembersFailed => "members-failed",
+            Kind::Abandoned => "abandoned",
             Kind::Datacenter => "datacenter",
         }
     }
@@ -130,6 +133,13 @@ pub async fn health(call: Call) -> Result<Answer, Problem> {
             format!("{}. Remedy: {}.", first_of(texts, "; "), kind.advice()),
         ));
     }
+
+    for lease in leases::reports(&call).await.iter().filter(|it| it.state == HolderState::Vacant) {
+        let text =
+            format!("No node runs {}: {}.", leases::name(&lease.owner), leases::vacancy(lease));
+        findings.push((Kind::Abandoned, text));
+    }
+
     findings.sort();
     let count = |status| members.iter().filter(|member| member.status == status).count();
     let finding = |(kind, text): &Finding| json!({ "Kind": kind.word(), "Text": text });

@@ -16,8 +16,10 @@ mod history;
 mod import;
 mod instances;
 mod labels;
+mod leases;
 mod overview;
 mod overviews;
+mod removal;
 mod reset_time;
 mod response;
 mod rows;
@@ -91,8 +93,9 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::take))]),
     Route::new("/v1/rutter/shut-out/", Write, &[(Put, act!(agents::shut_out)), (Delete, act!(agents::admit))]),
     Route::new("/v1/rutter/sinks", Read, &[(Get, act!(sinks::sinks))]),
-    Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE)]),
+    Route::new("/v1/rutter/sinks/", Read, &[(Get, SINK_PAGE), (Put, SINK_PAGE), (Post, SINK_PAGE), (Delete, act!(removal::sink))]),
     Route::new("/v1/rutter/sources", Read, &[(Get, act!(sources::sources))]),
+    Route::new("/v1/rutter/sources/", Bulk, &[(Delete, act!(removal::source))]),
     Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]).with_dc(),
     Route::new("/v1/rutter/trend", Bulk, &[(Get, search(trend::trend))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]).with_dc().showing(&[Services, Nodes]),

@@ -1,15 +1,18 @@
 //! `/v1/rutter/sinks`: the sinks that update other programs from the catalog, with their state and their own pages.
 
+use super::leases;
 use super::response::seconds;
 use consul_api::permissions::must_write_agent;
 use http::{Method, StatusCode};
-use rutter_core::{Page, SinkReport, Sinks};
+use model::Index;
+use rutter_core::{Diagnostic, HolderState, LeaseReport, Page, SinkReport, Sinks};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::diagnostics::{DiagnosticJson, by_cause, failure};
 use rutter_http::problem::Problem;
 use rutter_http::sink_pages;
 use serde::Serialize;
+use std::time::Duration;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -22,30 +25,82 @@ struct SinkShape<'r> {
     index: Option<u64>,
     /// How long it has been behind the catalog.
     behind_seconds: Option<f64>,
+    /// For a sink with one writer: the node that has its lease, or had it last. The other fields are about that node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder: Option<&'r str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder_state: Option<&'static str>,
+    /// For such a sink: the time since any node has written successfully.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    age_seconds: Option<f64>,
     complaints: Vec<DiagnosticJson<'r>>,
 }
 
-/// Lists the sinks by kind and name.
-pub async fn sinks(call: Call) -> Result<Answer, Problem> {
-    call.must_read_agent()?;
-    let reports = call.context.sinks.as_ref().map(|sinks| sinks.reports()).unwrap_or_default();
-    let shapes: Vec<SinkShape> = reports.iter().map(shape).collect();
-    Ok(Answer::json(&shapes))
+/// A sink, as this agent or its writer has reported it.
+#[derive(Default)]
+struct Sink {
+    /// `KIND/NAME`.
+    label: String,
+    index: Option<Index>,
+    behind: Option<Duration>,
+    complaints: Vec<Diagnostic>,
+    lease: Option<LeaseReport>,
 }
 
-fn shape(report: &SinkReport) -> SinkShape<'_> {
-    let state = match (report.index, report.behind) {
+/// Lists the sinks of this agent by kind and name, and then those that have their one writer elsewhere.
+pub async fn sinks(call: Call) -> Result<Answer, Problem> {
+    call.must_read_agent()?;
+
+    let own = call.context.sinks.iter().flat_map(|sinks| sinks.reports());
+    let mut sinks: Vec<Sink> = own.map(Sink::from).collect();
+
+    for lease in leases::reports(&call).await {
+        let Some(label) = lease.sink() else { continue };
+        let at = sinks.iter().position(|sink| sink.label == label).unwrap_or_else(|| {
+            sinks.push(Sink { label, ..Sink::default() });
+            sinks.len() - 1
+        });
+
+        let sink = &mut sinks[at];
+        if !leases::is_held_here(&call, &lease) && lease.state != HolderState::Unreported {
+            let status = leases::status(&lease);
+            sink.index = status.and_then(|status| status.applied);
+            sink.behind = status.and_then(|status| status.behind);
+            sink.complaints = leases::complaints(&lease);
+        }
+        sink.lease = Some(lease);
+    }
+
+    Ok(Answer::json(&sinks.iter().map(shape).collect::<Vec<_>>()))
+}
+
+impl From<SinkReport> for Sink {
+    fn from(report: SinkReport) -> Sink {
+        let SinkReport { kind, name, index, behind, complaints } = report;
+
+        Sink { label: format!("{kind}/{name}"), index, behind, complaints, lease: None }
+    }
+}
+
+fn shape(sink: &Sink) -> SinkShape<'_> {
+    let (kind, name) = sink.label.split_once('/').unwrap_or((&sink.label, ""));
+    let lease = sink.lease.as_ref();
+    let state = match (sink.index, sink.behind) {
         (None, _) => "waiting",
         (_, Some(_)) => "behind",
         _ => "current",
     };
+
     SinkShape {
-        kind: report.kind,
-        name: &report.name,
+        kind,
+        name,
         state,
-        index: report.index.map(|index| index.0),
-        behind_seconds: report.behind.map(seconds),
-        complaints: by_cause(&report.complaints),
+        index: sink.index.map(|index| index.0),
+        behind_seconds: sink.behind.map(seconds),
+        holder: lease.and_then(|lease| lease.holder.as_ref()).map(|holder| holder.as_str()),
+        holder_state: lease.map(leases::state_word),
+        age_seconds: lease.and_then(|lease| lease.since_success).map(seconds),
+        complaints: by_cause(&sink.complaints),
     }
 }
 
@@ -86,18 +141,18 @@ fn unknown(sinks: Option<&dyn Sinks>, kind: &str, name: &str) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::Index;
     use serde_json::json;
-    use std::time::Duration;
 
     #[test]
     fn the_state_of_a_sink_says_whether_it_is_applied() {
-        let report = |index: Option<u64>, behind: Option<u64>| SinkReport {
-            kind: "haproxy",
-            name: "edge".to_owned(),
-            index: index.map(Index),
-            behind: behind.map(Duration::from_millis),
-            complaints: Vec::new(),
+        let report = |index: Option<u64>, behind: Option<u64>| {
+            Sink::from(SinkReport {
+                kind: "haproxy",
+                name: "edge".to_owned(),
+                index: index.map(Index),
+                behind: behind.map(Duration::from_millis),
+                complaints: Vec::new(),
+            })
         };
         let expected = json!({
             "Kind": "haproxy", "Name": "edge", "State": "behind", "Index": 7,

@@ -1,8 +1,10 @@
-//! `GET /v1/rutter/sources`: the sources that write to the catalog through this agent, with their state.
+//! `GET /v1/rutter/sources`: the sources of this agent, followed by those that other nodes run for the cluster or that no
+//! node runs any more.
 
+use super::leases;
 use super::response::seconds;
 use reconcile::doctor::Finding;
-use rutter_core::SourceReport;
+use rutter_core::{Diagnostic, HolderState, LeaseReport, SourceReport};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::diagnostics::{DiagnosticJson, by_cause};
@@ -10,19 +12,25 @@ use rutter_http::problem::Problem;
 use serde::Serialize;
 use std::time::Duration;
 
-#[derive(Serialize)]
+#[derive(Serialize, Default)]
 #[serde(rename_all = "PascalCase")]
 struct SourceShape<'r> {
-    kind: &'r str,
-    name: &'r str,
+    kind: String,
+    name: String,
     owner: &'r str,
-    /// `standby` if another server runs the source, `reading` before the first successful read, `failing` if the last
-    /// read failed, `stale` if a read is overdue, otherwise `current`.
+    /// `standby` if another node runs a source of this agent, `reading` before the first successful read, `failing` if the
+    /// last read failed, `stale` if a read is overdue, otherwise `current`. A source that this agent does not configure
+    /// is `elsewhere` or `vacant`.
     state: &'static str,
-    /// The node of the server that runs the source, if it is another one.
+    /// The node that runs the source, if it is another one.
     #[serde(skip_serializing_if = "Option::is_none")]
     runs_on: Option<&'r str>,
-    /// The age of the last successful read.
+    /// The node that has the source's lease, or had it last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder: Option<&'r str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    holder_state: Option<&'static str>,
+    /// The age of the last successful read, on any node.
     age_seconds: Option<f64>,
     listed: usize,
     in_catalog: usize,
@@ -30,6 +38,13 @@ struct SourceShape<'r> {
     complaints: Vec<DiagnosticJson<'r>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     parts: Vec<PartShape<'r>>,
+}
+
+/// A source, as this agent and the leader know it.
+struct Source {
+    own: Option<SourceReport>,
+    lease: Option<LeaseReport>,
+    complaints: Vec<Diagnostic>,
 }
 
 #[derive(Serialize)]
@@ -42,13 +57,67 @@ struct PartShape<'r> {
     error: Option<&'r str>,
 }
 
-/// Lists the sources by kind and name.
+/// Lists the sources of this agent by kind and name, and then the others.
 pub async fn sources(call: Call) -> Result<Answer, Problem> {
     call.must_read_agent()?;
-    let reports =
-        call.context.sources.as_ref().map(|sources| sources.reports()).unwrap_or_default();
-    let shapes: Vec<SourceShape> = reports.iter().map(shape).collect();
-    Ok(Answer::json(&shapes))
+
+    let mut of_cluster = leases::reports(&call).await;
+    of_cluster.retain(|lease| lease.sink().is_none());
+
+    let mut sources = Vec::new();
+    for own in call.context.sources.iter().flat_map(|sources| sources.reports()) {
+        let lease = of_cluster.extract_if(.., |lease| lease.owner.as_str() == own.owner).next();
+
+        // The leader cannot tell more about a source that this node reads for itself.
+        let lease =
+            lease.filter(|lease| lease.owner.as_source().is_some_and(|scope| scope.node.is_none()));
+        let mut complaints = own.complaints.clone();
+        if let Some(lease) = lease.as_ref().filter(|lease| !leases::is_held_here(&call, lease)) {
+            complaints.extend(leases::complaints(lease));
+        }
+
+        sources.push(Source { own: Some(own), lease, complaints });
+    }
+
+    for lease in of_cluster {
+        sources.push(Source {
+            own: None,
+            complaints: leases::complaints(&lease),
+            lease: Some(lease),
+        });
+    }
+
+    Ok(Answer::json(&sources.iter().map(Source::shape).collect::<Vec<_>>()))
+}
+
+impl Source {
+    fn shape(&self) -> SourceShape<'_> {
+        let mut shape = self.own.as_ref().map(shape).unwrap_or_default();
+        shape.complaints = by_cause(&self.complaints);
+
+        let Some(lease) = &self.lease else { return shape };
+        shape.holder = lease.holder.as_ref().map(|holder| holder.as_str());
+        shape.holder_state = Some(leases::state_word(lease));
+
+        if let (None, Some(scope)) = (&self.own, lease.owner.as_source()) {
+            let is_vacant = lease.state == HolderState::Vacant;
+            shape.kind = scope.kind.to_string();
+            shape.name = scope.name.to_string();
+            shape.owner = lease.owner.as_str();
+            shape.state = if is_vacant { "vacant" } else { "elsewhere" };
+            shape.runs_on = shape.holder.filter(|_| !is_vacant);
+        }
+
+        if self.own.is_none() || shape.runs_on.is_some() {
+            let status = leases::status(lease);
+            shape.age_seconds = lease.since_success.map(seconds);
+            shape.listed = status.map_or(0, |status| status.listed);
+            shape.held = status.map_or(0, |status| status.held);
+            shape.in_catalog = lease.in_catalog;
+        }
+
+        shape
+    }
 }
 
 fn shape(report: &SourceReport) -> SourceShape<'_> {
@@ -64,11 +133,13 @@ fn shape(report: &SourceReport) -> SourceShape<'_> {
         None => state(report.age, report.is_failing, report.is_stale),
     };
     SourceShape {
-        kind: report.kind,
-        name: &report.name,
+        kind: report.kind.to_owned(),
+        name: report.name.clone(),
         owner: &report.owner,
         state,
         runs_on: report.runs_on.as_deref(),
+        holder: None,
+        holder_state: None,
         age_seconds: report.age.map(seconds),
         listed: report.listed,
         in_catalog: report.in_catalog,
@@ -116,7 +187,6 @@ pub(super) fn findings(call: &Call) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rutter_core::Diagnostic;
     use serde_json::json;
     use std::time::Duration;
 

@@ -81,7 +81,8 @@ impl Source for Containers {
     fn run(self: Box<Self>, publisher: Publisher) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (mut known, mut backoff) = (Known::default(), Backoff::default());
-            known.earlier = publisher.take_earlier().iter().map(|row| row.id.clone()).collect();
+            known.earlier =
+                publisher.take_earlier().instances.iter().map(|row| row.id.clone()).collect();
             publisher.reads_every(self.interval);
             let began = Instant::now();
             loop {

@@ -74,6 +74,7 @@ const FACTORY: SourceFactory = SourceFactory {
     kind: "docker",
     about: "the containers of a Docker daemon",
     scope: Scope::Node,
+    stale_after: None,
     holds: &[],
     keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT, TOKEN],
     check: |settings| daemon(settings).err().into_iter().collect(),

@@ -156,6 +156,8 @@ pub struct Deployment {
     pub id: Text,
     /// The id that an external controller has given to a task set.
     pub external_id: Text,
+    /// Whether a newer deployment replaces its tasks. The settings of the service are those of the newer one.
+    pub is_superseded: bool,
     pub registry: Option<Registry>,
     pub balancers: Vec<Balancer>,
     pub connect: Option<Connect>,
@@ -249,6 +251,20 @@ impl Service {
     pub fn deployment_of(&self, task: &Task) -> Option<&Deployment> {
         let is_its = |one: &&Deployment| [&one.id, &one.external_id].contains(&&task.started_by);
         self.deployments.iter().find(is_its).filter(|_| !task.started_by.is_empty())
+    }
+
+    /// Whether a deployment that this description of the service does not have has started a task. That deployment is
+    /// either newer than the description, or over.
+    pub fn lacks_deployment_of(&self, task: &Task) -> bool {
+        task.started_by.starts_with("ecs-svc/")
+            && !self.deployments.is_empty()
+            && self.deployment_of(task).is_none()
+    }
+
+    /// Whether a task may have been started with other settings than the service has now.
+    pub fn has_superseded(&self, task: &Task) -> bool {
+        self.deployment_of(task)
+            .map_or_else(|| self.lacks_deployment_of(task), |its| its.is_superseded)
     }
 
     /// The entry of `serviceRegistries` for a task.

@@ -80,10 +80,13 @@ impl Source for Ecs {
                 Arc::new(Mailbox::new(Arc::clone(&shared), config.events_secret_file.clone()));
             shared.lock().secret_failure = mailbox.read_secret().await.err();
             publisher.accept_events(mailbox.clone());
-            publisher.take_earlier().iter().for_each(|row| shared.lock().known.had(row));
+            publisher.take_earlier().instances.iter().for_each(|row| shared.lock().known.had(row));
             let this = Poller { config, catalog, aws, shared, mailbox, publisher };
             let queue = async {
-                if let Some(url) = &this.config.queue {
+                // A message that a trial received would be missing on the node that has the lease.
+                if let Some(url) = &this.config.queue
+                    && !this.publisher.is_trial()
+                {
                     queue::follow(&this.aws, url, &this.shared).await;
                 }
             };

@@ -41,6 +41,11 @@ pub fn rows(
         false => Ok(()),
     };
     let service = task.service().map(|service| match cluster.services.get(service) {
+        // A new deployment may come with other settings, so the service is read again before its first task is listed.
+        Some(service) if service.lacks_deployment_of(task) => {
+            let lookup = Lookup::Service(name.clone(), service.name.clone());
+            mapper.finder.newer(lookup, tracked.since).map(|_| Some(service))
+        }
         Some(service) => Ok(Some(service)),
         None => mapper.finder.required(Lookup::Service(name.clone(), service.into())).map(|_| None),
     });
@@ -131,11 +136,7 @@ fn of_task(
     mut phase: Phase,
 ) -> Row {
     let addresses = of.addresses(mapper.rules);
-    let port = match &mapped.port {
-        Port::None => None,
-        Port::Fixed(port) => Some(*port),
-        Port::OfContainer(container, port) => of.port(container, *port),
-    };
+    let port = mapped.port.number(of);
     let lacks_port = port.is_none() && mapped.port != Port::None;
     if (addresses.is_empty() || lacks_port) && !matches!(phase, Phase::Staging | Phase::Killing) {
         phase = Phase::Staging;

@@ -9,6 +9,7 @@ use super::lookups::{Finder, Found, Lookup, Lookups, Unknown};
 use super::mapping::{Mapper, origin};
 use super::settings::Rules;
 use super::task::is_ending;
+use model::cloud_map::attribute;
 use model::{Instance, InstanceId, Phase, Text};
 use rutter_core::{CloudMapSet, Diagnostic, Item, Part, ServiceInstances, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -30,6 +31,8 @@ pub struct Known {
     pub due: BTreeSet<Lookup>,
     /// The ids of the tasks from before the start, by the name of their cluster.
     earlier: BTreeMap<Text, Vec<Text>>,
+    /// The ports of the tasks from before the start, by the key of their item, until that is made.
+    earlier_ports: BTreeMap<Text, Vec<u16>>,
     /// Whether lookups were performed since the last set.
     has_results: bool,
     set: Set,
@@ -70,13 +73,26 @@ impl Known {
             consul_name: rules.consul_name.clone(),
             origins: None,
         });
-        Known { rules, region, clusters, lookups, due, earlier, has_results, set }
+        Known {
+            rules,
+            region,
+            clusters,
+            lookups,
+            due,
+            earlier,
+            earlier_ports: BTreeMap::new(),
+            has_results,
+            set,
+        }
     }
 
     /// Notes an instance from before the start.
     pub fn had(&mut self, row: &Instance) {
         if let Some(cluster) = cluster_of(row).filter(|_| !row.id.as_str().starts_with("lb-")) {
             self.earlier.entry(cluster.clone()).or_default().push(row.id.as_str().into());
+
+            let port = u16::try_from(row.port).ok().filter(|port| *port > 0);
+            self.earlier_ports.entry(origin(cluster, row.id.as_str())).or_default().extend(port);
         }
     }
 
@@ -252,6 +268,17 @@ impl Known {
         self.set.clone()
     }
 
+    /// The ports with which the task of an item was last listed.
+    fn last_ports(&self, key: &Text) -> Vec<u16> {
+        if let Some(earlier) = self.earlier_ports.get(key) {
+            return earlier.clone();
+        }
+
+        let services = self.set.item(key).into_iter().flat_map(|item| &item.services);
+        let members = services.flat_map(|of| &of.instances);
+        members.filter_map(|member| member.attributes.get(attribute::PORT)?.parse().ok()).collect()
+    }
+
     /// Makes the item of a task. While something that it needs is unknown, its rows stay.
     fn convert(
         &mut self,
@@ -265,10 +292,15 @@ impl Known {
         it.incomplete.remove(&id);
         it.waiting.remove(&id);
         let Some(tracked) = it.cluster.tasks.get(&id) else {
-            self.set.ended.extend(it.cluster.has_ended(&id).then(|| InstanceId::new(id)));
+            if it.cluster.has_ended(&id) {
+                self.earlier_ports.remove(&key);
+                self.set.ended.extend([InstanceId::new(id)]);
+            }
             return self.set.put(&key, item);
         };
+        let last_ports = self.last_ports(&key);
         let mut mapper = Mapper {
+            last_ports: &last_ports,
             rules: &self.rules,
             region: &self.region,
             cluster: name,
@@ -278,6 +310,7 @@ impl Known {
         };
         match instances::rows(&mut mapper, &it.cluster, tracked) {
             Ok(rows) => {
+                self.earlier_ports.remove(&key);
                 // It was not lost if it belongs to no service any more.
                 self.set.ended.extend(
                     rows.iter().all(|row| row.member.id != id).then(|| InstanceId::new(&id)),

@@ -76,6 +76,7 @@ const FACTORY: SourceFactory = SourceFactory {
     kind: "ecs",
     about: "the tasks of Amazon ECS",
     scope: Scope::Cluster,
+    stale_after: Some(settings::STALE_AFTER),
     holds: &[catalog::Interest::CloudMap(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
     check,

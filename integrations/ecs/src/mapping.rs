@@ -28,6 +28,17 @@ pub enum Port {
     OfContainer(Text, u16),
 }
 
+impl Port {
+    /// The number at the task's address; `None` if it has none, or none yet.
+    pub fn number(&self, of: Described<'_>) -> Option<u16> {
+        match self {
+            Port::None => None,
+            Port::Fixed(port) => Some(*port),
+            Port::OfContainer(container, port) => of.port(container, *port),
+        }
+    }
+}
+
 /// Finds the services of the tasks of one cluster.
 pub struct Mapper<'m, 'l> {
     pub rules: &'m Rules,
@@ -36,6 +47,8 @@ pub struct Mapper<'m, 'l> {
     /// Whether the catalog has a service of Cloud Map with this id.
     pub is_local: &'m dyn Fn(&str) -> bool,
     pub finder: &'m mut Finder<'l>,
+    /// The ports with which the task was last listed, by this reader or an earlier one.
+    pub last_ports: &'m [u16],
     /// What is wrong with the task.
     pub item: &'m mut Item,
 }
@@ -52,15 +65,20 @@ impl Mapper<'_, '_> {
         of: Described<'_>,
         service: Option<&Service>,
     ) -> Result<Vec<Mapped>, Unknown> {
-        let mut found = Vec::from_iter(self.first(of, service)?);
         let connect = service.and_then(|service| service.connect_of(of.task));
-        if let Some(connect) = connect.filter(|_| self.rules.has_service_connect) {
-            for mapped in self.by_connect(of, connect)? {
-                if !found.iter().any(|known| known.service.key() == mapped.service.key()) {
-                    found.push(mapped);
-                }
+        let by_connect = match connect.filter(|_| self.rules.has_service_connect) {
+            Some(connect) => self.by_connect(of, connect),
+            None => Ok(Vec::new()),
+        };
+
+        let mut found =
+            Vec::from_iter(self.first(of, service, by_connect.as_deref().unwrap_or_default())?);
+        for mapped in by_connect? {
+            if !found.iter().any(|known| known.service.key() == mapped.service.key()) {
+                found.push(mapped);
             }
         }
+
         Ok(found)
     }
 
@@ -68,11 +86,18 @@ impl Mapper<'_, '_> {
         &mut self,
         of: Described<'_>,
         service: Option<&Service>,
+        by_connect: &[Mapped],
     ) -> Result<Option<Mapped>, Unknown> {
         for mode in &self.rules.modes {
             let mapped = match mode {
                 Mode::Registry => match service.and_then(|service| service.registry_of(of.task)) {
-                    Some(registry) => self.by_registry(of, registry)?,
+                    Some(registry) => {
+                        let mut port = port_in_registry(registry);
+                        if service.is_some_and(|service| service.has_superseded(of.task)) {
+                            port = self.port_at_start(of, port, by_connect);
+                        }
+                        self.by_registry(of, registry, port)?
+                    }
                     None => None,
                 },
                 Mode::Label => self.by_labels(of),
@@ -88,18 +113,35 @@ impl Mapper<'_, '_> {
         Ok(None)
     }
 
+    /// The port of a task that an earlier deployment has started. ECS describes only the newest `serviceRegistries`, whose
+    /// port is `newest`, and the task keeps its port for life.
+    fn port_at_start(&self, of: Described<'_>, newest: Port, by_connect: &[Mapped]) -> Port {
+        // Rows from an earlier reader do not say which of them was made for the registry.
+        let is_of_connect =
+            |port: u16| by_connect.iter().any(|mapped| mapped.port.number(of) == Some(port));
+        let mut others = self.last_ports.iter().filter(|port| !is_of_connect(**port));
+        let is_new = |port: &&u16| newest.number(of) == Some(**port);
+        if let Some(port) =
+            others.next().or(self.last_ports.iter().find(is_new)).or(self.last_ports.first())
+        {
+            return Port::Fixed(*port);
+        }
+
+        // The task was never listed, but its own definition cannot have started with a port that it lacks.
+        let Port::OfContainer(container, number) = &newest else { return newest };
+        let is_defined = of.definition.ports().any(|(_, port)| port.container_port == *number);
+        match default_port(of, container) {
+            (own @ Port::OfContainer(..), _) if !is_defined => own,
+            _ => newest,
+        }
+    }
+
     fn by_registry(
         &mut self,
         of: Described<'_>,
         registry: &Registry,
+        port: Port,
     ) -> Result<Option<Mapped>, Unknown> {
-        let port = match *registry {
-            Registry { port: 1.., .. } => Port::Fixed(registry.port),
-            Registry { container_port: 1.., .. } => {
-                Port::OfContainer(registry.container_name.clone(), registry.container_port)
-            }
-            _ => Port::None,
-        };
         let id = last_segment(&registry.arn);
         if let Some((namespace, name)) = self.rules.registries.get(id) {
             let types = record_types(true, port != Port::None);
@@ -295,6 +337,16 @@ impl<'d> Labels<'d> {
         let parsed =
             |text: &Text| parse(text).ok_or_else(|| format!("{key} must be {what}, not {text:?}"));
         self.get(key).map(parsed).transpose()
+    }
+}
+
+fn port_in_registry(registry: &Registry) -> Port {
+    match *registry {
+        Registry { port: 1.., .. } => Port::Fixed(registry.port),
+        Registry { container_port: 1.., .. } => {
+            Port::OfContainer(registry.container_name.clone(), registry.container_port)
+        }
+        _ => Port::None,
     }
 }
 

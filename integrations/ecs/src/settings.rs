@@ -35,7 +35,7 @@ const SERVICES_INTERVAL: Key = Key::duration(
     SHORTEST,
     HOUR,
 );
-const STALE_AFTER: Key = Key::duration(
+pub(crate) const STALE_AFTER: Key = Key::duration(
     "stale_after",
     "how long a cluster may be unreadable before its tasks are unhealthy, or 0 for ever",
     Duration::ZERO,

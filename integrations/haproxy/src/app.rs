@@ -1,7 +1,7 @@
 //! What is known of an app: a Marathon app, or a Consul service whose tags or metadata have the same labels.
 
 use catalog::InstanceKey;
-use model::{AppCheck, Index, Text, TextMap};
+use model::{AppCheck, Index, Owner, Text, TextMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -16,6 +16,12 @@ pub struct App {
     pub since: Index,
     /// The position of its datacenter among those of the sink. Of two new apps, the nearer one gets a port or host.
     pub distance: usize,
+    /// The source of an app of Marathon; `None` for a service, and for an app that was not read from the catalog.
+    pub source: Option<Owner>,
+    /// Whether the catalog has it with or without tasks, so that its absence means its deletion.
+    pub is_defined: bool,
+    /// Whether it is scaled to zero tasks. Any other new app gets a port or host before it does.
+    pub is_suspended: bool,
     /// Its tasks, in the order of their rows.
     pub tasks: Vec<Task>,
 }

@@ -2,17 +2,18 @@
 //!
 //! | row | app |
 //! |---|---|
-//! | a task of Marathon | its app |
+//! | an app of Marathon, or one of its tasks | that app in its source |
 //! | any other instance with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
 //! | a task of Mesos that Marathon lists too; a sidecar proxy, which inherits the tags of its service | none |
 //!
 //! The tasks of an app can have different definitions, for example during a deployment. The newest one with a task that
-//! gets traffic counts for all.
+//! gets traffic counts for all. An app without tasks has its present definition.
 
 pub mod datacenters;
 mod endpoints;
 mod groups;
 pub mod listed;
+pub mod namesakes;
 mod standing;
 
 use super::app::{App, Condition, Definition, Kind, Task};
@@ -20,7 +21,9 @@ use super::labels;
 use super::settings::Options;
 use catalog::{Held, NodeKey, View};
 use endpoints::Host;
-use model::{Index, Instance, Mesos, Row, Tenant, Text, TextMap, is_haproxy_label};
+use model::{
+    DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
+};
 use rutter_core::Diagnostic;
 use standing::{NodeChecks, Standing};
 use std::collections::BTreeMap;
@@ -32,7 +35,7 @@ const MAX_UNREACHABLE: usize = 100;
 /// The apps of a view.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Apps {
-    /// By id. An app whose tasks get no traffic now is among them.
+    /// By id, which apps of several sources can share. An app whose tasks get no traffic now is among them.
     pub apps: Vec<App>,
     /// What is wrong with others.
     pub complaints: Vec<Diagnostic>,
@@ -41,7 +44,7 @@ pub struct Apps {
 /// The apps of a view. If it does not hold them, the configuration must stay as it is.
 pub fn apps(view: &View, options: &Options) -> Held<Apps> {
     let tenant = Tenant::DEFAULT;
-    let mut drafts: BTreeMap<Text, Draft<'_>> = BTreeMap::new();
+    let mut drafts: BTreeMap<Key, Draft<'_>> = BTreeMap::new();
     let mut complaints = Vec::new();
     for node in view.nodes(tenant)?.value {
         let key = NodeKey::new(tenant, &node.name);
@@ -69,16 +72,66 @@ pub fn apps(view: &View, options: &Options) -> Held<Apps> {
             let host = host.name.clone();
             let condition = Condition::default();
             let task = Task { instance: key, since: row.created, host, endpoints, condition };
-            drafts.entry(id).or_insert_with(|| Draft::new(row)).add(row, standing, task);
+            let source = marathon_app(row).map(|_| row.owner.clone());
+            drafts
+                .entry(Key { id, source })
+                .or_insert_with(|| Draft::new(row))
+                .add(row, standing, task);
         }
     }
     complaints.truncate(MAX_UNREACHABLE);
-    let mut apps = Vec::with_capacity(drafts.len());
-    for (id, draft) in drafts {
-        apps.push(draft.finish(id, &mut complaints));
+
+    let mut members = Vec::with_capacity(drafts.len());
+    for row in view.apps(tenant)? {
+        let key = Key { id: row.app.id.clone(), source: Some(row.owner.clone()) };
+        let mut member = match drafts.remove(&key) {
+            Some(draft) => draft.finish(key, &mut complaints),
+            None if is_for_all(options) || !row.labels.is_empty() => {
+                without_tasks(row, &mut complaints)
+            }
+            None => continue,
+        };
+
+        member.app.since = member.app.since.min(row.created);
+        member.app.is_defined = true;
+        member.app.is_suspended = row.is_suspended;
+        members.push(member);
     }
-    let apps = groups::join(apps, &mut complaints);
+    for (key, draft) in drafts {
+        members.push(draft.finish(key, &mut complaints));
+    }
+
+    members.sort_by(|one, other| one.app.id.cmp(&other.app.id));
+    let apps = groups::join(members, &mut complaints);
     Ok(Apps { apps, complaints })
+}
+
+/// What the tasks of one app have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    id: Text,
+    source: Option<Owner>,
+}
+
+fn is_for_all(options: &Options) -> bool {
+    options.groups.iter().any(|group| group == "*")
+}
+
+fn without_tasks<'v>(
+    row: &'v Row<DefinedApp>,
+    complaints: &mut Vec<Diagnostic>,
+) -> groups::Member<'v> {
+    let pairs = row.labels.pairs().iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let labels = labels_of(&row.app.id, pairs, complaints);
+
+    let app = App {
+        id: row.app.id.clone(),
+        definition: Arc::new(marathon_definition(&row.app, labels)),
+        since: row.created,
+        source: Some(row.owner.clone()),
+        ..App::default()
+    };
+    groups::Member { app, marathon: Some(&row.app), unhealthy: 0 }
 }
 
 /// The id of the app that an instance belongs to; `None` if no router publishes it.
@@ -87,8 +140,7 @@ fn app_id(view: &View, row: &Instance, options: &Options) -> Option<Text> {
     if let Some(Mesos::Task(task)) = row.mesos.as_deref()
         && let Some(app) = &task.app
     {
-        let is_for_all = options.groups.iter().any(|group| group == "*");
-        return (is_for_all || is_labelled()).then(|| app.id.clone());
+        return (is_for_all(options) || is_labelled()).then(|| app.id.clone());
     }
     let is_service = row.kind.is_empty() && is_labelled();
     (is_service && view.served_instead(Tenant::DEFAULT, row).is_none())
@@ -174,7 +226,11 @@ impl<'v> Draft<'v> {
         self.tasks.push(task);
     }
 
-    fn finish(mut self, id: Text, complaints: &mut Vec<Diagnostic>) -> groups::Member<'v> {
+    fn finish(
+        mut self,
+        Key { id, source }: Key,
+        complaints: &mut Vec<Diagnostic>,
+    ) -> groups::Member<'v> {
         let is_ready = |(at, task): (usize, &Task)| {
             task.condition == Condition::Ready && self.yielding.binary_search(&at).is_err()
         };
@@ -196,7 +252,8 @@ impl<'v> Draft<'v> {
             },
         };
         let Draft { since, tasks, .. } = self;
-        let app = App { id, definition: Arc::new(definition), since, distance: 0, tasks };
+        let app =
+            App { id, definition: Arc::new(definition), since, source, tasks, ..App::default() };
         groups::Member { app, marathon: marathon.map(|app| &**app), unhealthy: 0 }
     }
 }

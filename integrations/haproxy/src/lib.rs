@@ -54,7 +54,6 @@ const FACTORY: SinkFactory = SinkFactory {
     exclusive: settings::exclusive,
     compares_paths: false,
     only_one: None,
-    has_one_writer: false,
     check: settings::check,
     open: sink::open,
 };

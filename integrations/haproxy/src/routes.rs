@@ -1,7 +1,7 @@
 //! The published ports of apps, and who gets what several apps want.
 //!
 //! An app that has a port or a host keeps it. Others get what is free in this order: apps that were published before,
-//! then those with the older definition. An app that does not get everything is published with its last good
+//! then those that are not suspended, then those with the older definition. An app that does not get everything is published with its last good
 //! definition, else not at all; the same happens if its labels are wrong, or if HAProxy refuses them.
 
 mod assigned;
@@ -18,11 +18,11 @@ use super::settings::Options;
 use assigned::assign;
 use claims::{Claim, Holders, claims_of};
 use memory::Held;
-use model::Text;
+use model::{Owner, Text};
 use plan::{Plan, may_choose_ports, plan};
 use rutter_core::Diagnostic;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The most labels without effect that are reported, because each message suggests a similar name.
@@ -49,6 +49,8 @@ pub struct Routed {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Used {
     app: Text,
+    source: Option<Owner>,
+    is_defined: bool,
     definition: Arc<Definition>,
     /// What the app has.
     held: Arc<Held>,
@@ -138,6 +140,11 @@ fn distribute(
     router.finish(given)
 }
 
+/// Whether an app asks this router to publish it, whether or not its labels can be used.
+pub fn is_for_router(app: &App, options: &Options) -> bool {
+    !plan(app, &app.definition, options, &BTreeMap::new()).is_ok_and(|plan| plan.is_empty())
+}
+
 /// Whether an app is this router itself, run by Marathon.
 fn is_router(id: &str, options: &Options) -> bool {
     let own = options.own_app.as_deref().filter(|own| !own.is_empty());
@@ -188,6 +195,12 @@ impl Router<'_> {
 
     /// The last good definition of an app, if that is not its newest one.
     fn last_good<'a>(&self, app: &'a App) -> Option<Plan<'a>> {
+        // Another Marathon's app may have had this id.
+        let remembered = self.memory.source_of(&app.id).zip(app.source.as_ref());
+        if remembered.is_some_and(|(remembered, source)| remembered != source.as_str()) {
+            return None;
+        }
+
         let good = self.memory.good(&app.id).filter(|good| **good != app.definition)?;
         self.try_plan(app, good).ok().filter(|plan| !plan.ports.is_empty())
     }
@@ -234,6 +247,7 @@ impl Router<'_> {
             (
                 plan.needs_port(),
                 is_new,
+                app.is_suspended,
                 app.distance,
                 plan.definition.version.clone(),
                 app.since,
@@ -292,6 +306,8 @@ impl Router<'_> {
             routed.routes[before..].sort_by_key(|route| (route.port, route.index));
             routed.used.push(Used {
                 app: app.id.clone(),
+                source: app.source.clone(),
+                is_defined: app.is_defined,
                 definition: plan.definition,
                 held,
                 is_shown: routed.routes.len() > before,

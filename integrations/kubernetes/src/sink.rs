@@ -34,7 +34,6 @@ pub const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,
-    has_one_writer: true,
     check: |settings| crate::refusals(settings::Config::read(settings).1),
     #[cfg(feature = "kubernetes")]
     open: running::open,

@@ -25,6 +25,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
     kind: "kubernetes",
     about: "the Services of a Kubernetes cluster",
     scope: Scope::Cluster,
+    stale_after: Some(settings::STALE_AFTER),
     holds: &[],
     keys: settings::KEYS,
     check: |settings| crate::refusals(settings::Config::read("", settings).1),

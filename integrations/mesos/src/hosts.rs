@@ -64,6 +64,15 @@ impl Hosts {
         known.addresses.clone()
     }
 
+    /// Uses the addresses that an earlier reader had for a name, until a lookup succeeds.
+    pub fn assume(&mut self, host: &Text, addresses: &[IpAddr]) {
+        if self.addresses(host).is_empty()
+            && let Some(known) = self.names.get_mut(host)
+        {
+            known.addresses = addresses.to_vec();
+        }
+    }
+
     /// Removes the names that were not requested since the last call.
     pub fn forget_unused(&mut self) {
         self.names.retain(|_, host| std::mem::take(&mut host.is_used));

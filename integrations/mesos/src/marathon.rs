@@ -1,7 +1,7 @@
 //! `source "marathon"`: the apps and pods of Marathon, from its events and its API.
 //!
 //! Events are hints, reads are the truth: `stream` receives events, `plan` decides what is read and when, `read`
-//! requests it, `known` merges both, and `follow` connects them. What an event proves is published at once.
+//! and `versions` request it, `known` merges both, and `follow` connects them. What an event proves is published at once.
 //!
 //! Pure are `sse` and `events` (the bytes of the stream and what each event means), `types`, `app`, `definition`,
 //! `ports` and `pods` (the JSON of all versions), `plan` and `known`.
@@ -22,6 +22,7 @@ mod read;
 pub mod sse;
 mod stream;
 mod types;
+mod versions;
 
 pub use balanced::Configured as AppsConfigured;
 pub use client::{MarathonClient, MarathonEvents};
@@ -41,8 +42,19 @@ pub const FACTORY: SourceFactory = SourceFactory {
     kind: "marathon",
     about: "the apps and pods of Marathon",
     scope: Scope::Cluster,
+    stale_after: Some(upstream::STALE_AFTER),
     holds: &[],
-    keys: &[URLS, KEYS[0], KEYS[1], KEYS[2], KEYS[3], KEYS[4], KEYS[5], TOKEN],
+    keys: &[
+        URLS,
+        KEYS[0],
+        KEYS[1],
+        KEYS[2],
+        KEYS[3],
+        KEYS[4],
+        KEYS[5],
+        upstream::STALE_AFTER,
+        TOKEN,
+    ],
     check,
     open,
 };

@@ -55,10 +55,11 @@ pub const FACTORY: SourceFactory = SourceFactory {
     kind: "mesos",
     about: "the tasks of all frameworks of a Mesos cluster, its agents and masters",
     scope: Scope::Cluster,
+    stale_after: Some(upstream::STALE_AFTER),
     holds: &[],
     keys: &{
         let [a, b, c, d, e, f] = KEYS;
-        [MASTERS, ZK, a, b, c, d, e, f, TOKEN]
+        [MASTERS, ZK, a, b, c, d, e, f, upstream::STALE_AFTER, TOKEN]
     },
     check,
     open,

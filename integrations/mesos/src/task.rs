@@ -111,7 +111,7 @@ fn name_of_service(task: &MesosTask) -> Cow<'_, str> {
 }
 
 /// The name of a task's service: the same label as in its DNS names, without what would be a hyphen at its end.
-fn service(name: &str) -> Option<ServiceName> {
+pub fn service(name: &str) -> Option<ServiceName> {
     let name = name.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
     let label = LabelRules::Rfc1123.label(name);
     (!label.is_empty()).then(|| ServiceName::from(label.as_str()))

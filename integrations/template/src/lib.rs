@@ -59,7 +59,6 @@ pub const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| vec![settings::DESTINATION],
     compares_paths: true,
     only_one: None,
-    has_one_writer: false,
     check: |settings| settings::Options::read(settings).err().into_iter().collect(),
     open: sink::open,
 };

@@ -10,7 +10,7 @@ use super::reading::Reading;
 use catalog::why::is_maintenance;
 use catalog::{Interest, NodeKey, drain};
 use gocompat::template::Value;
-use model::{Instance, Mesos, MesosTask, Phase, PortScope, Row, Status, Tenant, Text};
+use model::{Instance, Mesos, MesosTask, Owner, Phase, PortScope, Row, Status, Tenant, Text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -33,11 +33,11 @@ struct Task {
     is_alive: bool,
 }
 
-/// All apps, by id.
+/// All apps, by id. Of several Marathons with the same id, all but the first by name get `@` and their name after it.
 fn apps(reading: &Reading) -> Vec<App> {
     let reading = &reading.in_datacenter("");
     let (tenant, view) = (Tenant::DEFAULT, &reading.view);
-    let mut apps: BTreeMap<Text, App> = BTreeMap::new();
+    let mut apps: BTreeMap<(Text, Owner), App> = BTreeMap::new();
     let is_held = reading.holds(Interest::Registry(tenant));
     for row in view.services(tenant).into_iter().filter(|_| is_held).flat_map(|found| found.value) {
         let Some(definition) = row.app().cloned() else { continue };
@@ -58,16 +58,30 @@ fn apps(reading: &Reading) -> Vec<App> {
         {
             task.host = address.to_string().into();
         }
-        let app = apps.entry(task.definition.id.clone());
+        let app = apps.entry((task.definition.id.clone(), row.owner.clone()));
         let app = app.or_insert_with(|| App { newest: task.clone(), tasks: Vec::new() });
         if task.definition.version > app.newest.definition.version {
             app.newest = task.clone();
         }
         app.tasks.extend((!is_out).then_some(task));
     }
-    apps.values_mut()
-        .for_each(|app| app.tasks.sort_by(|one, other| one.mesos().id.cmp(&other.mesos().id)));
-    apps.into_values().collect()
+
+    let mut listed: Vec<App> = Vec::with_capacity(apps.len());
+    let mut last_id = None;
+    for ((id, source), mut app) in apps {
+        app.tasks.sort_by(|one, other| one.mesos().id.cmp(&other.mesos().id));
+
+        if last_id.replace(id.clone()) == Some(id.clone()) {
+            let id = model::App::id_in_source(&id, &source);
+            for task in app.tasks.iter_mut().chain([&mut app.newest]) {
+                Arc::make_mut(&mut task.definition).id = id.clone();
+            }
+        }
+
+        listed.push(app);
+    }
+
+    listed
 }
 
 impl Task {

@@ -1,7 +1,7 @@
 //! The endpoints that the instances of a service bring to virtual IPs and to service ports.
 
 use crate::table::Finding;
-use catalog::why::is_maintenance;
+use catalog::why::{is_agent_down, is_maintenance};
 use catalog::{Health, Offer, View, drain};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
 use model::{
@@ -31,7 +31,7 @@ pub struct Endpoint {
 pub enum Standing {
     /// It does.
     Ready,
-    /// Its Mesos agent is drained: only while no endpoint is ready.
+    /// Its Mesos agent is drained, or the agent of rutter on its host has died: only while no endpoint is ready.
     Yielding,
     /// No: a check is critical.
     Unhealthy,
@@ -156,12 +156,16 @@ fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, 
     let is_taken_out = view.checks_for(tenant, instance).any(|check| {
         check.status == Status::Critical && (drain::is_drain(check) || is_maintenance(check))
     });
-    let health = view.health(tenant, instance);
+
+    let is_task = task(instance).is_some();
+    let (of_agent, others): (Vec<_>, Vec<_>) =
+        view.checks_for(tenant, instance).partition(|check| is_task && is_agent_down(check));
+    let health = Health::worst(others.into_iter());
     let standing = match health {
         _ if has(Phase::Killing) => Standing::Killing,
         _ if is_taken_out => Standing::Drained,
         Health::Critical => Standing::Unhealthy,
-        _ if has(Phase::Draining) => Standing::Yielding,
+        _ if has(Phase::Draining) || !of_agent.is_empty() => Standing::Yielding,
         _ => Standing::Ready,
     };
     let weights = instance.weights;

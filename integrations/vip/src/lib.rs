@@ -23,6 +23,7 @@ mod naming;
 mod plan;
 mod planner;
 mod routes;
+mod service_ports;
 mod settings;
 mod sink;
 mod table;
@@ -50,7 +51,6 @@ const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: Some("serves all virtual IPs"),
-    has_one_writer: false,
     check: settings::check,
     open: sink::open,
 };

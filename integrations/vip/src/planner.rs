@@ -1,6 +1,7 @@
 //! Makes the plan for the datapaths from a view. Pure: the caller has the clock.
 
 use super::plan::{Front, MAX_WEIGHT, Plan, Protocol, Target};
+use super::service_ports::{self, AppName};
 use super::settings::{Options, Prefer};
 use crate::endpoints::{Endpoint, Standing};
 use crate::table::Table;
@@ -50,7 +51,7 @@ pub struct Planner {
     zone: Option<Text>,
     table: Table,
     /// The app that has each service port.
-    owners: BTreeMap<u16, Text>,
+    owners: BTreeMap<u16, AppName>,
     view: Arc<View>,
     planned: Arc<Planned>,
 }
@@ -80,6 +81,7 @@ impl Planner {
         let mut has_changed = self.table.follow(view, TENANT).unwrap_or_default();
         has_changed |=
             !view.has_vips_of(&self.view) || view.tables().nodes != self.view.tables().nodes;
+        has_changed |= self.options.service_ports.is_some() && !view.has_apps_of(&self.view);
         has_changed |= self.planned.leaving.values().any(|(_, until)| *until <= now);
         let has_new_own = std::mem::take(&mut self.has_new_own);
         self.view = Arc::clone(view);
@@ -174,35 +176,18 @@ impl Planner {
         of_nodes.chain(self.own.iter().copied()).collect()
     }
 
-    /// Of several apps with one port, it stays with the one that has it, or goes to the one with the oldest task.
     fn add_service_ports(&mut self, planned: &mut Planned) {
         let Some(ip) = self.options.service_ports else { return };
-        let mut ports: BTreeMap<u16, Vec<&Endpoint>> = BTreeMap::new();
-        for (port, endpoints) in self.table.services().flat_map(|it| &it.service_ports) {
-            ports.entry(*port).or_default().extend(endpoints);
-        }
+
         let before = std::mem::take(&mut self.owners);
-        for (port, all) in ports {
-            let rank = |it: &&&Endpoint| {
-                let version = it.instance.app().map(|app| app.version.clone());
-                (before.get(&port) != Some(it.app()), it.instance.created, version)
-            };
-            let Some(first) = all.iter().min_by_key(rank) else { continue };
-            let (own, others): (Vec<&Endpoint>, Vec<&Endpoint>) =
-                all.iter().partition(|it| group(it) == group(first));
-            for app in others.iter().map(|it| it.app()).collect::<BTreeSet<_>>() {
-                let detail = format!(
-                    "app {app}: {} has the service port {port}; give it another one",
-                    first.app()
-                );
-                planned.complaints.push(Diagnostic { cause: "service port is taken", detail });
+        for (port, given) in service_ports::distribute(&self.view, &self.table, &before) {
+            if !given.endpoints.is_empty() {
+                let front = Front { address: SocketAddr::new(ip, port), protocol: Protocol::Tcp };
+                planned.served.insert(front, self.serve(front, None, &given.endpoints.into()));
             }
-            let mut own: Vec<Endpoint> = own.into_iter().cloned().collect();
-            own.sort_by_key(|it| (it.address, it.standing));
-            own.dedup_by_key(|it| it.address);
-            let front = Front { address: SocketAddr::new(ip, port), protocol: Protocol::Tcp };
-            planned.served.insert(front, self.serve(front, None, &own.into()));
-            self.owners.insert(port, first.app().clone());
+
+            planned.complaints.extend(given.complaints);
+            self.owners.insert(port, given.owner);
         }
     }
 
@@ -276,12 +261,6 @@ impl Planner {
         });
         planned.leaving = leaving;
     }
-}
-
-/// The apps that share a service port: those of a blue and green deployment.
-fn group(endpoint: &Endpoint) -> &Text {
-    let labels = endpoint.instance.meta.as_ref();
-    labels.and_then(|labels| labels.get("HAPROXY_DEPLOYMENT_GROUP")).unwrap_or(endpoint.app())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod critical;
 pub(crate) mod damping;
 mod enrolments;
 pub(crate) mod holds;
+mod leases;
 pub(crate) mod member_sync;
 pub(crate) mod members;
 pub(crate) mod own_node;
@@ -19,6 +20,7 @@ pub(crate) mod sessions;
 pub(crate) mod tombstones;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
+use crate::leases::board::Board;
 use catalog::{Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
@@ -66,6 +68,7 @@ impl Duties {
         access: CatalogAccess,
         leadership: watch::Receiver<Leadership>,
         sessions: Arc<SessionTimers>,
+        board: Arc<Board>,
         member_sync: MemberSync,
         clock: Arc<Clock>,
         damping: Damping,
@@ -73,7 +76,8 @@ impl Duties {
         let (stop, stopped) = watch::channel(false);
         let (ready_now, ready) = watch::channel(false);
         let (failed, failure) = watch::channel(None);
-        let runner = Runner { access, sessions, member_sync, clock, damping, ready: ready_now };
+        let runner =
+            Runner { access, sessions, board, member_sync, clock, damping, ready: ready_now };
         let work = tokio::spawn(runner.run(leadership, stopped));
         let task = tokio::spawn(async move {
             if let Err(error) = work.await {
@@ -118,6 +122,7 @@ impl Duties {
 struct Runner {
     access: CatalogAccess,
     sessions: Arc<SessionTimers>,
+    board: Arc<Board>,
     member_sync: MemberSync,
     clock: Arc<Clock>,
     damping: Damping,
@@ -158,6 +163,7 @@ impl Runner {
             }
             if leads {
                 self.sessions.pause();
+                self.board.clear();
                 self.damping.count(0, 0);
             }
         }
@@ -189,15 +195,16 @@ impl Runner {
                     () = restores.next() => {}
                     () = self.run_schedule() => {}
                     () = self.follow_flapping() => {}
+                    () = self.follow_leases() => {}
                 }
             }
         };
         tokio::select! {
-                    () = schedule => {}
-                    () = servers => {}
-        () = self.forget_enrolments() => {}
-                    () = self.follow_acl(!has_acl) => {}
-                }
+            () = schedule => {}
+            () = servers => {}
+            () = self.forget_enrolments() => {}
+            () = self.follow_acl(!has_acl) => {}
+        }
     }
 
     async fn run_schedule(&self) {

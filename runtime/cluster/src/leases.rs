@@ -1,119 +1,87 @@
-//! Leases: on which server a source runs that is read once for the whole cluster (invariant 8).
+//! Leases: which node reads a source, or writes for a sink, that exists once for the whole cluster (invariant 8).
 //!
-//! A lease is a row of the catalog (`catalog/tables/leases`). Every server that configures the source
-//! compares it once a second with the servers that are alive:
+//! The catalog says who has a lease (`catalog/tables/leases`). The holder renews it at the leader, which keeps the
+//! renewals in memory only, as it does for sessions. The holder stops [`VALIDITY`] after it *sent* its last confirmed
+//! renewal, and the leader lets others start [`EXPIRY`] after it *received* that renewal. So the two never overlap.
 //!
-//! | the catalog has | a server that configures the source |
+//! | to find | look in |
 //! |---|---|
-//! | instances but no lease, and there is no other server | runs it without one, so that the older program can return |
-//! | no lease otherwise | takes it; the leader at once, the others after [`TIMEOUT`] |
-//! | the lease that this process took | runs it |
-//! | the lease of another server that is alive | is on standby |
-//! | a lease that was freed, or whose holder has failed, left or been restarted | takes it |
+//! | what a node does until it has the lease | `candidate` |
+//! | what it does while it has it | `holder` |
+//! | what the leader remembers and decides | `board`; its duty is `leader/leases` |
+//! | what operators are shown | `reports` |
+//! | the messages | `protocol/leases` |
 //!
-//! A server is alive if its check `serfHealth` is passing, which the leader derives from gossip. If two
-//! servers take the same lease, the catalog gives it to one of them. A single server takes leases too: they show
-//! after a restart which sources it ran, so that it withdraws those that are no longer configured.
+//! Decision 0049.
 
-use crate::leader::members::LIVENESS;
-use catalog::{Command, Interest, Lease, NodeKey, Outcome, Reply, TakeLease, View};
-use model::{Author, CheckId, Index, NodeName, Origin, Owner, Status, Tenant};
+pub(crate) mod board;
+mod candidate;
+mod holder;
+mod reports;
+
+use crate::protocol::leases::{Operation, Reply};
+use candidate::Candidate;
+use catalog::why::LIVENESS;
+use catalog::{Command, NodeKey, Outcome, TakeLease, Tenure, View};
+use model::{Author, CheckId, NodeName, Origin, Owner, Status, Tenant};
 use rutter_core::{
-    BoxFuture, Candidacy, Consistency, Proposal, Reader, RunsOn, WriteError, Writer,
+    Application, BoxFuture, Candidacy, Consistency, Credential, LeaseReport, Proposal, ReadError,
+    Reader, WriteError, Writer,
 };
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// The time between two comparisons.
-const PERIOD: Duration = Duration::from_secs(1);
+/// The time between two renewals, and between two looks of a node on standby.
+pub(crate) const PERIOD: Duration = Duration::from_secs(1);
 
-/// How long a server that does not lead waits before it takes the first lease of a source. Meanwhile, a
-/// server that has run the source without one can take it.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a holder may work after it has sent a renewal that was confirmed. It outlasts an ordinary election.
+const VALIDITY: Duration = Duration::from_secs(6);
 
-/// How long a freed lease waits for another server before the source counts as removed everywhere. It
-/// must be longer than the time between reloading the configurations of two servers.
+/// How long the leader waits for a renewal. The difference to [`VALIDITY`] covers clocks that run at different speeds,
+/// and requests that the holder has sent just before it stopped.
+const EXPIRY: Duration = Duration::from_secs(8);
+
+/// How long a request to the leader may take. A later attempt may find another leader or server.
+const CALL_LIMIT: Duration = Duration::from_secs(2);
+
+/// How long an operator's request waits for the leader's reports.
+const REPORTS_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long a freed lease waits for another node before the source counts as removed everywhere. It
+/// must be longer than the time between reloading the configurations of two nodes.
 const OFFERED: Duration = Duration::from_secs(15);
 
-/// The leases of one server.
+/// The way from this node to the leader's [`board::Board`].
+pub(crate) trait BoardAccess: Send + Sync {
+    /// Makes one attempt to have the leader execute a request.
+    fn call(
+        &self,
+        credential: Credential,
+        operation: Operation,
+    ) -> BoxFuture<'_, Result<Reply, WriteError>>;
+}
+
+/// The leases of one node.
 #[derive(Clone)]
 pub(crate) struct Leases {
     reader: Arc<dyn Reader>,
     writer: Arc<dyn Writer>,
+    board: Arc<dyn BoardAccess>,
+    /// The credential that `writer` adds to its writes.
+    credential: Credential,
     node: NodeName,
 }
 
-/// What a candidate has to do.
-#[derive(Debug, PartialEq, Eq)]
-enum Step {
-    /// Nothing: the source runs there.
-    Keep(RunsOn),
-    /// Take the lease, which must still have this term.
-    Take(Option<Index>),
-}
-
 impl Leases {
-    /// The leases for which the server with this node competes.
-    pub fn new(reader: Arc<dyn Reader>, writer: Arc<dyn Writer>, node: NodeName) -> Leases {
-        Leases { reader, writer, node }
-    }
-
-    /// Competes until the task is aborted.
-    async fn run(self, owner: Owner, runs_on: watch::Sender<RunsOn>) {
-        // The first decision needs a view with every acknowledged write.
-        while self.reader.current(Consistency::Default).await.is_err() {
-            sleep(PERIOD).await;
-        }
-        let (began, mut taken) = (Instant::now(), None);
-        loop {
-            // Whether the holder is alive is in the rows of its node, which a client agent has to fetch.
-            let Ok(view) = self.reader.hold(Interest::Registry(Tenant::DEFAULT), PERIOD).await
-            else {
-                sleep(PERIOD).await;
-                continue;
-            };
-            let step = self.step(&view, &owner, taken);
-            match step {
-                Step::Keep(now) => set(&runs_on, now),
-                Step::Take(expected) => {
-                    if expected.is_some() {
-                        set(&runs_on, RunsOn::Undecided);
-                    }
-                    let may_take = expected.is_some()
-                        || self.reader.leadership().is_leader
-                        || began.elapsed() >= TIMEOUT;
-                    if may_take && (self.is_alone() || is_alive(&view, &self.node)) {
-                        taken = self.take(&owner, expected).await;
-                        if taken.is_some() {
-                            continue;
-                        }
-                    }
-                }
-            }
-            sleep(PERIOD).await;
-        }
-    }
-
-    /// Decides by the catalog. `taken` is the term that this process has taken last.
-    fn step(&self, view: &View, owner: &Owner, taken: Option<Index>) -> Step {
-        match view.lease(Tenant::DEFAULT, owner) {
-            None if self.is_alone() && view.sources(Tenant::DEFAULT).any(|it| it == owner) => {
-                Step::Keep(RunsOn::ThisServer)
-            }
-            None => Step::Take(None),
-            Some(lease) if taken == Some(lease.term) => Step::Keep(RunsOn::ThisServer),
-            Some(Lease { holder: Some(holder), .. })
-                if holder.fold() != self.node.fold()
-                    && is_alive(view, holder)
-                    && !self.is_alone() =>
-            {
-                Step::Keep(RunsOn::Other(holder.clone()))
-            }
-            Some(Lease { term, .. }) => Step::Take(Some(*term)),
-        }
+    /// The leases for which this node competes.
+    pub fn new(
+        reader: Arc<dyn Reader>,
+        writer: Arc<dyn Writer>,
+        board: Arc<dyn BoardAccess>,
+        node: NodeName,
+    ) -> Leases {
+        Leases { reader, writer, board, credential: Credential::OWN, node }
     }
 
     /// Whether the cluster has no other server. One that only learns the log yet does not lead.
@@ -121,104 +89,119 @@ impl Leases {
         self.reader.leadership().is_leader && self.reader.log_position().peers == 0
     }
 
-    /// Takes a lease; returns its term, or `None` if another server was faster or the write failed.
-    async fn take(&self, owner: &Owner, expected: Option<Index>) -> Option<Index> {
-        let take = TakeLease { holder: Some(self.node.clone()), expected };
-        match self.write(owner, take).await {
-            Ok(true) => {}
-            Ok(false) => return None,
-            Err(error) => {
-                warn!(source = %owner, %error, "lease of a source not taken");
-                return None;
-            }
-        }
-        // A repeated write returns the outcome of the first one, but its own index.
-        let view = self.reader.view();
-        let lease = view.lease(Tenant::DEFAULT, owner)?;
-        let is_own = lease.holder.as_ref().is_some_and(|holder| *holder == self.node);
-        if is_own {
-            info!(source = %owner, "source runs on this server");
-        }
-        is_own.then_some(lease.term)
+    async fn call(&self, operation: Operation) -> Result<Reply, WriteError> {
+        let call = self.board.call(self.credential.clone(), operation);
+
+        timeout(CALL_LIMIT, call).await.unwrap_or(Err(WriteError::NoLeader))
     }
 
     /// Changes a lease; returns whether it had the expected term.
     async fn write(&self, owner: &Owner, take: TakeLease) -> Result<bool, WriteError> {
-        let author =
-            Author { actor: owner.as_str().into(), origin: Origin::Agent, ..Author::default() };
-        let proposal = Proposal::reconcile(author, owner.clone(), vec![Command::TakeLease(take)]);
-        let committed = self.writer.propose(proposal).await?;
-        Ok(committed.outcome == Outcome::Done(vec![Reply::Done]))
+        let committed = self.writer.propose(proposal(owner, take)).await?;
+
+        Ok(committed.outcome == Outcome::Done(vec![catalog::Reply::Done]))
     }
 
-    /// Frees the lease and waits for another server; returns whether one took it.
+    /// Frees the lease and waits for another node; returns whether one took it.
     async fn offer(self, owner: Owner) -> bool {
         loop {
             let Ok(view) = self.reader.current(Consistency::Default).await else {
                 sleep(PERIOD).await;
                 continue;
             };
-            let expected = match view.lease(Tenant::DEFAULT, &owner) {
+
+            let lease = view.lease(Tenant::DEFAULT, &owner).cloned();
+            drop(view);
+            match &lease {
                 None if self.is_alone() => return false,
-                None => None,
-                Some(Lease { holder, term })
-                    if self.is_alone() || holder.as_ref() == Some(&self.node) =>
-                {
-                    Some(*term)
-                }
-                Some(_) => return true,
-            };
-            if self.write(&owner, TakeLease { holder: None, expected }).await == Ok(true) {
+                // No other server could withdraw the instances.
+                Some(lease) if lease.is_vacant() && self.is_alone() => {}
+                Some(lease) if !lease.names(&self.node) => return true,
+                _ => {}
+            }
+
+            let expected = lease.as_ref().map(|lease| lease.term);
+            let tenure = lease.and_then(|lease| lease.tenure);
+            let tenure = tenure.map(|tenure| Tenure { is_vacant: true, ..*tenure });
+            if self.write(&owner, TakeLease { holder: None, expected, tenure }).await == Ok(true) {
                 return self.wait_for_other(&owner).await;
             }
+
             sleep(PERIOD).await;
         }
     }
 
     async fn wait_for_other(&self, owner: &Owner) -> bool {
         let deadline = Instant::now() + OFFERED;
+
         loop {
             let view = self.reader.view();
-            let lease = view.lease(Tenant::DEFAULT, owner);
-            if lease.is_some_and(|lease| lease.holder.is_some()) {
+            if view.lease(Tenant::DEFAULT, owner).is_some_and(|lease| lease.holder.is_some()) {
                 return true;
             }
-            if self.is_alone() || Instant::now() >= deadline {
+
+            // A single server without agents has nobody to wait for.
+            let has_others = view.nodes(Tenant::DEFAULT).is_ok_and(|nodes| {
+                let mut others =
+                    nodes.value.iter().filter(|row| row.name.fold() != self.node.fold());
+                others.any(|row| is_alive(&view, &row.name))
+            });
+            if self.is_alone() && !has_others || Instant::now() >= deadline {
                 return false;
             }
+
+            drop(view);
             sleep_until(deadline.min(Instant::now() + PERIOD)).await;
         }
     }
 }
 
 impl rutter_core::Leases for Leases {
-    fn written_by(&self, writer: Arc<dyn Writer>) -> Option<Arc<dyn rutter_core::Leases>> {
-        Some(Arc::new(Leases { writer, ..self.clone() }))
+    fn acting_as(
+        &self,
+        writer: Arc<dyn Writer>,
+        credential: Credential,
+    ) -> Option<Arc<dyn rutter_core::Leases>> {
+        Some(Arc::new(Leases { writer, credential, ..self.clone() }))
     }
 
-    fn compete(&self, owner: &Owner) -> Candidacy {
-        let (sender, runs_on) = watch::channel(RunsOn::Undecided);
-        let task = tokio::spawn(self.clone().run(owner.clone(), sender)).abort_handle();
-        Candidacy { runs_on, task: Some(task) }
+    fn compete(&self, application: Application) -> Candidacy {
+        let candidate = Candidate::new(self.clone(), application);
+
+        Candidacy::spawn(|resignation| candidate.run(resignation))
     }
 
     fn hand_over(&self, owner: &Owner) -> BoxFuture<'static, bool> {
         Box::pin(self.clone().offer(owner.clone()))
     }
+
+    fn reports(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Vec<LeaseReport>, ReadError>> {
+        Box::pin(async move {
+            let call = self.board.call(credential, Operation::List(()));
+
+            match timeout(REPORTS_LIMIT, call).await {
+                Ok(Ok(reply)) => Ok(reply.reports.into_iter().map(Into::into).collect()),
+                _ => Err(ReadError::NoLeader),
+            }
+        })
+    }
 }
 
-/// Publishes where a source runs, if that has changed.
-fn set(runs_on: &watch::Sender<RunsOn>, now: RunsOn) {
-    runs_on.send_if_modified(|before| {
-        let is_new = *before != now;
-        *before = now;
-        is_new
-    });
+/// The write that changes a lease.
+pub(crate) fn proposal(owner: &Owner, take: TakeLease) -> Proposal {
+    let author =
+        Author { actor: owner.as_str().into(), origin: Origin::Agent, ..Author::default() };
+
+    Proposal::reconcile(author, owner.clone(), vec![Command::TakeLease(take)])
 }
 
-/// Whether the catalog shows the server with this node as alive.
+/// Whether the catalog shows this node as alive, which the leader derives from gossip.
 fn is_alive(view: &View, node: &NodeName) -> bool {
     let check = NodeKey::new(Tenant::DEFAULT, node).check(&CheckId::from(LIVENESS));
+
     view.check(&check).is_ok_and(|row| row.is_some_and(|row| row.status == Status::Passing))
 }
 

@@ -20,7 +20,7 @@
 //! | the certificate authority | `authority/` |
 //! | other datacenters | `federation/` |
 //! | metrics | `metrics`, `member_counts`, `margins` |
-//! | on which server a source runs | `leases` |
+//! | on which node a source or the writer of a sink runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `leader/`, one file each |
 //!
 //! Decisions 0001, 0004, 0006, 0022, 0026, 0037, 0038.

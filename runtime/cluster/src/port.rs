@@ -108,7 +108,7 @@ async fn refuse(listener: TcpListener) {
 pub(crate) struct Answers {
     /// For [`Kind::Log`].
     pub consensus: Consensus,
-    /// For [`Kind::Write`], [`Kind::Read`] and [`Kind::Renew`].
+    /// For [`Kind::Write`], [`Kind::Read`], [`Kind::Renew`] and [`Kind::Lease`].
     pub forward: Arc<dyn Handler>,
     /// For [`Kind::Operate`] and [`Kind::Conditions`].
     pub servers: Arc<dyn Handler>,
@@ -139,7 +139,9 @@ impl Answer for Answers {
                 let consensus = self.consensus.clone();
                 Box::pin(async move { consensus.answer(request).await })
             }
-            Kind::Write | Kind::Read | Kind::Renew => self.forward.answer(kind, request),
+            Kind::Write | Kind::Read | Kind::Renew | Kind::Lease => {
+                self.forward.answer(kind, request)
+            }
             Kind::Operate | Kind::Conditions => self.servers.answer(kind, request),
             Kind::Clock => self.clock.answer(kind, request),
             Kind::Claim => self.clones.answer(kind, request),

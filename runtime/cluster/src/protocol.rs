@@ -9,6 +9,7 @@ mod failure;
 pub mod federation;
 mod forwarded;
 pub mod leader;
+pub mod leases;
 pub mod operator;
 pub mod servers;
 mod values;
@@ -36,10 +37,13 @@ pub(crate) enum Kind {
     Claim = 14,
     /// A request for the faults that the receiver sees.
     Conditions = 15,
+    /// A request about leases.
+    Lease = 16,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 10] = [
+    pub const ALL: [Kind; 11] = [
+        Kind::Lease,
         Kind::Clock,
         Kind::Claim,
         Kind::Conditions,

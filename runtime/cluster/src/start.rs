@@ -195,6 +195,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         access.clone(),
         leadership,
         timers,
+        Arc::clone(&connected.leading.board),
         member_sync,
         core.clock(),
         damping.clone(),

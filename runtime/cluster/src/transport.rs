@@ -133,6 +133,7 @@ impl Transport<'_> {
                 signer,
                 access: connected.access.clone(),
                 writer: Arc::clone(&connected.writer),
+                board: Arc::clone(&connected.board),
                 members: Arc::clone(&members),
                 feeds: Arc::clone(feeds),
                 backups,

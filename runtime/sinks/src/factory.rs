@@ -24,8 +24,6 @@ pub struct SinkFactory {
     pub compares_paths: bool,
     /// Why there can be only one sink of this kind, if that is so.
     pub only_one: Option<&'static str>,
-    /// Whether all nodes with the same block update the same thing, so that only one of them may.
-    pub has_one_writer: bool,
     /// Validates the values beyond the limits of the keys. Returns the errors.
     pub check: fn(&Settings) -> Vec<String>,
     /// Makes the sink; it does nothing until it is applied.

@@ -2,32 +2,76 @@
 
 use crate::factory::{Configured, Tools};
 use crate::permissions::TOKEN;
+use crate::running::Progress;
 use catalog::Token;
 use model::{Owner, Tenant};
-use rutter_core::{Candidacy, Credential};
+use rutter_core::{
+    Application, BoxFuture, Candidacy, Credential, Job, JobStatus, Leases, NoLeases, Position,
+    Reader, RunsOn, Trial, sink_of, sink_owner,
+};
+use std::sync::Arc;
+use tokio::sync::watch;
 
-/// The kind in the owner of a sink's lease. It owns no rows.
-const KIND: &str = "sink";
-
-fn owner(sink: &Configured) -> Owner {
-    Owner::source(KIND, &format!("{}.{}", sink.factory.kind, sink.name))
+/// The writer of a sink, with what the loop around the sink knows about its progress.
+pub(crate) struct SinkJob {
+    pub writer: Arc<dyn Job>,
+    pub reader: Arc<dyn Reader>,
+    pub position: Arc<Position>,
+    pub progress: watch::Receiver<Progress>,
 }
 
-/// Competes for the lease of a sink, if it needs one.
-pub(crate) fn compete(sink: &Configured, tools: &Tools) -> Option<Candidacy> {
-    let access = tools.datacenters.as_ref().filter(|_| sink.factory.has_one_writer)?.here();
-    let token = Token::new(sink.settings.text(&TOKEN));
-    Some(access.acting_as(Credential::configured(&token)).leases.compete(&owner(sink)))
+impl Job for SinkJob {
+    fn work(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Arc::clone(&self.writer).work()
+    }
+
+    fn try_out(&self) -> BoxFuture<'_, Trial> {
+        self.writer.try_out()
+    }
+
+    fn status(&self) -> JobStatus {
+        let status = self.writer.status();
+
+        // On standby, the position has followed the catalog without any write. It counts once this node has written.
+        let newest = self.reader.view().index();
+        let applied = status.since_success.and_then(|_| self.position.index(newest));
+
+        JobStatus {
+            applied,
+            behind: self.position.behind(),
+            complaints: JobStatus::excerpt(&self.progress.borrow().complaints),
+            ..status
+        }
+    }
+}
+
+fn owner(sink: &Configured) -> Owner {
+    sink_owner(sink.factory.kind, &sink.name)
+}
+
+/// Competes for the lease of a sink that has one writer.
+pub(crate) fn compete(
+    sink: &Configured,
+    tools: &Tools,
+    job: SinkJob,
+    runs_on: watch::Sender<RunsOn>,
+) -> Candidacy {
+    let application =
+        Application { owner: owner(sink), stale_after: None, job: Arc::new(job), runs_on };
+    let Some(datacenters) = &tools.datacenters else { return NoLeases.compete(application) };
+
+    let credential = Credential::configured(&Token::new(sink.settings.text(&TOKEN)));
+    datacenters.here().acting_as(credential).leases.compete(application)
 }
 
 /// Frees the leases that this node has for other sinks than these, perhaps from before its start.
 pub(crate) fn free_others(wanted: &[Configured], tools: &Tools) {
     let Some(access) = tools.datacenters.as_ref().map(|it| it.here()) else { return };
+
     for (held, lease) in access.reader.view().leases(Tenant::DEFAULT) {
-        if held.as_source().is_some_and(|it| it.kind == KIND)
-            && lease.holder.as_ref().is_some_and(|holder| holder.fold() == tools.node.fold())
-            && !wanted.iter().any(|sink| owner(sink) == *held)
-        {
+        let is_wanted = wanted.iter().any(|sink| owner(sink) == *held);
+
+        if sink_of(held).is_some() && lease.names(&tools.node) && !is_wanted {
             tokio::spawn(access.leases.hand_over(held));
         }
     }

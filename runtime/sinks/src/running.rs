@@ -7,19 +7,20 @@
 use crate::Metrics;
 use crate::factory::{Configured, Tools};
 use crate::gauges::Gauges;
-use crate::leases;
+use crate::leases::{self, SinkJob};
 use crate::mutex::lock;
 use catalog::acl::{Access, Resource};
 use catalog::{Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    Applied, BoxFuture, Candidacy, Diagnostic, LoggedDiagnostics, Position, Reader, Sink,
+    Applied, BoxFuture, Candidacy, Diagnostic, LoggedDiagnostics, Position, Reader, RunsOn, Sink,
     SinkAccess, SinkReport, Sinks, Sources, Subscription,
 };
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
@@ -46,8 +47,8 @@ struct Followed {
     position: Arc<Position>,
     progress: watch::Receiver<Progress>,
     task: AbortOnDropHandle<()>,
-    /// Ends with the sink.
-    _candidacy: Option<Candidacy>,
+    /// Runs the sink's writer while this node has its lease; `None` for a sink that every node applies for itself.
+    candidacy: Option<Candidacy>,
 }
 
 /// The state of a sink, with what only metrics have.
@@ -63,10 +64,10 @@ pub(crate) struct SinkState {
 
 /// What a sink does, and the result of its last view.
 #[derive(Debug, Clone, Default)]
-struct Progress {
+pub(crate) struct Progress {
     /// When it began to apply a view, if it has not ended yet.
     began: Option<Instant>,
-    complaints: Vec<Diagnostic>,
+    pub complaints: Vec<Diagnostic>,
     succeeded: Option<SystemTime>,
 }
 
@@ -83,8 +84,9 @@ impl Running {
         let (mut kept, mut ended): (Vec<Followed>, Vec<Followed>) = std::mem::take(&mut *followed)
             .into_iter()
             .partition(|one| wanted.contains(&one.configured));
-        for one in &ended {
+        for one in &mut ended {
             one.task.abort();
+            one.candidacy = None;
         }
         for configured in wanted {
             if !kept.iter().any(|one| one.configured == *configured) {
@@ -105,11 +107,11 @@ impl Running {
     /// Starts a sink, once the previous one with its labels has ended.
     fn start(&self, configured: &Configured, previous: Option<AbortOnDropHandle<()>>) -> Followed {
         let metrics = self.tools.metrics.of(label(configured));
-        let _candidacy = leases::compete(configured, &self.tools);
+        let (lease_sender, runs_on) = watch::channel(RunsOn::Undecided);
         let tools = Tools {
             metrics: metrics.clone(),
             label: label(configured),
-            runs_on: _candidacy.as_ref().map(|it| it.runs_on.clone()),
+            runs_on: Some(runs_on),
             ..self.tools.clone()
         };
         let sink = (configured.factory.open)(&configured.name, &configured.settings, &tools);
@@ -117,6 +119,17 @@ impl Running {
         let (sender, progress) = watch::channel(Progress::default());
         let watches = sink.watches();
         let position = self.reader.consumers().add(&watches);
+
+        let candidacy = sink.writer().map(|writer| {
+            let job = SinkJob {
+                writer,
+                reader: Arc::clone(&self.reader),
+                position: Arc::clone(&position),
+                progress: progress.clone(),
+            };
+            leases::compete(configured, &self.tools, job, lease_sender)
+        });
+
         let follower = Runner {
             label: label(configured),
             reader: Arc::clone(&self.reader),
@@ -143,18 +156,26 @@ impl Running {
             position,
             progress,
             task,
-            _candidacy,
+            candidacy,
         }
     }
 
-    /// Ends all sinks, and waits until they have.
+    /// Ends all sinks, hands their leases over, and waits until that is done.
     pub async fn stop(&self) {
         let followed = std::mem::take(&mut *lock(&self.followed));
+        let mut resignations = JoinSet::new();
+
         for one in followed {
+            if let Some(candidacy) = one.candidacy {
+                resignations.spawn(candidacy.resign());
+            }
+
             one.task.abort();
             // It was cancelled or has panicked, and neither matters here.
             drop(one.task.await);
         }
+
+        resignations.join_all().await;
     }
 
     /// Adds the metrics of all sinks.

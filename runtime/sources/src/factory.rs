@@ -20,6 +20,8 @@ pub struct SourceFactory {
     pub keys: &'static [Key],
     /// The rows that a client agent with such a block always holds.
     pub holds: &'static [catalog::Interest],
+    /// The key that says how long its instances stay healthy while no node reads it.
+    pub stale_after: Option<Key>,
     /// Validates the values beyond the limits of the keys. Returns the errors.
     pub check: fn(&Settings) -> Vec<String>,
     /// Makes the source; it does nothing until it runs.

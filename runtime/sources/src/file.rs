@@ -39,6 +39,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
     kind: "file",
     about: "a directory of service definitions and plain lists",
     scope: Scope::Node,
+    stale_after: None,
     holds: &[],
     keys: &[PATH, INTERVAL, TOKEN],
     check: |_| Vec::new(),

@@ -4,7 +4,10 @@
 //! difference, and repeats that if others wrote at the same time. It runs after reads of the source, and every 30
 //! seconds to revert changes by others. Between those, only the items that changed are compared (`changes`). A large
 //! set gets a `review` in place of most full passes, and one with recipes is written in `steps`.
+//!
+//! After the instances, each pass writes the source's `apps` and clears its `task_ends`.
 
+mod apps;
 mod changes;
 mod checks;
 mod complaints;
@@ -12,6 +15,7 @@ mod handover;
 mod ids;
 mod review;
 mod steps;
+mod task_ends;
 
 use crate::cloud_map::Joined;
 use crate::desired::wanted;
@@ -50,6 +54,10 @@ const HOLD_LIMIT: Duration = Duration::from_secs(5);
 /// How far the catalog matches what a source published.
 #[derive(Debug, Clone, Default)]
 pub struct Progress {
+    /// Whether a full pass has ended since the source started.
+    pub has_tried: bool,
+    /// Whether the last full pass could write the catalog.
+    pub is_written: bool,
     /// How many of its instances are kept by the loss guard.
     pub held: usize,
     /// Whether other owners have rows that the source lists. They may be about to remove them.
@@ -209,7 +217,44 @@ impl SetWriter {
             }
             self.begin_review(&view, set, reads);
         }
-        self.pass_changes(earlier, set).await.unwrap_or(false) && self.continue_review(set)
+        drop(view);
+
+        self.pass_changes(earlier, set).await.unwrap_or(false)
+            && self
+                .pass_other_tables(Some(earlier), set)
+                .await
+                .is_ok_and(|refused| refused.is_empty())
+            && self.continue_review(set)
+    }
+
+    /// Writes what the source has besides nodes, instances and checks. Returns what the catalog has refused.
+    async fn pass_other_tables(
+        &self,
+        earlier: Option<&Set>,
+        set: &Set,
+    ) -> Result<Vec<Diagnostic>, Failure> {
+        let reader = &*self.access.reader;
+        let view = reader.view();
+
+        // Only a lease with a tenure shows that all servers know these tables.
+        if !self.has_tenure(&view) {
+            return Ok(Vec::new());
+        }
+
+        let reconciler = self.reconciler(&view)?;
+        let compare = |view: &View| {
+            let mut commands = apps::changes(view, &self.owner, earlier, set)?;
+            commands.extend(self.obsolete_task_ends(view, set)?);
+            Ok(commands)
+        };
+        let commands = evaluate(reader, view, HOLD_LIMIT, compare).await?;
+
+        let reconciled = reconciler.propose(&*self.access.writer, commands, true, |_| {}).await?;
+        Ok(complaints(&[], &reconciled))
+    }
+
+    fn has_tenure(&self, view: &View) -> bool {
+        view.lease(Tenant::DEFAULT, &self.owner).is_some_and(|lease| lease.tenure.is_some())
     }
 
     /// Whether the catalog has matched this set, and neither has changed since.
@@ -221,7 +266,21 @@ impl SetWriter {
     async fn full_pass(&mut self, set: Arc<Set>, reads: u64) -> ControlFlow<()> {
         let began = Instant::now();
         self.review = None;
-        let is_settled = match self.pass(&set, reads).await {
+
+        let passed = async {
+            let mut progress = self.pass(&set, reads).await?;
+
+            let refused = self.pass_other_tables(None, &set).await?;
+            if !refused.is_empty() {
+                // An unchanged set would otherwise get these complaints again, on top of the last ones.
+                self.matched = None;
+                progress.complaints.extend(refused);
+            }
+
+            Ok::<_, Failure>(Progress { has_tried: true, is_written: true, ..progress })
+        };
+
+        let is_settled = match passed.await {
             Ok(progress) => {
                 if progress.held > 0 && self.progress.borrow().held == 0 {
                     warn!(source = %self.owner, instances = progress.held, "mass loss of a source: its instances are held");
@@ -238,7 +297,11 @@ impl SetWriter {
                 self.matched = None;
                 let complaint =
                     Diagnostic { cause: "catalog not updated", detail: failure.to_string() };
-                self.progress.send_modify(|progress| progress.complaints = vec![complaint]);
+                self.progress.send_modify(|progress| {
+                    progress.has_tried = true;
+                    progress.is_written = false;
+                    progress.complaints = vec![complaint];
+                });
                 false
             }
         };
@@ -400,6 +463,7 @@ impl SetWriter {
             kept.iter().filter_map(|key| Some(view.instance(key).ok()??.id.clone())).collect();
         let kept = self.checks_of(view, &kept);
         difference.writes.extend(self.changes(&kept));
+        self.confirm_ends(view, set, &mut difference.removals);
         self.probe(&wanted, kept);
         Ok(Compared { wanted, difference, held, complaints })
     }
@@ -415,6 +479,7 @@ impl SetWriter {
         let local = Places::local(&self.this);
         let (mut wanted, mut complaints) =
             wanted(self.places.as_ref().unwrap_or(&local), items.flat_map(|item| &item.instances));
+        task_ends::leave_out_ended(view, &mut wanted)?;
         if let Some(settings) = &set.cloud_map {
             cloud_map::add_nodes(view, (settings, services), &mut wanted.nodes, &mut complaints)?;
         }
@@ -491,7 +556,9 @@ pub(crate) mod tests;
 /// The instances that these commands remove.
 fn removed_instances(removals: &[Command]) -> BTreeSet<InstanceKey> {
     let removed = removals.iter().filter_map(|command| match command {
-        Command::RemoveInstance(node, id) => Some(NodeKey::new(Tenant::DEFAULT, node).instance(id)),
+        Command::RemoveInstance(node, id) | Command::EndTask(node, id) => {
+            Some(NodeKey::new(Tenant::DEFAULT, node).instance(id))
+        }
         _ => None,
     });
     removed.collect()

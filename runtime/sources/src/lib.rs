@@ -5,7 +5,7 @@
 //! `rutter sources` follow.
 //!
 //! `place` assigns instances to nodes. `running` starts and ends sources according to the configuration, and `runner`
-//! runs a source of the whole cluster only on the server that has its lease. `upstream` has what sources that query
+//! is the job that runs on the node that has a source's lease. `upstream` has what sources that query
 //! HTTP servers share, and `cloud_map` creates the services of instances.
 //!
 //! Decisions 0000, 0017, 0018, 0021, 0023, 0039.

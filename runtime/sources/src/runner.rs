@@ -1,29 +1,30 @@
-//! Runs a source, with the loop that follows it, while it belongs on this server.
+//! The job of a source: it reads the source, and makes the catalog match what was read.
 //!
-//! A source of the whole cluster runs on one server, and the others are on standby (`rutter_core::Leases`). A server
-//! that takes over begins as after a restart: the rows stay in the catalog until its first set, which
-//! replaces them through the same owner. So clients notice nothing, and the loss guard has no losses yet.
+//! The lease decides when the job runs on this node (`rutter_core::Leases`). Each run begins from the source's rows in
+//! the catalog. They stay there until its first set replaces them through the same owner, so clients notice nothing.
 
 use crate::follow::{Progress, SetWriter};
 use crate::place::ThisNode;
 use catalog::View;
-use model::{Instance, Owner, Row, Tenant};
+use model::{Owner, Tenant};
 use rutter_core::{
-    CatalogAccess, Diagnostic, Prober, Published, Publisher, RunsOn, Set, Source, publishing,
+    BoxFuture, CatalogAccess, Diagnostic, Earlier, Job, JobStatus, Prober, Published, Publisher,
+    RunsOn, Set, Source, Trial, publishing,
 };
 use std::future::pending;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 use tracing::info;
 
-/// How often a server on standby looks for the instances of the source in the catalog.
+/// How often a node looks for the rows of the source in the catalog.
 const LOOK: Duration = Duration::from_secs(1);
-/// How long it does so: the source may have no instances.
+/// How many times a node on standby does so: the source may have no instances.
 const LOOKS: u32 = 30;
 
-/// A source of this process, with what it needs to run.
+/// The channels and the access to the catalog that a source has in this process.
 #[derive(Clone)]
 pub struct Runner {
     access: CatalogAccess,
@@ -33,6 +34,21 @@ pub struct Runner {
     publisher: Publisher,
     published: watch::Receiver<Published>,
     progress: watch::Sender<Progress>,
+}
+
+/// A configured source.
+pub struct SourceJob {
+    runner: Runner,
+    open: Box<dyn Fn() -> Box<dyn Source> + Send + Sync>,
+    summary: Mutex<Summary>,
+}
+
+/// What the status says about a set. It is kept, because the status is requested every second and a set can be large.
+#[derive(Default)]
+struct Summary {
+    of: Weak<Set>,
+    listed: usize,
+    complaints: Vec<Diagnostic>,
 }
 
 impl Runner {
@@ -45,6 +61,7 @@ impl Runner {
     ) -> Runner {
         let (publisher, published) = publishing();
         let (progress, _) = watch::channel(Progress::default());
+
         Runner { access, prober, this, owner, publisher, published, progress }
     }
 
@@ -58,42 +75,18 @@ impl Runner {
         self.progress.subscribe()
     }
 
-    /// Runs the source whenever it belongs on this server; never returns.
-    pub async fn run(
-        self,
-        open: impl Fn() -> Box<dyn Source> + Send,
-        mut runs_on: watch::Receiver<RunsOn>,
-    ) {
-        loop {
-            let is_here = |on: &RunsOn| *on == RunsOn::ThisServer;
-            if runs_on.wait_for(is_here).await.is_err() {
-                return pending().await;
-            }
-            info!(source = %self.owner, "source started");
-            self.publisher.reset(self.earlier().await);
-            let mut tasks = JoinSet::new();
-            tasks.spawn(read(open(), self.publisher.clone()));
-            tasks.spawn(self.follower().run());
-            if runs_on.wait_for(|on| !is_here(on)).await.is_err() {
-                // Where the source runs never changes, so its tasks go on.
-                return pending().await;
-            }
-            tasks.shutdown().await;
-            info!(source = %self.owner, "source stopped, it runs on another server");
-            // Its next set may be old by the time that this server runs the source again.
-            self.publisher.reset(Vec::new());
-            self.progress.send_replace(Progress::default());
-            self.prober.run(&self.owner, Vec::new());
-        }
+    /// The job that reads the source. `open` makes a new reader for each run and each trial.
+    pub fn job(self, open: impl Fn() -> Box<dyn Source> + Send + Sync + 'static) -> Arc<dyn Job> {
+        Arc::new(SourceJob { runner: self, open: Box::new(open), summary: Mutex::default() })
     }
 
-    /// Removes the instances of a source that is no longer configured, unless another server runs it.
+    /// Removes the instances of a source that is no longer configured, unless another node runs it.
     pub async fn withdraw(self) {
-        let is_shared = self.owner.as_source().is_some_and(|source| source.node.is_none());
-        if is_shared && self.access.leases.hand_over(&self.owner).await {
+        if self.is_of_cluster() && self.access.leases.hand_over(&self.owner).await {
             info!(source = %self.owner, "source is not configured here any more, another server runs it");
             return;
         }
+
         info!(source = %self.owner, "source is not configured any more, its instances are withdrawn");
         let mut set = Set::default();
         set.is_withdrawal = true;
@@ -101,13 +94,38 @@ impl Runner {
         self.follower().run().await;
     }
 
-    /// The source's instances in the catalog. Without them, the loss guard decides about those that have ended meanwhile.
-    async fn earlier(&self) -> Vec<Arc<Row<Instance>>> {
+    fn is_of_cluster(&self) -> bool {
+        self.owner.as_source().is_some_and(|source| source.node.is_none())
+    }
+
+    /// The source's rows in the catalog.
+    async fn earlier(&self) -> Earlier {
         let reader = &*self.access.reader;
-        let rows = |view: &View| {
-            Ok(view.rows_of(Tenant::DEFAULT, &self.owner)?.instances.into_iter().cloned().collect())
+        let read = |view: &View| {
+            let rows = view.rows_of(Tenant::DEFAULT, &self.owner)?;
+            let mut earlier = Earlier {
+                instances: rows.instances.into_iter().cloned().collect(),
+                checks: rows.checks.into_iter().cloned().collect(),
+                apps: Vec::new(),
+            };
+
+            if self.is_of_cluster() {
+                let apps = view.apps(Tenant::DEFAULT)?;
+                earlier.apps = apps.filter(|app| app.owner == self.owner).cloned().collect();
+            }
+
+            Ok(earlier)
         };
-        rutter_core::evaluate(reader, reader.view(), LOOK, rows).await.unwrap_or_default()
+
+        loop {
+            match rutter_core::evaluate(reader, reader.view(), LOOK, read).await {
+                Ok(earlier) => return earlier,
+                // Without its rows, such a source would overwrite what the last reader knew.
+                Err(_) if self.is_of_cluster() => sleep(LOOK).await,
+                // The source of a node starts without a server too. The loss guard decides about what has ended meanwhile.
+                Err(_) => return Earlier::default(),
+            }
+        }
     }
 
     fn follower(&self) -> SetWriter {
@@ -133,17 +151,100 @@ impl Runner {
             if runs_on.wait_for(is_elsewhere).await.is_err() {
                 return pending().await;
             }
+
             for _ in 0..LOOKS {
-                let view = access.reader.view();
-                if view.owned(Tenant::DEFAULT, &owner).is_ok_and(|owned| owned.instances > 0) {
+                let owned = access.reader.view().owned(Tenant::DEFAULT, &owner);
+                if owned.is_ok_and(|owned| owned.instances > 0) {
                     return;
                 }
-                tokio::time::sleep(LOOK).await;
+                sleep(LOOK).await;
             }
         };
+
         tokio::select! {
-            _ = progress.changed() => {}
+            _ = progress.wait_for(|progress| progress.has_tried) => {}
             () = read_elsewhere => {}
+        }
+    }
+}
+
+impl Job for SourceJob {
+    fn work(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let runner = &self.runner;
+            info!(source = %runner.owner, "source started");
+
+            runner.publisher.reset(runner.earlier().await);
+            let _run = Run(runner);
+
+            let mut tasks = JoinSet::new();
+            tasks.spawn(read((self.open)(), runner.publisher.clone()));
+            tasks.spawn(runner.follower().run());
+
+            pending().await
+        })
+    }
+
+    fn try_out(&self) -> BoxFuture<'_, Trial> {
+        Box::pin(async move {
+            let (publisher, mut published) = publishing();
+            publisher.begin_trial();
+
+            let mut task = JoinSet::new();
+            task.spawn(read((self.open)(), publisher));
+
+            let has_result = |now: &Published| now.read_at.is_some() || now.failure.is_some();
+            match published.wait_for(has_result).await.as_deref() {
+                Ok(Published { failure: None, .. }) => Trial::Succeeded,
+                Ok(Published { read_at: Some(_), .. }) => Trial::PartlyFailed,
+                _ => Trial::Failed,
+            }
+        })
+    }
+
+    fn status(&self) -> JobStatus {
+        let published = self.runner.published.borrow().clone();
+        let progress = self.runner.progress.borrow().clone();
+
+        let mut summary = self.summary.lock().unwrap_or_else(PoisonError::into_inner);
+        let set = published.set.as_ref().map(Arc::downgrade).unwrap_or_default();
+        if !summary.of.ptr_eq(&set) {
+            let listed = published.set.as_deref().map_or(0, Set::listed);
+            let complaints = published.set.as_deref().map(Set::complaints).unwrap_or_default();
+            *summary = Summary { of: set, listed, complaints };
+        }
+
+        // A part that fails ages by the source's own rule, as long as another part is read.
+        let newest_read = published.newest_read();
+        let is_recent = newest_read.is_some() && !published.is_overdue(newest_read);
+
+        let failure = published.failure_or_delay();
+        let complaints = failure.iter().chain(&progress.complaints).chain(&summary.complaints);
+        JobStatus {
+            is_failing: failure.is_some(),
+            since_success: published.read_at.map(|at| at.elapsed()),
+            confirms_rows: is_recent && progress.is_written,
+            listed: summary.listed,
+            held: progress.held,
+            complaints: JobStatus::excerpt(complaints),
+            ..JobStatus::default()
+        }
+    }
+}
+
+/// One run of a source. When it ends, what it has published is forgotten, because that is old by the next run.
+struct Run<'r>(&'r Runner);
+
+impl Drop for Run<'_> {
+    fn drop(&mut self) {
+        let runner = self.0;
+        runner.publisher.reset(Earlier::default());
+        runner.progress.send_replace(Progress::default());
+
+        // The checks of a node's own source go on, because only a new block or the end of the process ends its run.
+        if runner.is_of_cluster() {
+            info!(source = %runner.owner, "source stopped");
+            runner.prober.run(&runner.owner, Vec::new());
         }
     }
 }
@@ -153,6 +254,7 @@ async fn read(source: Box<dyn Source>, publisher: Publisher) {
     let mut task = JoinSet::new();
     task.spawn(source.run(publisher.clone()));
     task.join_next().await;
+
     let detail = "restart the agent".to_owned();
     publisher.fail(Diagnostic { cause: "source has ended", detail });
 }

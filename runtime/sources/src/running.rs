@@ -9,12 +9,13 @@ use crate::tokens::TOKEN;
 use catalog::{Holdings, Interest, Token, View};
 use model::{NodeName, Owner, Tenant};
 use rutter_core::{
-    BoxFuture, Candidacy, CatalogAccess, Credential, Diagnostic, EventError, Inbox, Leases,
-    NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources,
+    Application, BoxFuture, Candidacy, CatalogAccess, Credential, EventError, Inbox, Leases,
+    NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources, sink_of,
 };
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
 /// All sources that run. Dropped, they end, and what they brought stays in the catalog.
@@ -34,9 +35,9 @@ struct Followed {
     published: watch::Receiver<Published>,
     progress: watch::Receiver<Progress>,
     runs_on: watch::Receiver<RunsOn>,
-    /// Ends with the source.
-    _candidacy: Candidacy,
-    _task: AbortOnDropHandle<()>,
+    /// Runs the source while it belongs on this node; `None` while its instances are being withdrawn.
+    candidacy: Option<Candidacy>,
+    _withdrawal: Option<AbortOnDropHandle<()>>,
 }
 
 impl Running {
@@ -57,6 +58,11 @@ impl Running {
         let (mut kept, ended): (Vec<Followed>, Vec<Followed>) = std::mem::take(&mut *followed)
             .into_iter()
             .partition(|one| one.configured.as_ref().is_none_or(|is| wanted.contains(is)));
+
+        // A source must have stopped before a new block takes its lease again.
+        let ended: Vec<(Owner, Token)> =
+            ended.into_iter().map(|one| (one.owner, token_of(one.configured.as_ref()))).collect();
+
         for configured in wanted {
             if !kept.iter().any(|one| one.configured.as_ref() == Some(configured)) {
                 let owner = owner(configured, &self.this.name);
@@ -65,9 +71,8 @@ impl Running {
                 kept.push(self.start(owner, Some(configured.clone()), token_of(Some(configured))));
             }
         }
-        for one in ended {
-            let (owner, token) = (one.owner.clone(), token_of(one.configured.as_ref()));
-            drop(one);
+
+        for (owner, token) in ended {
             if !kept.iter().any(|other| other.owner == owner) {
                 kept.push(self.start(owner, None, token));
             }
@@ -87,41 +92,61 @@ impl Running {
             node.or(holder.map(NodeName::fold)) == own
         };
         let mut followed = self.lock();
-        for owner in view.sources(Tenant::DEFAULT).chain(followed_owners(&view)).filter(is_own) {
+        let leases = view.leases(Tenant::DEFAULT).map(|(owner, _)| owner);
+        let leases = leases.filter(|owner| sink_of(owner).is_none());
+        let owners = view.sources(Tenant::DEFAULT).chain(followed_owners(&view)).chain(leases);
+
+        for owner in owners.filter(is_own) {
             if !followed.iter().any(|one| one.owner == *owner) {
                 followed.push(self.start(owner.clone(), None, Token::default()));
             }
         }
     }
 
+    /// Ends all sources and hands their leases over. What they have brought stays in the catalog.
+    pub async fn stop(&self) {
+        let followed = std::mem::take(&mut *self.lock());
+        let candidacies = followed.into_iter().filter_map(|one| one.candidacy);
+
+        candidacies.map(Candidacy::resign).collect::<JoinSet<()>>().join_all().await;
+    }
+
     fn start(&self, owner: Owner, configured: Option<Configured>, token: Token) -> Followed {
         let access = self.access.acting_as(Credential::configured(&token));
         access.reader.configure_tokens(owner.as_str(), vec![token]);
-        let (prober, this) = (Arc::clone(&self.prober), Arc::clone(&self.this));
-        let runner = Runner::new(access.clone(), prober, this, owner.clone());
-        let (published, progress) = (runner.published(), runner.progress());
-        let candidacy = match &configured {
-            Some(shared) if shared.factory.scope == Scope::Cluster => access.leases.compete(&owner),
-            _ => NoLeases.compete(&owner),
-        };
-        let runs_on = candidacy.runs_on.clone();
-        let task = match configured.clone() {
-            Some(Configured { factory, settings, name }) => {
-                let tools = Tools { name, ..self.tools.clone() };
-                let open = move || (factory.open)(&settings, tools.clone());
-                tokio::spawn(runner.run(open, runs_on.clone()))
-            }
-            None => tokio::spawn(runner.withdraw()),
-        };
-        Followed {
-            owner,
-            configured,
-            published,
-            progress,
+
+        let prober = Arc::clone(&self.prober);
+        let runner = Runner::new(access.clone(), prober, Arc::clone(&self.this), owner.clone());
+        let (sender, runs_on) = watch::channel(RunsOn::Undecided);
+        let mut followed = Followed {
+            owner: owner.clone(),
+            configured: configured.clone(),
+            published: runner.published(),
+            progress: runner.progress(),
             runs_on,
-            _candidacy: candidacy,
-            _task: AbortOnDropHandle::new(task),
-        }
+            candidacy: None,
+            _withdrawal: None,
+        };
+
+        let Some(Configured { factory, settings, name }) = configured else {
+            followed._withdrawal = Some(AbortOnDropHandle::new(tokio::spawn(runner.withdraw())));
+            return followed;
+        };
+
+        let stale_after = factory.stale_after.map(|key| settings.duration(&key));
+        let tools = Tools { name, ..self.tools.clone() };
+        let application = Application {
+            owner,
+            stale_after: stale_after.filter(|limit| !limit.is_zero()),
+            job: runner.job(move || (factory.open)(&settings, tools.clone())),
+            runs_on: sender,
+        };
+        followed.candidacy = Some(match factory.scope {
+            Scope::Cluster => access.leases.compete(application),
+            Scope::Node => NoLeases.compete(application),
+        });
+
+        followed
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Followed>> {
@@ -181,7 +206,6 @@ impl Sources for Running {
         let configured = followed.iter().filter(|one| one.configured.is_some());
         let (known, unknown): (Vec<_>, Vec<_>) = configured.partition(is_known);
         let passes = unknown.into_iter().map(|one| {
-            // The receivers of reports never mark a value as seen, so a pass that has ended counts.
             let (progress, runs_on) = (one.progress.clone(), one.runs_on.clone());
             Runner::first_read(self.access.clone(), one.owner.clone(), progress, runs_on)
         });
@@ -206,17 +230,11 @@ impl Followed {
         let (published, progress) =
             (self.published.borrow().clone(), self.progress.borrow().clone());
         let set = published.set.as_deref();
-        let mut wrong = set.map(Set::complaints).unwrap_or_default();
-        let (is_stale, parts) = (published.is_overdue(published.read_at), published.parts());
-        if is_stale && published.failure.is_none() {
-            let detail =
-                "no read has ended within the interval; the last known instances are served"
-                    .to_owned();
-            wrong.push(Diagnostic { cause: "read is overdue", detail });
-        }
+        let wrong = set.map(Set::complaints).unwrap_or_default();
+        let failure = published.failure_or_delay();
         let faults: BTreeSet<_> =
             set.into_iter().flat_map(Set::items).flat_map(|item| &item.faults).collect();
-        let complaints = published.failure.iter().chain(&wrong).chain(&progress.complaints);
+        let complaints = failure.iter().chain(&wrong).chain(&progress.complaints);
         let owned = view.owned(Tenant::DEFAULT, &self.owner);
         Some(SourceReport {
             kind: configured.factory.kind,
@@ -224,12 +242,12 @@ impl Followed {
             owner: self.owner.to_string(),
             runs_on: match &*self.runs_on.borrow() {
                 RunsOn::Other(node) => Some(node.to_string()),
-                RunsOn::Undecided | RunsOn::ThisServer => None,
+                RunsOn::Undecided | RunsOn::ThisNode => None,
             },
             age: published.read_at.map(|at| at.elapsed()),
             is_failing: published.failure.is_some(),
-            is_stale,
-            parts,
+            is_stale: published.is_overdue(published.read_at),
+            parts: published.parts(),
             faults: faults.into_iter().cloned().collect(),
             listed: set.map_or(0, |set| set.listed()),
             in_catalog: owned.map_or(0, |owned| owned.instances),

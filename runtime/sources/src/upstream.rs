@@ -46,6 +46,15 @@ pub const RESYNC: Key = Key::duration(
     Duration::from_secs(3600),
 );
 
+/// How long the instances of such a source stay healthy while no node reads it.
+pub const STALE_AFTER: Key = Key::duration(
+    "stale_after",
+    "how long after an overdue read the instances become critical, or 0 for never",
+    Duration::ZERO,
+    Duration::ZERO,
+    Duration::from_secs(86_400),
+);
+
 /// The keys of a source that reads servers, beside those that name the servers.
 pub const KEYS: [Key; 6] = [USER, PASSWORD_FILE, DCOS_CREDENTIALS_FILE, CA_FILE, INSECURE, RESYNC];
 

@@ -49,7 +49,7 @@ fn two_bad_days_show_only_known_failures_and_a_strict_run_fails_on_them() -> Res
             &text(&strict),
             &[
                 "FINDING (deleted-dns-token)",
-                "FINDING (newest-port)",
+                "FINDING (silent-about-tokens)",
                 "replay: cargo xtask soak bad-days --seed",
             ],
         );

@@ -162,8 +162,10 @@ impl Decision<'_> {
             Command::RemoveConfigEntry { kind, name, .. } => {
                 Ok(config_entries::write(rights, kind, name)?)
             }
-            // The holder decides what becomes of all instances of the source.
-            Command::TakeLease(_) => {
+            Command::PutApp(app) => self.write(Resource::Service, app.service.as_str()),
+            // The holder decides what becomes of all instances of the source. The other two commands remove rows whose
+            // service they do not name.
+            Command::TakeLease(_) | Command::RemoveApp(_) | Command::EndTask(..) => {
                 Ok(rights.require_all(Resource::Service, "", Access::Write)?)
             }
             Command::SetHistoryLimits(_)

@@ -4,7 +4,7 @@ use super::{Access, Authorizer, Resource};
 use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Listed, Rows};
-use crate::tables::{checks, coordinates, holds, kv, nodes, services, vips};
+use crate::tables::{apps, checks, coordinates, holds, kv, nodes, services, vips};
 use crate::{AnyRow, View};
 use model::Instance;
 
@@ -50,7 +50,7 @@ impl View {
         }
         // No such reader uses these.
         (state.sessions, state.queries, state.config_entries, state.cloud_map) = Default::default();
-        (state.acl, state.leases) = Default::default();
+        (state.acl, state.leases, state.task_ends) = Default::default();
         state.history = History { dropped: state.index, ..History::default() };
         self.replaced_by(state)
     }
@@ -65,6 +65,7 @@ fn hide_registry(whole: &State, rights: &Authorizer, state: &mut State) {
     });
     keep::<holds::Holds>(state, |key, _| is_shown(key));
     keep::<services::Instances>(state, |_, row| rights.instance_read(row));
+    keep::<apps::Apps>(state, |_, row| rights.service_read(row.service.as_str()));
     keep::<nodes::Nodes>(state, |key, _| rights.node_read(key.node.as_str()));
     keep::<nodes::NodeMarks>(state, |key, _| rights.node_read(key.node.as_str()));
     keep::<coordinates::Coordinates>(state, |(key, _), _| rights.node_read(key.node.as_str()));

@@ -202,7 +202,11 @@ impl From<&Command> for wire::Command {
             Command::TakeLease(take) => CommandKind::TakeLease(wire::TakeLease {
                 holder: take.holder.as_ref().map(NodeName::to_string),
                 expected: take.expected.map(|term| term.0),
+                tenure: take.tenure.as_ref().map(Into::into),
             }),
+            Command::PutApp(app) => CommandKind::PutApp(Box::new((&**app).into())),
+            Command::RemoveApp(id) => CommandKind::RemoveApp(id.to_string()),
+            Command::EndTask(node, id) => CommandKind::EndTask(on_node(node, id.as_str())),
             Command::CloudMap(request) => CommandKind::CloudMap(Box::new((&**request).into())),
             Command::Acl(change) => CommandKind::Acl(Box::new((&**change).into())),
             Command::CreateQuery(query) => CommandKind::CreateQuery(Box::new((&**query).into())),
@@ -287,7 +291,13 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::TakeLease(take) => Command::TakeLease(TakeLease {
                 holder: take.holder.map(NodeName::new),
                 expected: take.expected.map(Index),
+                tenure: take.tenure.map(Into::into),
             }),
+            CommandKind::PutApp(app) => Command::PutApp(Box::new((*app).try_into()?)),
+            CommandKind::RemoveApp(id) => Command::RemoveApp(id.into()),
+            CommandKind::EndTask(of) => {
+                Command::EndTask(NodeName::new(of.node), InstanceId::new(of.id))
+            }
             CommandKind::CloudMap(request) => Command::CloudMap(Box::new((*request).try_into()?)),
             CommandKind::Acl(change) => Command::Acl(Box::new((*change).try_into()?)),
             CommandKind::CreateQuery(query) => Command::CreateQuery(Box::new((*query).try_into()?)),

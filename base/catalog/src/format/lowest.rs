@@ -41,6 +41,9 @@ const SET_TIME: u32 = 14;
 /// The format since which access control has objects about nodes.
 const NODE_ACCESS: u32 = 15;
 
+/// The format since which leases are renewed, apps have rows, and the end of a task counts for both its rows.
+const TENURES: u32 = 16;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -51,7 +54,9 @@ fn of_command(command: &Command) -> u32 {
     match command {
         Command::PutInstance(instance) => of_instance(instance),
         Command::HoldInstance(..) | Command::EndHolds(_) => HOLDS,
+        Command::TakeLease(take) if take.tenure.is_some() => TENURES,
         Command::TakeLease(_) => SERVERS,
+        Command::PutApp(_) | Command::RemoveApp(_) | Command::EndTask(..) => TENURES,
         Command::CloudMap(_) => CLOUD_MAP,
         Command::Acl(change) if change.key().is_of_nodes() => NODE_ACCESS,
         Command::Acl(_) => ACL,
@@ -133,6 +138,10 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if has_tenures(state) {
+        return TENURES;
+    }
+
     let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
     if state.acl.objects.keys().any(|(_, key)| key.is_of_nodes())
         || past
@@ -185,6 +194,21 @@ pub(super) fn of_state(state: &State) -> u32 {
         PastRow::Row(_) | PastRow::Kv(..) => 1,
     });
     leases.max(holds).max(highest(instances.chain(outcomes).chain(past)))
+}
+
+/// Whether a state or its history has a row that needs [`TENURES`].
+fn has_tenures(state: &State) -> bool {
+    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+    let is_new = |row: &PastRow| match row {
+        PastRow::Row(Before::App(..) | Before::TaskEnd(..)) => true,
+        PastRow::Row(Before::Lease(_, Some(lease))) => lease.tenure.is_some(),
+        _ => false,
+    };
+
+    !state.apps.is_empty()
+        || !state.task_ends.is_empty()
+        || state.leases.values().any(|lease| lease.tenure.is_some())
+        || past.any(is_new)
 }
 
 fn highest(formats: impl Iterator<Item = u32>) -> u32 {

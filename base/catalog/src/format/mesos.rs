@@ -3,8 +3,8 @@
 use super::error::Fault;
 use super::wire::{mesos as wire, text_map, texts};
 use model::{
-    AddressSource, App, AppCheck, Mesos, MesosAgent, MesosFramework, MesosMaster, MesosTask,
-    PortScope, TaskAddress, TaskPort, Text,
+    AddressSource, App, AppCheck, DefinedApp, Mesos, MesosAgent, MesosFramework, MesosMaster,
+    MesosTask, PortScope, ServiceName, TaskAddress, TaskPort, Text,
 };
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -140,6 +140,30 @@ impl TryFrom<wire::App> for App {
             scaled: app.scaled.into(),
             service_ports: app.service_ports.into_iter().map(port).collect::<Result<_, _>>()?,
             checks: app.checks.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl From<&DefinedApp> for wire::DefinedApp {
+    fn from(defined: &DefinedApp) -> Self {
+        wire::DefinedApp {
+            app: (&*defined.app).into(),
+            service: defined.service.to_string(),
+            labels: texts(&defined.labels),
+            is_suspended: defined.is_suspended,
+        }
+    }
+}
+
+impl TryFrom<wire::DefinedApp> for DefinedApp {
+    type Error = Fault;
+
+    fn try_from(defined: wire::DefinedApp) -> Result<Self, Fault> {
+        Ok(DefinedApp {
+            app: Arc::new(defined.app.try_into()?),
+            service: ServiceName::new(defined.service),
+            labels: text_map(defined.labels),
+            is_suspended: defined.is_suspended,
         })
     }
 }

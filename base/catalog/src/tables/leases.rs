@@ -5,9 +5,8 @@
 //! a server that has lost the lease without noticing cannot change them any more. The entries of a source
 //! without a lease, such as one of a single node, have no fence.
 //!
-//! A lease has no end in time. Another server takes it when the catalog shows that the holder is gone,
-//! or when the holder has freed it. A freed lease keeps its term, so that the entries of the last
-//! holder stay fenced off.
+//! Renewals are not in the log. The leader keeps their timers, and marks a lease as vacant when they stop
+//! (`cluster/leases`). Every change of a lease starts a new term, so the entries of the last holder stay fenced off.
 
 use super::rows::{Needed, Rows, Visible, stored_in};
 use crate::Interest;
@@ -15,15 +14,42 @@ use crate::Rejection;
 use crate::entry::{Claim, Command, Entry, Reply, TakeLease};
 use crate::state::{State, Tx};
 use crate::view::View;
-use model::{Index, NodeName, Owner, Tenant};
+use crate::watch::Watch;
+use model::{Index, Nanos, NodeName, Owner, Tenant, Timestamp};
 
-/// The lease of a source.
+/// The lease of a source, or of a sink that has one writer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
-    /// The node of the server that runs the source; `None` if no server does.
+    /// The node that has it, or that had it last if it is vacant; `None` if that node has removed the block.
     pub holder: Option<NodeName>,
     /// The index of the entry that changed the lease last. It increases with each change.
     pub term: Index,
+    /// `None` if a version that sends no renewals has taken it, or while the cluster's format is below 16. Boxed,
+    /// because each row of the history has the size of the largest row of any table.
+    pub tenure: Option<Box<Tenure>>,
+}
+
+/// The state of a lease that its holder must renew.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Tenure {
+    /// Whether the holder has stopped working, so that any node may take the lease at once.
+    pub is_vacant: bool,
+    /// When its work had succeeded last at the start of this term, if that is known.
+    pub last_success: Option<Timestamp>,
+    /// How long the source may stay unread before its instances are critical; 0 means for ever.
+    pub stale_after: Nanos,
+}
+
+impl Lease {
+    /// Whether no node works under this lease, according to the catalog.
+    pub fn is_vacant(&self) -> bool {
+        self.holder.is_none() || self.tenure.as_ref().is_some_and(|tenure| tenure.is_vacant)
+    }
+
+    /// Whether this node is the holder, or was the last one.
+    pub fn names(&self, node: &NodeName) -> bool {
+        self.holder.as_ref().is_some_and(|holder| holder.fold() == node.fold())
+    }
 }
 
 /// The leases by tenant and owner.
@@ -35,6 +61,7 @@ impl Rows for Leases {
     const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
     // They are few, and decide whether a source may write.
     const NEEDED: Needed<Self> = |_, _, _, _| true;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Leases);
     const VISIBLE: Visible<Self> = |_, _, _| true;
     const KEEP: fn(&State, &mut State, u32) = |running, to, _| to.leases = running.leases.clone();
 }
@@ -53,6 +80,11 @@ impl View {
 }
 
 impl State {
+    /// Whether the lease of a source has a [`Tenure`].
+    pub(crate) fn has_tenure(&self, tenant: Tenant, owner: &Owner) -> bool {
+        self.leases.get(&(tenant, owner.clone())).is_some_and(|lease| lease.tenure.is_some())
+    }
+
     /// Refuses the entry of a source that does not have the term of its owner's lease.
     pub(crate) fn check_fence(&self, entry: &Entry) -> Result<(), Rejection> {
         let is_free = self.leases.is_empty() && entry.fence.is_none();
@@ -76,7 +108,11 @@ impl Tx<'_> {
         if self.state.leases.get(&key).map(|lease| lease.term) != take.expected {
             return Reply::ConditionFailed;
         }
-        self.write::<Leases>(&key, Some(Lease { holder: take.holder, term: self.index }));
+
+        let tenure = take.tenure.map(Box::new);
+        self.write::<Leases>(&key, Some(Lease { holder: take.holder, term: self.index, tenure }));
+        self.touched.touch(Watch::Leases(self.tenant));
+
         Reply::Done
     }
 }
@@ -90,7 +126,7 @@ mod tests {
     const SOURCE: &str = "source/marathon/main";
 
     fn take(holder: Option<&str>, expected: Option<Index>) -> Command {
-        Command::TakeLease(TakeLease { holder: holder.map(Into::into), expected })
+        Command::TakeLease(TakeLease { holder: holder.map(Into::into), expected, tenure: None })
     }
 
     fn lease(rig: &Rig) -> Option<Lease> {

@@ -35,12 +35,15 @@ macro_rules! each_table {
             27 Acl: crate::tables::acl::Objects;
             28 Secret: crate::tables::acl::Secrets;
             29 Authority: crate::tables::authority::Table;
+            30 App: crate::tables::apps::Apps;
+            31 TaskEnd: crate::tables::task_ends::TaskEnds;
         }
     };
 }
 pub(crate) use each_table;
 
 pub(crate) mod acl;
+pub(crate) mod apps;
 pub(crate) mod authority;
 pub(crate) mod autopilot;
 pub(crate) mod checks;
@@ -62,6 +65,7 @@ pub(crate) mod services;
 pub(crate) mod sessions;
 mod sharing;
 pub(crate) mod sorted;
+pub(crate) mod task_ends;
 mod time;
 pub(crate) mod vips;
 

@@ -92,6 +92,10 @@ impl Tx<'_> {
         instance.details.shrink();
         instance.node.share_with(&node_row.name);
         let key = node.instance(&instance.id);
+        if !self.state.task_ends.is_empty() && !self.admit_task(&key, &instance) {
+            return Ok(());
+        }
+
         let service = ServiceKey::new(self.tenant, &instance.service);
         self.state.share_with_siblings(&service, &mut instance);
         let old = self.state.instance(&key).cloned();
@@ -122,7 +126,7 @@ impl Tx<'_> {
     /// Removes an instance and its checks, if it exists.
     pub fn remove_instance(&mut self, node: &NodeName, id: &InstanceId) {
         let key = NodeKey::new(self.tenant, node).instance(id);
-        let Some(row) = self.state.instance(&key) else { return };
+        let Some(row) = self.state.instance(&key) else { return self.forget_task_end(&key) };
         if self.may_remove(&row.owner) {
             self.remove_instance_at(&key);
         }

@@ -1,7 +1,7 @@
 //! Reads from a view everything that a watch covers, with its indexes.
 
 use crate::logs::{CHECKS, INSTANCES, KEYS, NODES, SERVICES};
-use catalog::{KvRowKey, NodeKey, ServiceKey, View, Watch};
+use catalog::{KvRowKey, Lease, NodeKey, ServiceKey, View, Watch};
 use model::{
     Check, Index, Instance, KvEntry, KvKey, Node, NodeName, Row, ServiceName, Session, Tenant,
 };
@@ -15,6 +15,7 @@ pub struct Answer {
     checks: Vec<Arc<Row<Check>>>,
     values: Vec<(KvKey, Arc<Row<KvEntry>>)>,
     sessions: Vec<Arc<Row<Session>>>,
+    leases: Vec<Lease>,
     /// The indexes that clients get for these rows; none may ever decrease.
     pub indexes: Vec<Index>,
 }
@@ -26,6 +27,7 @@ impl Answer {
             && same(&self.instances, &other.instances)
             && same(&self.checks, &other.checks)
             && same(&self.sessions, &other.sessions)
+            && self.leases == other.leases
             && self.values.len() == other.values.len()
             && self.values.iter().zip(&other.values).all(|(a, b)| a.0 == b.0 && like(&a.1, &b.1))
     }
@@ -48,6 +50,7 @@ pub fn watches() -> Vec<Watch> {
             Watch::Services(tenant),
             Watch::Checks(tenant),
             Watch::Sessions(tenant),
+            Watch::Leases(tenant),
         ]);
         let node = |name: &&str| Watch::Node(NodeKey::new(tenant, &NodeName::from(*name)));
         all.extend(NODES.iter().map(node));
@@ -122,6 +125,12 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             let sessions = view.sessions(*tenant).expect(HELD);
             answer.sessions = sessions.value.into_iter().cloned().collect();
             answer.indexes = vec![sessions.index];
+        }
+        Watch::Leases(tenant) => {
+            answer.leases = view.leases(*tenant).map(|(_, lease)| lease.clone()).collect();
+
+            let newest_term = answer.leases.iter().map(|lease| lease.term).max();
+            answer.indexes = vec![newest_term.unwrap_or_default()];
         }
         Watch::Namespaces(_)
         | Watch::Queries(_)

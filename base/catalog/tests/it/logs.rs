@@ -197,7 +197,7 @@ impl Writer {
         let owner = Owner::new(self.dice.pick(&OWNERS));
         let lease = self.view.lease(Tenant::DEFAULT, &owner).map(|lease| lease.term);
         let holder = (!self.dice.one_in(4)).then(|| self.node_name());
-        TakeLease { holder, expected: lease }
+        TakeLease { holder, expected: lease, tenure: None }
     }
 
     fn node_name(&mut self) -> NodeName {
@@ -470,6 +470,8 @@ fn command_name(command: &Command) -> &'static str {
         Command::EndHolds(_) => "EndHolds",
         Command::SetTime(_) => "SetTime",
         Command::TakeLease(_) => "TakeLease",
+        Command::PutApp(_) | Command::RemoveApp(_) => "App",
+        Command::EndTask(..) => "EndTask",
         Command::CloudMap(_) => "CloudMap",
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",

@@ -24,6 +24,7 @@ mod restores;
 mod samples;
 mod shared_apps;
 mod sources;
+mod tenures;
 mod time;
 mod topics;
 mod vips;

@@ -299,7 +299,7 @@ pub fn commands() -> Vec<(&'static str, Command)> {
 
 /// Takes the lease of the entry's owner for a server.
 pub fn take_lease(expected: Option<Index>) -> Command {
-    Command::TakeLease(TakeLease { holder: Some(NodeName::from("Node-1")), expected })
+    Command::TakeLease(TakeLease { holder: Some(NodeName::from("Node-1")), expected, tenure: None })
 }
 
 /// Operations with every kind of row name, condition and selection, and with and without each part.

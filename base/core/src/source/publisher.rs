@@ -1,7 +1,7 @@
 //! The channel from a source to the loop that follows it: the latest set, and how old each of its parts is.
 
 use super::{Diagnostic, Inbox, PartReport, Set};
-use model::{Instance, Row, Text};
+use model::{Check, DefinedApp, Instance, Row, Text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,20 @@ pub struct Published {
     /// When each part of the set was read.
     parts_read_at: BTreeMap<Text, Option<Instant>>,
     interval: Option<Duration>,
-    earlier: Vec<Arc<Row<Instance>>>,
+    earlier: Earlier,
+    is_trial: bool,
+}
+
+/// The rows that the catalog had of a source when it started. The source continues from them, so that a restart or a
+/// takeover changes no answer.
+#[derive(Debug, Clone, Default)]
+pub struct Earlier {
+    /// Its instances.
+    pub instances: Vec<Arc<Row<Instance>>>,
+    /// The checks that it has written for them.
+    pub checks: Vec<Arc<Row<Check>>>,
+    /// Its apps.
+    pub apps: Vec<Arc<Row<DefinedApp>>>,
 }
 
 /// The sending end, with which a source publishes.
@@ -60,6 +73,22 @@ impl Published {
     /// Whether the read after the one at this time should have ended.
     pub fn is_overdue(&self, read_at: Option<Instant>) -> bool {
         read_at.zip(self.interval).is_some_and(|(at, interval)| at.elapsed() > interval + READ_TIME)
+    }
+
+    /// Why the source is not current: its last read has failed, or the next one is overdue.
+    pub fn failure_or_delay(&self) -> Option<Diagnostic> {
+        let delay = || {
+            let detail =
+                "no read has ended within the interval; the last known instances are served";
+            Diagnostic { cause: "read is overdue", detail: detail.to_owned() }
+        };
+
+        self.failure.clone().or_else(|| self.is_overdue(self.read_at).then(delay))
+    }
+
+    /// When the source, or the part that was read last, was read.
+    pub fn newest_read(&self) -> Option<Instant> {
+        self.parts_read_at.values().copied().fold(self.read_at, Option::max)
     }
 
     /// A part that has begun to fail was last read with the whole source.
@@ -134,15 +163,26 @@ impl Publisher {
         self.0.send_modify(|published| published.inbox = Some(inbox));
     }
 
-    /// Forgets everything that was published. `earlier` are the source's instances in the catalog, if it starts now.
-    pub fn reset(&self, earlier: Vec<Arc<Row<Instance>>>) {
+    /// Forgets everything that was published. `earlier` are the source's rows in the catalog, if it starts now.
+    pub fn reset(&self, earlier: Earlier) {
         self.0.send_replace(Published { earlier, ..Published::default() });
     }
 
-    /// Takes the instances that the catalog had when the source started, so that it can look up those that it does not list.
-    pub fn take_earlier(&self) -> Vec<Arc<Row<Instance>>> {
-        let mut earlier = Vec::new();
+    /// Takes the rows that the catalog had when the source started.
+    pub fn take_earlier(&self) -> Earlier {
+        let mut earlier = Earlier::default();
         self.0.send_modify(|published| earlier = std::mem::take(&mut published.earlier));
         earlier
+    }
+
+    /// Marks the run that publishes here as a trial.
+    pub fn begin_trial(&self) {
+        self.0.send_modify(|published| published.is_trial = true);
+    }
+
+    /// Whether the source only runs to show that it can be read from this node. Another node has its lease, so the source
+    /// must not consume anything, such as the messages of a queue.
+    pub fn is_trial(&self) -> bool {
+        self.0.borrow().is_trial
     }
 }

@@ -6,7 +6,7 @@
 use super::{CloudMapSet, Diagnostic, Listed, Recipe, ServiceInstances};
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
-use model::{Instance, InstanceId, Text};
+use model::{DefinedApp, Instance, InstanceId, Text};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,6 +29,9 @@ pub struct Set {
     pub is_withdrawal: bool,
     /// The instances whose end the system has confirmed. They are removed at once, however many they are.
     pub ended: Ends,
+    /// Those of them that the system has given up with their host. They may still run, so their end does not count for
+    /// the row that another source has for the same task.
+    pub given_up: Ends,
     /// The settings for the items that have services of Cloud Map.
     pub cloud_map: Option<CloudMapSet>,
 }
@@ -40,6 +43,8 @@ pub struct Item {
     pub instances: Vec<Listed>,
     /// In place of that list, what makes it. [`Item::whole`] has the list in both cases.
     pub recipe: Option<Recipe>,
+    /// The app that it stands for, which exists with or without instances. The app's id is the key of the item.
+    pub app: Option<Arc<DefinedApp>>,
     /// Its instances in services of Cloud Map.
     pub services: Vec<ServiceInstances>,
     /// What was skipped, and why.
@@ -80,7 +85,10 @@ impl Set {
     /// Replaces the item with this key; an empty one is removed. Its instances no longer count as ended.
     pub fn put(&mut self, key: &Text, item: Item) {
         if self.ended.iter().next().is_some() {
-            item.ids().for_each(|id| self.ended.remove(&id));
+            for id in item.ids() {
+                self.ended.remove(&id);
+                self.given_up.remove(&id);
+            }
         }
         match self.item(key) {
             Some(known) if *known == item => {}

@@ -126,6 +126,7 @@ pub struct Service {
 #[serde(default, rename_all = "camelCase")]
 struct Deployment {
     id: Text,
+    status: Text,
     service_connect_configuration: ServiceConnect,
 }
 
@@ -191,12 +192,14 @@ impl From<Service> for documents::Service {
     fn from(service: Service) -> documents::Service {
         let deployments = service.deployments.into_iter().map(|deployment| documents::Deployment {
             id: deployment.id,
+            is_superseded: matches!(deployment.status.as_str(), "ACTIVE" | "INACTIVE"),
             connect: deployment.service_connect_configuration.if_enabled(),
             ..documents::Deployment::default()
         });
         let task_sets = service.task_sets.into_iter().map(|task_set| documents::Deployment {
             id: task_set.id,
             external_id: task_set.external_id,
+            is_superseded: false,
             registry: registry(task_set.service_registries),
             balancers: balancers(task_set.load_balancers),
             connect: None,

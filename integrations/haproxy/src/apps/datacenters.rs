@@ -5,7 +5,7 @@ use crate::app::{App, Condition};
 use crate::settings::{DATACENTERS, Options};
 use catalog::{Held, Interest, View};
 use gocompat::settings::Settings;
-use model::{Folded, Tenant};
+use model::{Folded, Tenant, Text};
 use rutter_core::Diagnostic;
 use sinks::outside::{Follows, Need, Needs, Outside};
 use std::sync::Arc;
@@ -87,6 +87,14 @@ pub fn apps(places: &[Place], options: &Options) -> Held<Apps> {
     all.apps.sort_by(|one, other| {
         one.id.cmp(&other.id).then_with(|| is_idle(one).cmp(&is_idle(other)))
     });
-    all.apps.dedup_by(|later, first| later.id == first.id);
+
+    // All sources of the chosen datacenter keep their app with that id.
+    let mut chosen: Option<(Text, usize)> = None;
+    all.apps.retain(|app| {
+        chosen.take_if(|(id, _)| *id != app.id);
+        let (_, distance) = chosen.get_or_insert_with(|| (app.id.clone(), app.distance));
+        *distance == app.distance
+    });
+
     Ok(all)
 }

@@ -2,7 +2,7 @@
 //! the old one. The old one defines labels and ports, and as many of its tasks are drained as the new one replaces.
 
 use super::super::app::{App, Condition, Task};
-use model::Text;
+use model::{Owner, Text};
 use rutter_core::Diagnostic;
 use std::collections::BTreeMap;
 
@@ -42,11 +42,13 @@ impl Member<'_> {
 
 /// The apps by id, with those of a group as one.
 pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<App> {
-    let mut groups: BTreeMap<Text, Vec<Member<'_>>> = BTreeMap::new();
+    let mut groups: BTreeMap<(Text, Option<Owner>), Vec<Member<'_>>> = BTreeMap::new();
     let mut apps = Vec::with_capacity(members.len());
     for member in members {
         match member.group() {
-            Some(group) => groups.entry(group).or_default().push(member),
+            Some(group) => {
+                groups.entry((group, member.app.source.clone())).or_default().push(member)
+            }
             None => apps.push(member.app),
         }
     }
@@ -54,8 +56,10 @@ pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<A
         return apps;
     }
     let mut joined = Vec::with_capacity(groups.len());
-    for (id, mut members) in groups {
-        if apps.binary_search_by(|app| app.id.cmp(&id)).is_ok() {
+    for ((id, source), mut members) in groups {
+        let mut namesakes =
+            apps[apps.partition_point(|app| app.id < id)..].iter().take_while(|app| app.id == id);
+        if namesakes.any(|app| app.source == source) {
             let (first, id) = (members[0].app.id.escape_debug(), id.escape_debug());
             let detail =
                 format!("app {first}: label {GROUP}: there is an app {id}; use another name");
@@ -68,7 +72,7 @@ pub fn join(members: Vec<Member<'_>>, complaints: &mut Vec<Diagnostic>) -> Vec<A
         joined.push(App { id, ..member.app });
     }
     apps.append(&mut joined);
-    apps.sort_unstable_by(|one, other| one.id.cmp(&other.id));
+    apps.sort_by(|one, other| one.id.cmp(&other.id));
     apps
 }
 
@@ -94,5 +98,6 @@ fn replace<'v>(mut old: Member<'v>, mut new: Member<'v>) -> Member<'v> {
     remaining.take(drained).for_each(|task| task.condition = Condition::Draining);
     tasks.append(&mut new.app.tasks);
     old.app.since = old.app.since.min(new.app.since);
+    old.app.is_suspended &= new.app.is_suspended;
     old
 }

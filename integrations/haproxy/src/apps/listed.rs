@@ -31,9 +31,8 @@ fn member<'l>(
         app: App {
             id: app.id.clone(),
             definition: Arc::new(definition),
-            since: Index(0),
-            distance: 0,
             tasks: used().map(task).collect(),
+            ..App::default()
         },
         marathon: Some(app),
         unhealthy: used().filter(|task| !task.is_healthy).count(),

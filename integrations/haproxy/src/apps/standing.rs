@@ -1,21 +1,23 @@
 //! Whether an instance gets traffic.
 //!
 //! Any instance that is killed or in maintenance leaves: only its open connections go on. One that an operator drains
-//! gets no new connections; one on a Mesos agent that is drained gets them only if no other instance of the app does.
+//! gets no new connections; a task on a Mesos agent that is drained, or on a node whose own agent has died, gets them only
+//! if no other instance of the app does.
 //! Otherwise health decides, unless `health_check` is off:
 //!
 //! | | gets traffic |
 //! |---|---|
 //! | task of Marathon | if all results of its health checks are good; `any_alive`: if one is. The checks of its node do not count, because an unreachable task usually goes on |
 //! | other instance | if neither its own checks nor those of its node are critical, as in DNS; `any_alive`: if one of its own is not |
-//! | either, while flap damping withholds it | never |
+//! | either, while flap damping withholds it or its source is stale | never |
 
 use super::super::app::Condition;
 use super::super::settings::Options;
+use catalog::ageing::is_stale_check;
 use catalog::damping::is_damping;
 use catalog::drain;
-use catalog::why::is_maintenance;
-use model::{Check, Folded, Instance, Phase, Row, Status};
+use catalog::why::{is_agent_down, is_maintenance};
+use model::{Check, Folded, Instance, Mesos, Phase, Row, Status};
 use std::sync::Arc;
 
 /// Whether an instance gets traffic.
@@ -35,6 +37,8 @@ pub enum Standing {
 #[derive(Debug, Clone, Default)]
 pub struct NodeChecks<'v> {
     is_in_maintenance: bool,
+    is_agent_down: bool,
+    /// Whether any other check of the node is critical.
     is_critical: bool,
     /// Those of its instances, by the folded id of the instance.
     own: Vec<&'v Arc<Row<Check>>>,
@@ -44,16 +48,18 @@ impl<'v> NodeChecks<'v> {
     /// From all checks on the node.
     pub fn of(checks: Vec<&'v Arc<Row<Check>>>) -> NodeChecks<'v> {
         let mut node = NodeChecks { own: checks, ..NodeChecks::default() };
-        let NodeChecks { is_in_maintenance, is_critical, own } = &mut node;
-        own.retain(|check| {
+        node.own.retain(|check| {
             let is_of_node = check.instance.is_empty();
-            if is_of_node && check.status == Status::Critical {
-                *is_in_maintenance |= is_maintenance(check);
-                *is_critical = true;
+            if is_agent_down(check) {
+                node.is_agent_down = true;
+            } else if is_of_node && check.status == Status::Critical {
+                node.is_in_maintenance |= is_maintenance(check);
+                node.is_critical = true;
             }
             !is_of_node
         });
-        own.sort_by(|one, other| Folded::order(one.instance.as_str(), other.instance.as_str()));
+        node.own
+            .sort_by(|one, other| Folded::order(one.instance.as_str(), other.instance.as_str()));
         node
     }
 
@@ -71,7 +77,7 @@ impl<'v> NodeChecks<'v> {
 struct OwnChecks {
     is_in_maintenance: bool,
     is_drained: bool,
-    is_damped: bool,
+    is_withheld: bool,
     /// How many results of health checks are good, and how many are not.
     good: usize,
     bad: usize,
@@ -86,8 +92,8 @@ impl OwnChecks {
         let kind = check.id.as_str().strip_prefix(instance.id.as_str()).unwrap_or_default();
         if drain::is_drain(check) {
             self.is_drained = true;
-        } else if is_damping(check) {
-            self.is_damped = true;
+        } else if is_damping(check) || is_stale_check(check) {
+            self.is_withheld = true;
         } else if is_maintenance(check) {
             self.is_in_maintenance |= is_critical;
         } else if is_task && matches!(kind, ":readiness" | ":phase") {
@@ -100,7 +106,7 @@ impl OwnChecks {
     }
 
     fn is_healthy(&self, options: &Options) -> bool {
-        !self.is_damped && (self.bad == 0 || options.any_alive && self.good > 0)
+        !self.is_withheld && (self.bad == 0 || options.any_alive && self.good > 0)
     }
 }
 
@@ -125,9 +131,15 @@ pub fn of(
             own.is_in_maintenance |= check.status == Status::Critical && is_maintenance(check);
         }
     }
+
+    // A task of Mesos does not depend on the agent of rutter, unlike an instance that this agent checks.
+    let outlives_agent = matches!(row.mesos.as_deref(), Some(Mesos::Task(_)));
+    yields |= node.is_agent_down && outlives_agent && options.health_check;
+    let fails_with_node = node.is_critical || node.is_agent_down && !outlives_agent;
+
     let is_healthy = match row.phase {
         _ if !options.health_check => true,
-        _ if !is_task => !node.is_critical && own.is_healthy(options),
+        _ if !is_task => !fails_with_node && own.is_healthy(options),
         // If all its health checks succeed, its deployment waits for it, or one of them has just failed.
         Phase::Unhealthy => own.bad > 0 && own.is_healthy(options) && !own.is_unhealthy,
         _ => own.is_healthy(options),

@@ -109,7 +109,7 @@ fn a_flapping_task_gets_no_traffic_unless_health_is_ignored() {
     let task = TaskRow { health: vec![Some(true)], ..task("t") };
     let before = view([node("n1", "10.0.0.1")].into_iter().chain(task.commands()));
     let mark = check("n1", "marathon:t", "_flapping:marathon:t", Status::Critical);
-    let entry = catalog::Entry { owner: model::Owner::leader(), ..doubles::entry(vec![mark]) };
+    let entry = catalog::Entry { owner: Owner::leader(), ..doubles::entry(vec![mark]) };
     let damped = catalog::apply(&before, [(Index(before.index().0 + 1), entry)]).view;
     let any = Options { any_alive: true, ..options() };
     let off = Options { health_check: false, ..options() };

@@ -35,6 +35,16 @@ struct Arguments {
     is_master: bool,
     /// Whether it only validates a file or prints something.
     is_brief: bool,
+    /// Whether it has a word that is neither an option nor its value, as that of `sudo haproxy …` has.
+    has_other_words: bool,
+}
+
+impl Arguments {
+    /// Whether a program with any name counts as HAProxy. Vendors rename it, and `program` may name a wrapper. Other programs
+    /// have the file after `-f` too, such as `tail`, but not together with HAProxy's options for a daemon.
+    fn are_of_haproxy(&self) -> bool {
+        (self.is_master || self.pid_file.is_some()) && !self.has_other_words
+    }
 }
 
 /// A process whose command line names the file.
@@ -47,13 +57,17 @@ struct Candidate {
 #[derive(Debug)]
 struct Origin {
     has_ended: bool,
+    is_of_kernel: bool,
     parent: i32,
     /// When it was started, in ticks since the system's start.
     started: u64,
 }
 
-/// How the names of HAProxy's programs begin.
+/// How the names of HAProxy's programs usually begin.
 const NAME: &[u8] = b"haproxy";
+
+/// The flag `PF_KTHREAD` of a process. Source: proc_pid_stat(5), `include/linux/sched.h`.
+const KERNEL_THREAD: u64 = 0x0020_0000;
 
 /// How many times the command line of a process is read, a millisecond apart.
 const MAX_READS: usize = 100;
@@ -124,10 +138,11 @@ fn candidate(pid: i32, config: &Path) -> Option<Candidate> {
     let words = command_line(pid)?;
     let mut words = words.split(|byte| *byte == 0).map(OsStr::from_bytes);
     let program = Path::new(words.next()?).file_name()?;
-    if !program.as_bytes().starts_with(NAME) {
+    let mut arguments = parse(words);
+    if !program.as_bytes().starts_with(NAME) && !arguments.are_of_haproxy() {
         return None;
     }
-    let mut arguments = parse(words);
+
     let directory = fs::read_link(format!("/proc/{pid}/cwd")).unwrap_or_else(|_| "/".into());
     let has_file = arguments.files.iter().any(|file| resolve(&directory.join(file)) == config);
     if arguments.is_brief || !has_file || !is_in_our_place(pid, config) {
@@ -142,9 +157,9 @@ fn candidate(pid: i32, config: &Path) -> Option<Candidate> {
 fn command_line(pid: i32) -> Option<Vec<u8>> {
     for _ in 0..MAX_READS {
         let words = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-        let name = || fs::read(format!("/proc/{pid}/comm")).unwrap_or_default();
-        // A master that is being reloaded has none for an instant.
-        if !words.is_empty() || !name().starts_with(NAME) || !is_alive(pid) {
+        // A master that is being reloaded has none for an instant. A thread of the kernel never has any.
+        let may_get_words = || origin(pid).is_some_and(|it| !it.has_ended && !it.is_of_kernel);
+        if !words.is_empty() || !may_get_words() {
             return Some(words);
         }
         std::thread::sleep(Duration::from_millis(1));
@@ -157,9 +172,12 @@ fn parse<'a>(mut words: impl Iterator<Item = &'a OsStr>) -> Arguments {
     let mut found = Arguments::default();
     while let Some(word) = words.next() {
         match word.as_bytes() {
-            b"--" => found
-                .files
-                .extend(words.by_ref().filter(|word| !word.is_empty()).map(PathBuf::from)),
+            b"--" => {
+                found.has_other_words = true;
+                found
+                    .files
+                    .extend(words.by_ref().filter(|word| !word.is_empty()).map(PathBuf::from));
+            }
             b"-f" => found.files.extend(words.next().map(PathBuf::from)),
             b"-p" => found.pid_file = words.next().map(PathBuf::from),
             b"-S" => found.master_socket = words.next().and_then(socket_path),
@@ -169,7 +187,8 @@ fn parse<'a>(mut words: impl Iterator<Item = &'a OsStr>) -> Arguments {
                 words.next();
             }
             // Flags, and the process ids after `-sf`.
-            _ => {}
+            word if word.starts_with(b"-") || word.iter().all(u8::is_ascii_digit) => {}
+            _ => found.has_other_words = true,
         }
     }
     found
@@ -215,6 +234,7 @@ fn origin(pid: i32) -> Option<Origin> {
     let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
     Some(Origin {
         has_ended: matches!(*fields.first()?, "Z" | "X"),
+        is_of_kernel: fields.get(6)?.parse::<u64>().ok()? & KERNEL_THREAD != 0,
         parent: fields.get(1)?.parse().ok()?,
         started: fields.get(19)?.parse().ok()?,
     })
@@ -258,10 +278,23 @@ mod tests {
     }
 
     #[test]
+    fn a_program_with_another_name_is_recognised_by_its_arguments() {
+        for (line, expected) in [
+            ("-W -S /run/m.sock -f a.cfg -p a.pid -sf 12 13", true),
+            ("-D -f a.cfg -p a.pid", true),
+            ("-f a.cfg", false),
+            ("haproxy -W -f a.cfg", false),
+            ("-p a.pid -- a.cfg", false),
+        ] {
+            assert_eq!(parse(line.split(' ').map(OsStr::new)).are_of_haproxy(), expected, "{line}");
+        }
+    }
+
+    #[test]
     fn the_newest_process_that_is_no_worker_is_chosen() {
         let candidate = |pid, parent, started, is_master| Candidate {
             pid,
-            origin: Origin { has_ended: false, parent, started },
+            origin: Origin { has_ended: false, is_of_kernel: false, parent, started },
             arguments: Arguments { is_master, ..Arguments::default() },
         };
         let found = choose(vec![

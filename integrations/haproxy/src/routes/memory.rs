@@ -3,9 +3,9 @@
 mod saved;
 
 use super::super::app::{App, Definition};
-use super::Routed;
 use super::claims::Claim;
 use super::plan::Plan;
+use super::{Routed, Used};
 use model::Text;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +31,12 @@ pub struct Memory {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Remembered {
+    /// The source of an app of Marathon.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    source: Option<Text>,
+    /// Whether the catalog has it with or without tasks. It is forgotten as soon as the catalog no longer has it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_defined: bool,
     /// The last definition that HAProxy has run with.
     #[serde(with = "saved::definition")]
     good: Option<Arc<Definition>>,
@@ -76,6 +82,17 @@ impl Memory {
         let mut before = std::mem::take(&mut self.apps);
         for used in &routed.used {
             let mut app = before.remove(&used.app).unwrap_or_default();
+
+            if let Some(source) = &used.source {
+                let is_other_app =
+                    app.source.as_deref().is_some_and(|known| known != source.as_str());
+                if is_other_app {
+                    app = Remembered::default();
+                }
+                app.source.get_or_insert_with(|| source.text().clone());
+                app.is_defined = used.is_defined;
+            }
+
             // HAProxy has not seen the definition of an app without tasks.
             if used.is_shown {
                 app.good = Some(Arc::clone(&used.definition));
@@ -88,6 +105,29 @@ impl Memory {
                 self.apps.insert(id.clone(), Remembered { held: Arc::default(), ..app });
             }
         }
+    }
+
+    /// Whether [`Memory::accept`] would leave the same apps with the same ports and hosts. They can change without a
+    /// reload, because an app without tasks is not in the configuration.
+    pub fn has_holders_of(&self, routed: &Routed) -> bool {
+        let is_remembered = |used: &Used| {
+            self.apps
+                .get(&used.app)
+                .is_some_and(|app| app.held == used.held && app.is_defined == used.is_defined)
+        };
+        let others = self.apps.keys().filter(|id| routed.left_out.contains(*id)).count();
+
+        routed.used.iter().all(is_remembered) && self.apps.len() == routed.used.len() + others
+    }
+
+    /// The source of the app that has this id.
+    pub fn source_of(&self, app: &str) -> Option<&str> {
+        self.apps.get(app)?.source.as_deref()
+    }
+
+    /// Whether any app has the name of its source in its id.
+    pub fn has_renamed_apps(&self) -> bool {
+        self.apps.keys().any(|id| id.contains('@'))
     }
 
     /// HAProxy or the renderer refuses the definition that these routes have for an app. Until it changes, the last
@@ -177,10 +217,10 @@ impl Memory {
         &self.held(app).assigned
     }
 
-    /// The apps that are known, but not among these: they have no tasks.
+    /// The apps that are known, but not among these, and may only lack tasks.
     pub(super) fn absent(&self, apps: &[App]) -> Vec<App> {
         let listed: BTreeSet<&Text> = apps.iter().map(|app| &app.id).collect();
-        let absent = self.apps.iter().filter(|(id, _)| !listed.contains(id));
+        let absent = self.apps.iter().filter(|(id, app)| !listed.contains(id) && !app.is_defined);
         let absent = absent.filter_map(|(id, app)| {
             let definition = Arc::clone(app.good.as_ref()?);
             Some(App { id: id.clone(), definition, ..App::default() })

@@ -44,6 +44,9 @@ fn app(id: &str, version: &str, service_ports: &[u16], labels: &[(&str, &str)]) 
     let endpoints: Vec<&str> = endpoints.iter().map(String::as_str).collect();
     App {
         distance: 0,
+        source: None,
+        is_defined: false,
+        is_suspended: false,
         id: id.into(),
         definition: Arc::new(Definition {
             kind,

@@ -1,7 +1,7 @@
 //! View → apps → routes → configuration.
 
-use crate::apps::Apps;
 use crate::apps::datacenters::{self, Place};
+use crate::apps::{Apps, namesakes};
 use crate::configuration::Configuration;
 use crate::render::{Rendered, render, update};
 use crate::routes::{Memory, Routed, routes};
@@ -44,7 +44,10 @@ pub struct Built {
 impl Inputs {
     /// With the apps of these datacenters.
     pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> Held<Inputs> {
-        Ok(Inputs { apps: Arc::new(datacenters::apps(views, &options)?), options, memory })
+        let mut apps = datacenters::apps(views, &options)?;
+        namesakes::rename(&mut apps.apps, &options, &memory);
+
+        Ok(Inputs { apps: Arc::new(apps), options, memory })
     }
 
     /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since this was built. `None`
@@ -58,7 +61,12 @@ impl Inputs {
         }
         let mut routes = Vec::new();
         for (old, new) in old.iter().zip(new) {
-            if old.id != new.id || old.definition != new.definition {
+            let is_same_app =
+                old.id == new.id && old.source == new.source && old.is_defined == new.is_defined;
+            if !is_same_app
+                || old.definition != new.definition
+                || old.is_suspended != new.is_suspended
+            {
                 return None;
             }
             if (old.since, &old.tasks) != (new.since, &new.tasks) {

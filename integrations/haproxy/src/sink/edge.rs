@@ -11,7 +11,7 @@ use crate::apps::datacenters::Datacenters;
 use crate::configuration::Configuration;
 use crate::process::{Deployed, Process};
 use crate::refusals::{Newest, Selection};
-use crate::routes::Memory;
+use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Mode, Server, Socket};
 use crate::settings::Options;
 use catalog::View;
@@ -19,7 +19,7 @@ use model::Index;
 use rutter_core::{Applied, Diagnostic};
 use sinks::mutex::lock;
 use sinks::{Reload, ServerState, Way};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
@@ -32,6 +32,8 @@ pub struct Edge {
     /// The templates that could not be read with the options.
     unread_templates: Vec<Diagnostic>,
     memory: Arc<Memory>,
+    /// The routes that were last compared with the memory. Most views change only tasks, and leave them as they are.
+    compared: Weak<Routed>,
     newest: Newest,
     reviews: Reviews,
     datacenters: Datacenters,
@@ -66,6 +68,7 @@ impl Edge {
         let socket = Socket::new(process.socket());
         Edge {
             memory: Arc::new(file::load(&process)),
+            compared: Weak::new(),
             live: Live::new(socket, options.runtime, options.hard_stop_after),
             files: Files::new(process.clone()),
             newest: Arc::default(),
@@ -234,9 +237,14 @@ impl Edge {
 
     /// Notes that HAProxy has this structure, and the same servers as far as possible.
     fn note_loaded(&mut self, built: &Built) {
-        if self.loaded.as_ref().is_none_or(|(_, structure)| *structure != built.structure) {
+        let is_new =
+            self.loaded.as_ref().is_none_or(|(_, structure)| *structure != built.structure);
+        let is_routed_anew = self.compared.as_ptr() != Arc::as_ptr(&built.routed);
+        if is_new || is_routed_anew && !self.memory.has_holders_of(&built.routed) {
             Arc::make_mut(&mut self.memory).accept(&built.routed);
         }
+
+        self.compared = Arc::downgrade(&built.routed);
         self.loaded = Some((Arc::clone(&built.configuration), built.structure.clone()));
         self.files.follow(&built.configuration, &self.memory);
     }

@@ -11,8 +11,8 @@ use algorithms::Backoff;
 use imbl::ordmap::DiffItem;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube::api::{Api, DeleteParams, PostParams, Preconditions, Resource, ResourceExt};
-use rutter_core::{Diagnostic, RunsOn};
+use kube::api::{Api, DeleteParams, ListParams, PostParams, Preconditions, Resource, ResourceExt};
+use rutter_core::{BoxFuture, Diagnostic, Job, JobStatus, Trial};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// How long a write may take, with the webhooks that admit it.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
 
+/// After this time without the response to a request, another node may take over. It is shorter than [`WRITE_LIMIT`],
+/// because a network that drops packets must not delay changes for that long.
+const SILENCE_LIMIT: Duration = Duration::from_secs(5);
+
 /// How often the objects of one Service are changed back without a pause, in case that something else keeps changing them.
 const MAX_REPAIRS: u32 = 10;
 const REPAIR_PERIOD: Duration = Duration::from_secs(10);
@@ -35,9 +39,13 @@ pub struct Progress {
     /// The exports that it has tried last, each at least once.
     pub tried: Option<Exports>,
     pub has_failed: bool,
-    /// Whether another node writes.
-    pub is_standby: bool,
     pub complaints: Vec<Diagnostic>,
+    /// Whether the API server cannot be used at all. A Service that it refuses would be refused to any node.
+    is_cut_off: bool,
+    /// Since when the writer waits for the response to a request.
+    waits_since: Option<Instant>,
+    /// When it last had nothing left to write.
+    succeeded: Option<Instant>,
 }
 
 /// The writer of one sink.
@@ -49,41 +57,89 @@ pub struct Writer {
     pub progress: watch::Sender<Progress>,
 }
 
-impl Writer {
-    /// Writes whenever this node has the lease.
-    pub async fn run(self, mut runs_on: watch::Receiver<RunsOn>) {
-        loop {
-            let now = runs_on.borrow_and_update().clone();
-            self.progress.send_replace(Progress {
-                is_standby: matches!(now, RunsOn::Other(_)),
-                ..Progress::default()
-            });
-            tokio::select! {
-                never = self.write(), if now == RunsOn::ThisServer => match never {},
-                Ok(()) = runs_on.changed() => {}
-                else => return,
-            }
-        }
+impl Job for Writer {
+    fn work(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let _term = Term(&self.progress);
+            match self.write().await {}
+        })
     }
 
+    fn try_out(&self) -> BoxFuture<'_, Trial> {
+        Box::pin(async {
+            match self.probe().await {
+                Ok(()) => Trial::Succeeded,
+                Err(_) => Trial::Failed,
+            }
+        })
+    }
+
+    fn status(&self) -> JobStatus {
+        let progress = self.progress.borrow();
+        let is_silent = progress.waits_since.is_some_and(|since| since.elapsed() > SILENCE_LIMIT);
+        let is_failing = progress.is_cut_off || is_silent;
+
+        // An idle writer follows the objects, so its last success is now.
+        let is_idle = !is_failing && progress.waits_since.is_none();
+        let age = |at: Instant| if is_idle { Duration::ZERO } else { at.elapsed() };
+
+        JobStatus { is_failing, since_success: progress.succeeded.map(age), ..JobStatus::default() }
+    }
+}
+
+/// Forgets the writer's progress when its lease ends.
+struct Term<'w>(&'w watch::Sender<Progress>);
+
+impl Drop for Term<'_> {
+    fn drop(&mut self) {
+        self.0.send_replace(Progress::default());
+    }
+}
+
+impl Writer {
     async fn write(&self) -> Infallible {
         let mut retry = RETRY;
         loop {
             let Ok(Err(failure)) = timeout(LIST_PERIOD, self.follow(&mut retry)).await else {
                 continue;
             };
-            let complaints =
-                vec![Diagnostic { cause: "API server cannot be used", detail: failure.text }];
-            self.progress.send_replace(Progress {
-                has_failed: true,
-                complaints,
-                ..Progress::default()
+
+            let complaint = Diagnostic { cause: "API server cannot be used", detail: failure.text };
+            self.progress.send_modify(|progress| {
+                progress.tried = None;
+                progress.has_failed = true;
+                progress.is_cut_off = true;
+                progress.complaints = vec![complaint];
             });
             sleep(retry.next_wait().max(failure.retry_after)).await;
         }
     }
 
+    /// Lists one object of each kind that the writer needs.
+    async fn probe(&self) -> Result<(), Failure> {
+        let client = self.config.connection.client().await?;
+        let name = self.config.namespace.as_deref().unwrap_or(client.default_namespace());
+        let one = ListParams::default().limit(1);
+
+        let services = Api::<Service>::namespaced(client.clone(), name);
+        within(SILENCE_LIMIT, services.list(&one)).await?;
+
+        let slices = Api::<EndpointSlice>::namespaced(client.clone(), name);
+        within(SILENCE_LIMIT, slices.list(&one)).await?;
+
+        Ok(())
+    }
+
+    /// Notes that a request begins. The sink is not woken for it.
+    fn begin_request(&self) {
+        self.progress.send_if_modified(|progress| {
+            progress.waits_since = Some(Instant::now());
+            false
+        });
+    }
+
     async fn follow(&self, retry: &mut Backoff) -> Result<Infallible, Failure> {
+        self.begin_request();
         let client = self.config.connection.client().await?;
         let name = self.config.namespace.as_deref().unwrap_or(client.default_namespace());
         let mut namespace = Namespace {
@@ -105,6 +161,11 @@ impl Writer {
                 .join(",");
         let (mut services, mut slices) =
             (namespace.services.list(None).await?, namespace.slices.list(Some(&labels)).await?);
+        self.progress.send_modify(|progress| {
+            progress.is_cut_off = false;
+            progress.waits_since = None;
+        });
+
         let mut wanted = self.wanted.clone();
         let mut exports = wanted
             .wait_for(Option::is_some)
@@ -137,7 +198,10 @@ impl Writer {
                     exports = new;
                 }
                 () = sleep_until(work.retry_at.unwrap_or_else(Instant::now)), if work.retry_at.is_some() => work.retry(),
-                () = std::future::ready(()), if !work.due.is_empty() => namespace.write_next(&exports).await?,
+                () = std::future::ready(()), if !work.due.is_empty() => {
+                    self.begin_request();
+                    namespace.write_next(&exports).await?;
+                }
             }
         }
     }
@@ -196,8 +260,9 @@ impl Work {
         Progress {
             tried: Some(exports.clone()),
             has_failed: self.complaints.values().any(|(_, is_repeated)| *is_repeated),
-            is_standby: false,
             complaints: self.complaints.values().map(|(it, _)| it.clone()).collect(),
+            succeeded: Some(Instant::now()),
+            ..Progress::default()
         }
     }
 }

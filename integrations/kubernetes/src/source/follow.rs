@@ -39,7 +39,7 @@ impl Source for Follower {
 
 async fn follow(config: Arc<Config>, publisher: Publisher) {
     let (mut known, began) =
-        (Known::new(Config::clone(&config), publisher.take_earlier()), Instant::now());
+        (Known::new(Config::clone(&config), publisher.take_earlier().instances), Instant::now());
     let ((sender, mut received), mut updates) = (mpsc::channel(MAX_UPDATES), Vec::new());
     let mut readers = BTreeMap::new();
     publisher.reads_every(config.interval);

@@ -44,7 +44,7 @@ const INTERVAL: Key = Key::duration(
     Duration::from_secs(1),
     Duration::from_secs(3600),
 );
-const STALE_AFTER: Key = Key::duration(
+pub(super) const STALE_AFTER: Key = Key::duration(
     "stale_after",
     "how long a namespace may be unreadable before its instances are critical, or 0 for ever",
     Duration::ZERO,

@@ -19,6 +19,8 @@ pub struct App {
     pub definition: Arc<Definition>,
     /// With this many tasks, those that are missing have ended.
     pub wanted: usize,
+    /// Whether it is scaled to zero tasks.
+    pub is_suspended: bool,
     /// Its tasks.
     pub tasks: Vec<Task>,
     /// Whether there are tasks that cannot be read.
@@ -42,6 +44,8 @@ pub struct Task {
     pub agent: Text,
     /// The version of its app when it started.
     pub version: Text,
+    /// What Marathon has said about that version, if it is not the current one.
+    pub old_version: OldVersion,
     /// Its state.
     pub state: State,
     /// The ports of the host that it was given.
@@ -56,6 +60,18 @@ pub struct Task {
     pub readiness: Readiness,
     /// When it started. Up to 1.4, a task with a persistent volume starts again under its id.
     pub started: Text,
+}
+
+/// The result of looking up an earlier version of an app.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum OldVersion {
+    /// It was not looked up, or that has failed.
+    #[default]
+    Unknown,
+    /// Its definition.
+    Found(Arc<Definition>),
+    /// Marathon no longer has it.
+    Forgotten,
 }
 
 /// The state of a readiness check. Marathon runs it only for the new tasks of a deployment, and sends no event for it.
@@ -110,6 +126,11 @@ impl State {
 }
 
 impl Task {
+    /// Whether it was started before its app got this definition.
+    pub fn is_older_than(&self, definition: &Definition) -> bool {
+        !self.version.is_empty() && self.version < definition.since
+    }
+
     /// The phase, for an app with this number of health checks.
     pub fn phase(&self, checks: usize) -> Phase {
         let is_alive = self.health.iter().all(|result| result.is_alive == Some(true));
@@ -208,6 +229,7 @@ pub fn one(app: &types::App) -> App {
         id: Text::new(&app.id),
         definition: Arc::new(Definition::of(app, &mut wrong)),
         wanted: usize::try_from(app.instances.unwrap_or(1)).unwrap_or(usize::MAX),
+        is_suspended: app.instances == Some(0),
         ..App::default()
     };
     // Between deployments, results of readiness checks are left over from the last one.

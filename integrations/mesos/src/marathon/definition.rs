@@ -2,7 +2,7 @@
 
 use super::ports::{self, Mode, Port};
 use super::types::{self, HealthCheck, Part, text};
-use model::{AppCheck, Text, TextMap};
+use model::{AppCheck, TaskPort, Text, TextMap};
 use std::sync::Arc;
 
 /// The label of an app that replaces another one step by step. Load balancers need the number of its tasks, and when it
@@ -23,6 +23,8 @@ pub struct Definition {
     pub labels: TextMap,
     /// Its ports.
     pub ports: Vec<Port>,
+    /// In place of `ports`, for the definition that was restored from the row of one task: the ports of that task.
+    pub task_ports: Option<Vec<TaskPort>>,
     /// The number of health checks.
     pub checks: usize,
     /// Whether a deployment waits for a readiness check.
@@ -65,6 +67,7 @@ impl Definition {
             since,
             labels,
             ports,
+            task_ports: None,
             checks: given.len(),
             has_readiness: matches!(&app.readiness_checks, Some(Part(Ok(all))) if !all.is_empty()),
             has_own_address: ports::mode(app) == Mode::Container,

@@ -73,7 +73,7 @@ pub async fn follow(upstream: Upstream, resync: Duration, publisher: Publisher) 
     let mut stream = pin!(stream::follow(upstream.clone(), sender));
     let mut known = Known::default();
     known.set_framework(DEFAULT_FRAMEWORK);
-    publisher.take_earlier().iter().for_each(|row| known.had(row));
+    known.resume(publisher.take_earlier());
     publisher.reads_every(resync);
     let mut watcher = Watcher {
         upstream,

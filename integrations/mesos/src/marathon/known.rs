@@ -7,22 +7,26 @@
 //! app has as many tasks as it should have. The loss guard does not hold those. Their ids are remembered for a while,
 //! also because Marathon may still list a task that has just ended.
 
+mod absent;
 mod earlier;
 mod listing;
 mod service_ports;
+mod task;
 
-use super::app::{App, Apps, Health, Readiness, State, Task, addresses, host_ports, one};
+use super::app::{App, Apps, Health, Readiness, State, Task, one};
 use super::definition::{Definition, reversed};
 use super::events::{Action, Status};
-use super::types::text;
 use crate::hosts::Hosts;
 use crate::task::container;
+use absent::{Absent, Lacking};
+use earlier::Resumed;
 use listing::instance_id;
 use model::Text;
-use rutter_core::{Diagnostic, Listed, Set};
+use rutter_core::{Diagnostic, Set};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use task::KnownTask;
 use tokio::time::Instant;
 
 /// The state of a task whose agent is gone. It ends unless the agent returns.
@@ -49,8 +53,11 @@ pub struct Known {
     /// What the last read of all apps, and that of all pods, could not read.
     complaints: BTreeMap<Scope, Vec<Diagnostic>>,
     changed: Changed,
-    /// The tasks from before the start by app, until that is read, each with whether it was in use.
-    earlier: BTreeMap<Text, BTreeMap<Text, bool>>,
+    /// The tasks from before the start by app, until that is read.
+    earlier: BTreeMap<Text, BTreeSet<Text>>,
+    /// The rows of the tasks from before the start, until Marathon names each task.
+    resumed: BTreeMap<Text, Resumed>,
+    absent: BTreeMap<Text, Absent>,
     /// The apps whose instances are made again for the next set.
     outdated: BTreeSet<Text>,
     /// The apps with a service port of another; `None` if they must be found again.
@@ -82,19 +89,11 @@ impl Changed {
 struct KnownApp {
     definition: Arc<Definition>,
     is_pod: bool,
+    is_suspended: bool,
     /// Whether it has tasks that cannot be read.
     is_partial: bool,
     tasks: BTreeMap<Text, KnownTask>,
     complaints: Vec<Diagnostic>,
-}
-
-#[derive(Debug, Default)]
-struct KnownTask {
-    task: Task,
-    /// The definition when it started.
-    definition: Arc<Definition>,
-    /// The instance that is published, made when it is needed; `None` inside if the task cannot be one.
-    listed: Option<Option<Listed>>,
 }
 
 #[derive(Debug)]
@@ -223,6 +222,9 @@ impl Known {
         };
         for (name, app) in gone {
             let is_deleted = scope.is_single() || read.deleted.contains(&name);
+            if !is_deleted && let Some(defined) = app.defined() {
+                self.keep_absent(name.clone(), defined);
+            }
             self.outdated.insert(name);
             self.shared_ports = None;
             for id in app.tasks.into_keys() {
@@ -234,6 +236,7 @@ impl Known {
                 }
             }
         }
+        self.review_absent(scope, &Lacking { listed: &listed, deleted: &read.deleted }, now);
         if matches!(scope, Scope::All | Scope::Pods) {
             self.complaints.insert(scope.clone(), read.complaints);
             self.outdated.extend(std::mem::replace(&mut self.unread[scope.lane()], read.unread));
@@ -251,11 +254,18 @@ impl Known {
         let earlier = self.earlier.remove(&read_id).unwrap_or_default();
         if !self.changed.contains(&read_id) {
             known.define(read.definition, read.complaints, &mut self.shared_ports);
+            known.is_suspended = read.is_suspended;
+            self.absent.remove(&read_id);
         }
         let mut before = std::mem::take(&mut known.tasks);
         let mut ended = Vec::new();
-        for mut task in read.tasks {
+        for task in read.tasks {
             let id = task.id.clone();
+            let resumed = self.resumed.remove(&id);
+            if let Some(resumed) = &resumed {
+                self.hosts.assume(&task.host, resumed.host_addresses());
+            }
+
             let previous = before.remove(&id);
             if self.changed.contains(&id) {
                 // Its state is newer than the response, but its definition may still be missing.
@@ -266,14 +276,7 @@ impl Known {
                 ended.push((id, true));
             } else if self.ended.get(&id).is_none_or(|ended| ended.admits(&task, now)) {
                 self.ended.remove(&id);
-                let is_ready = |it: &KnownTask| {
-                    it.task.readiness == Readiness::Ready && it.task.state != State::Staging
-                };
-                if task.readiness == Readiness::Unknown
-                    && previous.as_ref().map_or(earlier.get(&id) == Some(&true), is_ready)
-                {
-                    task.readiness = Readiness::Ready;
-                }
+                let previous = previous.or_else(|| resumed?.task());
                 let next = KnownTask::new(task, previous, &known.definition);
                 known.tasks.insert(id, next);
             }
@@ -282,7 +285,7 @@ impl Known {
         if is_complete && !read.is_partial {
             self.set.ended.extend(
                 earlier
-                    .keys()
+                    .iter()
                     .filter(|id| !known.tasks.contains_key(*id))
                     .map(|id| instance_id(id)),
             );
@@ -322,10 +325,13 @@ impl Known {
                 self.outdated.insert(read.id.clone());
                 let known = self.apps.entry(read.id).or_default();
                 known.define(read.definition, read.complaints, &mut self.shared_ports);
+                known.is_suspended = read.is_suspended;
+                self.absent.remove(definition.id.as_str());
                 vec![app(&definition.id)]
             }
             Action::RemoveApp(id) => {
                 let removed = self.apps.remove(id.as_str()).unwrap_or_default();
+                self.absent.remove(id.as_str());
                 removed.tasks.into_keys().for_each(|task| self.end(task, true, now));
                 self.outdated.insert(Text::new(&id));
                 self.shared_ports = None;
@@ -395,10 +401,12 @@ impl Known {
         // The checks of a pod's container, and of an app that was not read, are not known either.
         let may_wait = app.definition.has_readiness || app.definition.app.is_none();
         let readiness = if may_wait { Readiness::Unknown } else { Readiness::Ready };
-        let known = app.tasks.entry(id.clone()).or_insert_with(|| KnownTask {
-            task: Task { id, readiness, ..Task::default() },
-            definition: Arc::clone(&app.definition),
-            ..KnownTask::default()
+        let known = app.tasks.entry(id.clone()).or_insert_with(|| {
+            self.resumed.get(&id).and_then(Resumed::task).unwrap_or_else(|| KnownTask {
+                task: Task { id, readiness, ..Task::default() },
+                definition: Arc::clone(&app.definition),
+                ..KnownTask::default()
+            })
         });
         known.take_over(status, state);
         vec![scope]
@@ -441,6 +449,7 @@ impl Known {
     /// Remembers a task that is gone for a reason.
     fn end(&mut self, id: Text, is_final: bool, now: Instant) {
         self.changed.insert(id.clone());
+        self.resumed.remove(&id);
         self.set.ended.extend([instance_id(&id)]);
         let ended =
             self.ended.entry(id).or_insert(Ended { at: now, is_final, started: Text::EMPTY });
@@ -450,6 +459,9 @@ impl Known {
     /// Forgets tasks that ended long ago. The source has run since `began`.
     pub fn forget(&mut self, began: Instant, now: Instant) {
         self.set.ended.expire(now - began);
+        if now - began >= MEMORY {
+            self.resumed.clear();
+        }
         self.ended.retain(|_, ended| now.duration_since(ended.at) < MEMORY);
         while self.ended.len() > MAX_ENDED {
             self.ended.pop_first();
@@ -476,62 +488,6 @@ impl KnownApp {
     /// Has the instances of all tasks made again.
     fn list_again(&mut self) {
         self.tasks.values_mut().for_each(|task| task.listed = None);
-    }
-}
-
-impl KnownTask {
-    /// A task that was read, with the definition that it started with.
-    fn new(mut task: Task, previous: Option<KnownTask>, current: &Arc<Definition>) -> KnownTask {
-        let definition = definition_of(&task, previous.as_ref(), current);
-        if let Some(previous) = &previous {
-            task.keep_health(&previous.task, definition.checks);
-        }
-        match previous {
-            Some(previous) if previous.task == task && previous.definition == definition => {
-                previous
-            }
-            _ => KnownTask { task, definition, listed: None },
-        }
-    }
-
-    /// The same task with the definition that it started with, which a read contains.
-    fn redefined(mut self, read: &Task, current: &Arc<Definition>) -> KnownTask {
-        let definition = definition_of(read, Some(&self), current);
-        if self.definition != definition {
-            (self.definition, self.listed) = (definition, None);
-        }
-        self
-    }
-
-    /// Takes over what an event says; one about a task that is killed or unreachable says no more than that.
-    fn take_over(&mut self, status: &Status, state: State) {
-        let task = &mut self.task;
-        task.state = state;
-        self.listed = None;
-        if task.host.is_empty() {
-            task.host = text(&status.host);
-            task.agent = text(&status.slave_id);
-            task.version = text(&status.version);
-        }
-        if let Some(ports) = status.ports.as_deref().filter(|ports| !ports.is_empty()) {
-            task.host_ports = host_ports(ports);
-        }
-        if let Some(own) = status.ip_addresses.as_deref().filter(|own| !own.is_empty()) {
-            task.addresses = addresses(own);
-        }
-    }
-}
-
-/// The definition that a task started with: the app's current one, unless that is newer than the task.
-fn definition_of(
-    task: &Task,
-    previous: Option<&KnownTask>,
-    current: &Arc<Definition>,
-) -> Arc<Definition> {
-    let is_old = !task.version.is_empty() && task.version < current.since;
-    match previous {
-        Some(previous) if is_old => Arc::clone(&previous.definition),
-        _ => Arc::clone(task.definition.as_ref().unwrap_or(current)),
     }
 }
 

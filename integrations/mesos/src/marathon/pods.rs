@@ -55,6 +55,8 @@ struct Instance {
     id: String,
     agent_hostname: Option<String>,
     agent_id: Option<String>,
+    /// Such as `/v2/pods/web::versions/2024-01-05T08:00:00.001Z`.
+    spec_reference: Option<String>,
     networks: Option<Vec<NetworkStatus>>,
     containers: Option<Vec<ContainerStatus>>,
 }
@@ -129,12 +131,17 @@ fn one(pod: &Pod) -> App {
         cause: "part of a pod cannot be read",
         detail: format!("pod {}: {why}", pod.id.escape_debug()),
     };
-    let name = reversed(&pod.id);
+    let definition = Definition {
+        name: reversed(&pod.id),
+        since: text(&pod.spec.version),
+        ..Definition::default()
+    };
     App {
         id: Text::new(&pod.id),
-        definition: Arc::new(Definition { name, ..Definition::default() }),
+        definition: Arc::new(definition),
         // This is its status, as it would be looked up.
         wanted: 0,
+        is_suspended: false,
         tasks,
         is_partial: false,
         complaints: wrong.into_iter().map(complaint).collect(),
@@ -175,6 +182,7 @@ fn definition(pod: &Pod, container: &Container, wrong: &mut Vec<String>) -> Defi
         name: reversed(&pod.id),
         since: text(&pod.spec.version),
         ports: endpoints.collect(),
+        task_ports: None,
         labels: of_pod.pairs().iter().chain(own.pairs().iter()).cloned().collect(),
         checks: usize::from(container.health_check.is_some()),
         has_readiness: false,
@@ -214,8 +222,11 @@ fn task(
         .map(|is_alive| Health { is_alive, cause: Text::EMPTY });
     let own = instance.networks.iter().flatten().flat_map(|network| network.addresses.iter());
     let own = own.flatten().map(|address| Address { ip_address: Some(address.clone()) });
+    let version =
+        instance.spec_reference.as_deref().and_then(|path| path.rsplit_once("::versions/"));
     Task {
         id: Text::from(id),
+        version: version.map_or(Text::EMPTY, |(_, version)| Text::new(version)),
         name: Some(Text::new(&status.name)),
         definition: definition.cloned(),
         host: text(&instance.agent_hostname),

@@ -2,8 +2,8 @@
 
 use super::app::{self, Apps};
 use super::known::{Scope, is_below};
-use super::pods;
 use super::types::explained;
+use super::{pods, versions};
 use futures_util::StreamExt;
 use gocompat::url::{path_escape, query_escape};
 use model::Text;
@@ -12,6 +12,7 @@ use serde::Deserialize;
 use sources::deadline::Deadline;
 use sources::upstream::{Upstream, UpstreamError};
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::timeout;
 
 /// The largest response that is read. A task has about a kilobyte.
 pub const MAX_RESPONSE: usize = 256 << 20;
@@ -28,8 +29,14 @@ const MAX_LOOKUPS: usize = 8;
 /// source its permissions. A lookup fails in the same way then, so it confirms nothing.
 const MANY_APPS: usize = 5;
 
-/// The ids of the tasks that each app is known to have.
-pub type Expected = BTreeMap<Text, Vec<Text>>;
+/// What is known before a read, and decides what is looked up after it.
+#[derive(Debug, Default)]
+pub struct Expected {
+    /// The ids of the tasks that each app is known to have; empty unless all apps are read.
+    pub apps: BTreeMap<Text, Vec<Text>>,
+    /// The ids of the tasks whose own definition is known.
+    pub settled: BTreeSet<Text>,
+}
 
 /// What was read, completely.
 #[derive(Debug)]
@@ -61,18 +68,31 @@ pub async fn read(
     expected: Expected,
     deadline: Deadline,
 ) -> Result<Found, Diagnostic> {
+    let has_versions = scope != Scope::Pods;
     let mut found = request(&upstream, scope, &deadline).await?;
+
     if let Found::Apps(apps) = &mut found {
         // The loss guard decides about those that are not looked up in time.
         let _ =
-            tokio::time::timeout(deadline.limit(), look_up(&upstream, apps, &expected, &deadline))
-                .await;
+            timeout(deadline.limit(), look_up(&upstream, apps, &expected.apps, &deadline)).await;
+
+        // The next read repeats what is not looked up in time.
+        if has_versions {
+            let lookups = versions::look_up(&upstream, apps, &expected.settled, &deadline);
+            let _ = timeout(deadline.limit(), lookups).await;
+        }
     }
+
     Ok(found)
 }
 
 /// Reads each app by itself that is missing in a list, or that lacks tasks there which it should have.
-async fn look_up(upstream: &Upstream, list: &mut Apps, expected: &Expected, deadline: &Deadline) {
+async fn look_up(
+    upstream: &Upstream,
+    list: &mut Apps,
+    expected: &BTreeMap<Text, Vec<Text>>,
+    deadline: &Deadline,
+) {
     let listed: BTreeMap<&Text, &app::App> = list.apps.iter().map(|app| (&app.id, app)).collect();
     let lacks = |app: &app::App, tasks: &[Text]| {
         let has: BTreeSet<&Text> = app.tasks.iter().map(|task| &task.id).collect();

@@ -10,7 +10,7 @@ use super::objects::{Record, Update};
 use super::state::{Marks, Snapshot, StateOnly};
 use super::task::{State, Task};
 use super::tasks::{Tasks, key};
-use model::{InstanceId, Text};
+use model::{Instance, InstanceId, Mesos, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +35,8 @@ pub struct Cluster {
     /// The instances that ended, and the ids of the tasks that changed, since the last set.
     pub ended: Vec<InstanceId>,
     pub changed: BTreeSet<Text>,
+    /// Those of the ended instances whose agent was removed. Nobody knows whether they still run.
+    pub given_up: Vec<InstanceId>,
     /// Whether anything else may have changed since then.
     pub is_more_changed: bool,
     /// The instances from before the start, each with the id of its task.
@@ -63,6 +65,26 @@ impl Cluster {
     /// The tasks of the last read by their text, with which the next one saves parsing.
     pub fn marks(&self) -> Arc<Marks> {
         Arc::clone(&self.marks)
+    }
+
+    /// Notes an instance from before the start.
+    pub fn resume(&mut self, row: &Instance) {
+        let Some(Mesos::Task(task)) = row.mesos.as_deref() else { return };
+        self.earlier.push((row.id.clone(), task.id.clone()));
+
+        // The master does not list the agent of an unreachable task, so only the row says where that task is.
+        self.agents.entry(task.agent.clone()).or_insert_with(|| {
+            let host = row.node.text().clone();
+            let reached_at =
+                task.host_addresses.first().map_or(host.clone(), |ip| ip.to_string().into());
+            Arc::new(Agent {
+                id: task.agent.clone(),
+                host,
+                reached_at,
+                is_gone: true,
+                ..Agent::default()
+            })
+        });
     }
 
     /// Takes over a whole read. `now` is the time since the start. One that lacks tasks without a reason is to be
@@ -174,6 +196,8 @@ impl Cluster {
                 let id = Text::new(&record.agent_removed.agent.0);
                 self.agents.remove(&id);
                 self.ended.extend(ids::of_agent(&id));
+                let tasks = self.tasks.iter().filter(|task| task.agent == id);
+                self.given_up.extend(tasks.flat_map(|task| ids::of_task(task)));
                 self.end_tasks(|task| task.agent == id);
                 Effect::CHANGED
             }

@@ -18,3 +18,14 @@ pub fn of_framework(id: &Text) -> [InstanceId; 1] {
 pub fn of_agent(id: &Text) -> [InstanceId; 1] {
     [InstanceId::new(format!("mesos-agent:{id}"))]
 }
+
+/// The id of a master.
+pub fn of_master(host: &str, port: u16) -> InstanceId {
+    InstanceId::new(format!("mesos-master:{host}:{port}"))
+}
+
+/// The host in the id of a master.
+pub fn host_of_master(id: &InstanceId) -> Option<&str> {
+    let (host, _port) = id.as_str().strip_prefix("mesos-master:")?.rsplit_once(':')?;
+    Some(host)
+}

@@ -34,6 +34,8 @@ pub struct Listing {
     /// The agent of each task whose agent or framework is not listed.
     waiting: BTreeMap<Text, Text>,
     masters: Masters,
+    /// The addresses that agents and frameworks had before the start, until the first set.
+    earlier_addresses: BTreeMap<InstanceId, Vec<IpAddr>>,
     set: Set,
 }
 
@@ -46,6 +48,43 @@ struct Place {
 }
 
 impl Listing {
+    /// Notes the addresses of an instance from before the start. They count while its host's name cannot be resolved.
+    pub fn resume(&mut self, row: &Instance, hosts: &mut Hosts) {
+        match row.mesos.as_deref() {
+            Some(
+                Mesos::Agent(MesosAgent { addresses, .. })
+                | Mesos::Framework(MesosFramework { addresses, .. }),
+            ) => {
+                self.earlier_addresses.insert(row.id.clone(), addresses.clone());
+            }
+            Some(Mesos::Master(master)) => {
+                if let Some(host) = ids::host_of_master(&row.id) {
+                    hosts.assume(&Text::new(host), &master.addresses);
+                }
+            }
+            Some(Mesos::Task(_)) | None => {}
+        }
+    }
+
+    /// Gives the names of agents and frameworks their earlier addresses, now that the master has said which names they have.
+    fn assume_earlier(&mut self, cluster: &Cluster, hosts: &mut Hosts) {
+        let earlier = std::mem::take(&mut self.earlier_addresses);
+        if earlier.is_empty() {
+            return;
+        }
+
+        let agents =
+            cluster.agents.values().map(|agent| (ids::of_agent(&agent.id), &agent.reached_at));
+        let frameworks =
+            cluster.frameworks.values().map(|it| (ids::of_framework(&it.id), framework_host(it)));
+
+        for ([id], host) in agents.chain(frameworks) {
+            if let Some(addresses) = earlier.get(&id) {
+                hosts.assume(host, addresses);
+            }
+        }
+    }
+
     /// The set of a cluster. `now` is the time since the start.
     pub fn set(
         &mut self,
@@ -56,6 +95,9 @@ impl Listing {
     ) -> Set {
         self.set.ended.expire(now);
         self.set.ended.extend(cluster.ended.drain(..));
+        self.set.given_up.expire(now);
+        self.set.given_up.extend(cluster.given_up.drain(..));
+        self.assume_earlier(cluster, hosts);
         if std::mem::take(&mut cluster.is_more_changed) || self.masters != *masters {
             self.masters = masters.clone();
             self.place(cluster, hosts);
@@ -84,7 +126,7 @@ impl Listing {
         let agents = cluster.agents.values().filter(|agent| !agent.is_gone);
         instances.extend(agents.map(|is| agent(is, hosts.addresses(&is.reached_at))));
         let frameworks = cluster.frameworks.values();
-        instances.extend(frameworks.map(|is| framework(is, framework_addresses(is, hosts))));
+        instances.extend(frameworks.map(|is| framework(is, hosts.addresses(framework_host(is)))));
         instances.extend(self.masters.list(hosts).into_iter().map(|(at, is)| master(&at.host, is)));
         complaints.extend(unresolved(cluster, hosts));
         complaints.extend(
@@ -207,8 +249,9 @@ fn unresolved(cluster: &Cluster, hosts: &Hosts) -> Vec<Diagnostic> {
     hosts.unresolved().take(MAX_NAMED).map(complaint).collect()
 }
 
-fn framework_addresses(framework: &Framework, hosts: &mut Hosts) -> Vec<IpAddr> {
-    hosts.addresses(framework.pid.as_ref().map_or(&framework.host, |pid| &pid.host))
+/// The host at which the scheduler of a framework is reached.
+fn framework_host(framework: &Framework) -> &Text {
+    framework.pid.as_ref().map_or(&framework.host, |pid| &pid.host)
 }
 
 fn framework(is: &Framework, addresses: Vec<IpAddr>) -> Listed {
@@ -222,7 +265,7 @@ fn framework(is: &Framework, addresses: Vec<IpAddr>) -> Listed {
         ..Check::default()
     });
     let tags = [is.name.clone()];
-    let host = is.pid.as_ref().map_or(&is.host, |pid| &pid.host);
+    let host = framework_host(is);
     let facts = MesosFramework { name: is.name.clone(), addresses, port, is_active: is.is_active };
     let mut listed = member(id, "mesos-framework", host, port, Mesos::Framework(facts));
     listed.registration.instance.tags = tags.into();
@@ -237,7 +280,7 @@ fn agent(is: &Agent, addresses: Vec<IpAddr>) -> Listed {
 }
 
 fn master(host: &Text, is: model::MesosMaster) -> Listed {
-    let id = InstanceId::new(format!("mesos-master:{host}:{}", is.port));
+    let id = ids::of_master(host, is.port);
     let (port, is_leader) = (is.port, is.is_leader);
     let mut listed = member(id, "mesos-master", host, port, Mesos::Master(is));
     if is_leader {

@@ -10,7 +10,6 @@ use super::masters::Masters;
 use super::state::{Marks, Snapshot};
 use crate::hosts::Hosts;
 use crate::lookups::Lookups;
-use model::Mesos;
 use rutter_core::{Diagnostic, Publisher};
 use std::pin::pin;
 use std::sync::Arc;
@@ -53,15 +52,17 @@ impl Tracker {
     pub fn new(publisher: Publisher, masters: Masters) -> Tracker {
         let now = Instant::now();
         let mut cluster = Cluster::default();
-        for row in publisher.take_earlier() {
-            if let Some(Mesos::Task(task)) = row.mesos.as_deref() {
-                cluster.earlier.push((row.id.clone(), task.id.clone()));
-            }
+        let mut listing = Listing::default();
+        let mut hosts = Hosts::default();
+        for row in publisher.take_earlier().instances {
+            cluster.resume(&row);
+            listing.resume(&row, &mut hosts);
         }
+
         Tracker {
             cluster,
-            listing: Listing::default(),
-            hosts: Hosts::default(),
+            listing,
+            hosts,
             masters,
             notes: Vec::new(),
             publisher,

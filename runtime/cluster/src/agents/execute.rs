@@ -36,6 +36,9 @@ impl Agents {
                 self.write(sender, write).await
             }
             Operation::Renew(id) => self.renew(sender, &id).await,
+            Operation::Lease(request) => {
+                self.on_lease(sender, request.operation.ok_or_else(Failure::too_new)?).await
+            }
             Operation::Forward(request) => self.forward(sender, request).await,
             Operation::Sites(request) => {
                 self.for_sites(sender, request.operation.ok_or_else(Failure::too_new)?).await

@@ -4,7 +4,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | who sends a request; what it needs | `sender`; `permissions`, `writes`, `enrolment` |
-//! | what is done for it | `execute`, `relay` |
+//! | what is done for it | `execute`, `relay`, `leases` |
 //! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
 //! | which agents a change concerns; its bytes, which they share | `dispatch`; `encoded` |
 //! | how many agents may begin to follow in a second | `pace` |
@@ -20,6 +20,7 @@ mod execute;
 mod feed;
 mod feeds;
 pub(crate) mod findings;
+mod leases;
 mod pace;
 mod permissions;
 mod presented;
@@ -51,6 +52,7 @@ pub(crate) use sender::rules;
 pub(crate) struct Agents {
     pub access: CatalogAccess,
     pub writer: Arc<Writer>,
+    pub board: Arc<dyn crate::leases::BoardAccess>,
     pub members: Arc<Members>,
     pub feeds: Arc<Feeds>,
     pub signer: Arc<crate::authority::Signer>,

@@ -16,10 +16,11 @@ use rutter_core::Denied;
 pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Result<(), Denied> {
     let require = |resource, access| sender.require(view, resource, "", access);
     match operation {
-        // `presented`, `writes`, `enrolment` and the HTTP API decide about these.
+        // `presented`, `writes`, `enrolment`, `leases` and the HTTP API decide about these.
         Operation::Follow(_)
         | Operation::Write(_)
         | Operation::UncheckedWrite(_)
+        | Operation::Lease(_)
         | Operation::Forward(_)
         | Operation::ReleaseName(()) => Ok(()),
         // Only who made the first request knows the random number.

@@ -167,6 +167,7 @@ fn is_of_reconciler(command: &Command) -> bool {
             RemoveNode(_) | RemoveInstance(..) | RemoveCheck(..) | HoldInstance(..)
         )
         || matches!(command, TakeLease(_) | CloudMap(_) | PutVipRange(..))
+        || matches!(command, PutApp(_) | RemoveApp(_) | EndTask(..))
 }
 
 /// The actor is the token that has allowed the entry. What the agent writes for itself may have the token of the client

@@ -213,7 +213,8 @@ fn access(shared: &Arc<Shared>) -> CatalogAccess {
     let sessions = Arc::new(writer::Writer::new(Arc::clone(shared)));
     let writer: Arc<dyn rutter_core::Writer> = Arc::clone(&sessions) as _;
     let node = shared.node.name.clone();
-    let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer), node));
+    let board = Arc::clone(&sessions);
+    let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer), board, node));
     CatalogAccess { reader, writer, sessions, leases }
 }
 

@@ -37,6 +37,9 @@ struct Contents {
     /// In place of `cluster` if a server has left rows out. So an older version requests all again.
     #[prost(bytes = "bytes", tag = "4")]
     filtered_by: Bytes,
+    /// The newest format that the writer knew; 0 for versions before format 16.
+    #[prost(uint32, tag = "5")]
+    format: u32,
 }
 
 /// The file of an agent.
@@ -116,6 +119,12 @@ fn read(path: &Path, cache: &mut Cache) -> Result<(), String> {
     cache.cluster =
         if contents.cluster.is_empty() { contents.filtered_by } else { contents.cluster };
     cache.apply(changes, &interests);
+
+    // An older version has skipped the tables and fields that it did not know, so a server must send all rows again.
+    if contents.format < format::FORMAT {
+        cache.replica.forget_position();
+    }
+
     Ok(())
 }
 
@@ -131,7 +140,8 @@ fn write(path: &Path, replica: &Replica, cluster: Bytes, current_at: SystemTime)
     let rows = format::encode_changes(&replica.as_changes()).into();
     let (cluster, filtered_by) =
         if replica.is_filtered() { (Bytes::new(), cluster) } else { (cluster, Bytes::new()) };
-    let bytes = Contents { cluster, interests, rows, filtered_by }.encode_to_vec();
+    let bytes =
+        Contents { cluster, interests, rows, filtered_by, format: format::FORMAT }.encode_to_vec();
     let draft = Draft::at(path.with_extension("new"))?;
     let draft = draft.with(crc32fast::hash(&bytes).to_be_bytes())?.with(&bytes)?;
     draft.file().set_modified(current_at)?;

@@ -1,4 +1,4 @@
-//! Writes and renewals of sessions on a client agent: its server executes them.
+//! Writes and renewals of sessions and leases on a client agent: its server executes them.
 //!
 //! A write has a request key, so it is repeated at another server if the response is lost (invariant 6).
 
@@ -6,17 +6,20 @@ use super::Shared;
 use crate::forward::leading::priority;
 use crate::forward::route::TIMEOUT;
 use crate::leader::members::is_member;
+use crate::leases::BoardAccess;
 use crate::protocol::agents::{Operation, Write};
+use crate::protocol::leases;
 use crate::writer::waiting::Waiting;
 use crate::writer::{committed, entry_of};
 use bytes::Bytes;
 use catalog::{Entry, Interest, format};
 use model::{Index, Owner, RequestKey, Row, Session, SessionId, Tenant, Timestamp};
 use net::peers::MAX_MESSAGE_BYTES;
+use prost::Message;
 use rutter_core::{BoxFuture, Committed, Credential, Proposal, Sessions, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 /// The most bytes of an entry that fit into a request with its tokens. The server's own limit is lower.
@@ -117,5 +120,25 @@ impl Sessions for Writer {
         id: SessionId,
     ) -> BoxFuture<'_, Result<Option<Arc<Row<Session>>>, WriteError>> {
         Box::pin(self.renewed(credential, id))
+    }
+}
+
+impl BoardAccess for Writer {
+    fn call(
+        &self,
+        credential: Credential,
+        operation: leases::Operation,
+    ) -> BoxFuture<'_, Result<leases::Reply, WriteError>> {
+        Box::pin(async move {
+            let link = &self.shared.link;
+            let request = Operation::Lease(leases::Request { operation: Some(operation) });
+
+            // After a failure, the follower finds out whether the server is gone.
+            let response = link.call((request, credential), Instant::now() + TIMEOUT).await;
+            let response = response.inspect_err(|_| link.wake())?;
+
+            leases::Reply::decode(response.bytes)
+                .map_err(|error| WriteError::Unknown(error.to_string()))
+        })
     }
 }

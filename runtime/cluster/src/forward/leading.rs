@@ -1,4 +1,4 @@
-//! What only the leader does: it appends entries, confirms reads and renews sessions, for itself and for
+//! What only the leader does: it appends entries, confirms reads, and renews sessions and leases, for itself and for
 //! the other servers.
 
 use super::rounds::Rounds;
@@ -6,16 +6,19 @@ use crate::clock::COMPARISON_WAIT;
 use crate::formats::ClusterFormat;
 use crate::in_flight::InFlight;
 use crate::leader::sessions::SessionTimers;
+use crate::leases::board::{Board, Moment};
 use crate::log::Log;
 use crate::machine::Published;
 use crate::network::{Handler, Kind};
 use crate::protocol::leader::{self as wire, Done, Failure};
+use crate::protocol::leases;
 use bytes::Bytes;
 use catalog::{Command, Entry, REQUEST_WINDOW, format};
 use consensus::planted::{self, Bug};
 use consensus::{Applied, Priority, ProposeError};
 use futures_util::future::select;
 use model::{SessionId, Tenant, Timestamp};
+use prost::Message;
 use rutter_core::{BoxFuture, ReadError};
 use std::sync::Arc;
 use tokio::sync::RwLock;
@@ -30,6 +33,7 @@ pub(crate) struct Leading {
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
     pub timers: Arc<SessionTimers>,
+    pub board: Arc<Board>,
     pub format: ClusterFormat,
     /// Confirm with a majority that this server still leads.
     pub rounds: Rounds,
@@ -109,6 +113,20 @@ impl Leading {
         Ok((is_alive, view.position_of(view.index())))
     }
 
+    /// Executes a request about leases.
+    ///
+    /// A majority confirms that this server leads before it accepts a renewal. So any later leader begins to count after
+    /// the holder has sent that renewal.
+    pub async fn on_lease(&self, operation: leases::Operation) -> Result<leases::Reply, ReadError> {
+        if matches!(operation, leases::Operation::Renew(_)) {
+            self.rounds.wait().await?;
+        }
+
+        let now =
+            Moment { instant: Instant::now(), time_of_day: self.published.clock.time_of_day() };
+        Ok(self.board.execute(&self.published.view.load(), operation, now))
+    }
+
     async fn execute(&self, kind: Kind, request: Bytes) -> Result<Done, Failure> {
         let body = wire::body(request, self.own)?;
         // Waiting for an election would only delay the sender, which waits for it too.
@@ -125,6 +143,14 @@ impl Leading {
                 let renewed = self.renew(wire::session(&body)?).await;
                 let (is_alive, index) = renewed.map_err(read_error)?;
                 (index, Bytes::copy_from_slice(&[u8::from(is_alive)]))
+            }
+            Kind::Lease => {
+                let operation = leases::Request::decode(body).ok().and_then(|it| it.operation);
+                let unknown =
+                    || Failure::Unreadable("this request about leases is unknown".to_owned());
+                let reply =
+                    self.on_lease(operation.ok_or_else(unknown)?).await.map_err(read_error)?;
+                (0, reply.encode_to_vec().into())
             }
             _ => {
                 return Err(Failure::Unreadable(format!("{kind:?} is handled elsewhere")));

@@ -1,5 +1,5 @@
 //! Requests that only the leader can execute, from any server: writes, confirmations of reads, and
-//! renewals of sessions.
+//! renewals of sessions and leases.
 //!
 //! The server that got a request from its client keeps it until it has the result: it repeats the request if
 //! the leader changes or the response is lost, and waits until its own view contains what was written.
@@ -10,7 +10,7 @@
 //! | who leads, and how long a request waits for that | `route` |
 //! | what the leader does | `leading` |
 //! | the reads that share a confirmation | `rounds` |
-//! | renewals of sessions | `renewals`; writes are in `writer`, reads in `reader` |
+//! | renewals of sessions and leases | `renewals`; writes are in `writer`, reads in `reader` |
 
 pub(crate) mod leading;
 mod renewals;
@@ -19,7 +19,7 @@ pub(crate) mod route;
 
 use crate::in_flight::InFlight;
 use crate::leader::sessions::SessionTimers;
-use crate::leases::Leases;
+use crate::leases::{BoardAccess, Leases};
 use crate::log::Log;
 use crate::machine::Published;
 use crate::metrics::Metrics;
@@ -67,6 +67,8 @@ pub(crate) struct Connected {
     pub leading: Arc<Leading>,
     /// Executes the writes of client agents too.
     pub writer: Arc<Writer>,
+    /// Passes their requests about leases to the leader.
+    pub board: Arc<dyn BoardAccess>,
 }
 
 /// Connects the parts of a server. Starts no task.
@@ -80,6 +82,7 @@ pub(crate) fn connect(parts: Parts) -> Connected {
         own,
         published,
         timers: Arc::clone(&timers),
+        board: Arc::default(),
         format: Default::default(),
         rounds: Rounds::of_log(&log),
         log,
@@ -90,9 +93,12 @@ pub(crate) fn connect(parts: Parts) -> Connected {
     let limit = parts.max_entry_bytes;
     let writer = Writer::new(Arc::clone(&leading), route, parts.client, limit, parts.metrics);
     let writer = Arc::new(writer);
-    let leases = Arc::new(Leases::new(Arc::clone(&reader), Arc::clone(&writer) as _, node));
+    let board: Arc<dyn BoardAccess> = Arc::clone(&sessions) as _;
+    let leases =
+        Leases::new(Arc::clone(&reader), Arc::clone(&writer) as _, Arc::clone(&board), node);
+    let leases = Arc::new(leases);
     let access = CatalogAccess { reader, writer: Arc::clone(&writer) as _, sessions, leases };
-    Connected { access, timers, leading, writer }
+    Connected { access, timers, leading, writer, board }
 }
 
 #[cfg(test)]

@@ -1,15 +1,18 @@
-//! Renewals of sessions from any server; the leader has their timers.
+//! Renewals of sessions and leases from any server; the leader has their timers.
 
 use super::leading::Leading;
 use super::rounds::read_error;
 use super::route::{Leader, Route};
+use crate::leases::BoardAccess;
 use crate::network::Kind;
 use crate::protocol::leader::Done;
+use crate::protocol::leases::{Operation, Reply, Request};
 use model::{Row, Session, SessionId, Tenant};
+use prost::Message;
 use rutter_core::{BoxFuture, Credential, ReadError, Sessions, WriteError};
 use std::sync::Arc;
 
-/// Renews sessions at the leader.
+/// Renews sessions and leases at the leader.
 pub(crate) struct Renewals {
     pub leading: Arc<Leading>,
     pub route: Arc<Route>,
@@ -63,6 +66,28 @@ impl Sessions for Renewals {
             let view = self.leading.published.view.load();
             let Ok(session) = view.session(Tenant::DEFAULT, id) else { return Ok(None) };
             Ok(session.value.cloned())
+        })
+    }
+}
+
+impl BoardAccess for Renewals {
+    fn call(
+        &self,
+        _: Credential,
+        operation: Operation,
+    ) -> BoxFuture<'_, Result<Reply, WriteError>> {
+        Box::pin(async move {
+            let server = match self.route.leader() {
+                Leader::Here => return self.leading.on_lease(operation).await.map_err(write_error),
+                Leader::Unknown => return Err(WriteError::NoLeader),
+                Leader::There(server) => server,
+            };
+
+            let request = Request { operation: Some(operation) }.encode_to_vec();
+            let done = self.route.call(server, Kind::Lease, &request).await;
+            let done = done.map_err(|_| WriteError::NoLeader)?;
+
+            Reply::decode(done.rest).map_err(|error| WriteError::Unknown(error.to_string()))
         })
     }
 }

@@ -16,7 +16,7 @@ pub(crate) const PERIOD: Duration = Duration::from_secs(60);
 pub(super) const SERVERS: &str = "consul";
 
 /// The id of the check that reports whether a server is alive.
-pub(crate) const LIVENESS: &str = "serfHealth";
+pub(crate) const LIVENESS: &str = catalog::why::LIVENESS;
 
 /// The data with which a server is registered.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -17,6 +17,7 @@ fn start(catalog: &Arc<FakeCatalog>, leadership: watch::Receiver<Leadership>) ->
         access,
         leadership,
         sessions,
+        Default::default(),
         MemberSync::alone(server),
         clock,
         Default::default(),

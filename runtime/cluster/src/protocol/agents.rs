@@ -32,7 +32,7 @@ pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
 pub(crate) struct Request {
     #[prost(
         oneof = "Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 30, 31, 32, 40, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 20, 30, 31, 32, 40, 50"
     )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
@@ -99,6 +99,8 @@ pub(crate) enum Operation {
     /// The agent leaves, so that another one may get certificates for its name.
     #[prost(message, tag = "11")]
     ReleaseName(()),
+    #[prost(message, tag = "12")]
+    Lease(crate::protocol::leases::Request),
     /// Reads the configuration of autopilot; whether it may be stale.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),

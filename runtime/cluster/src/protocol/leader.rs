@@ -6,6 +6,7 @@
 //! | write | the entry, in the catalog's format | 0: index, log time, outcome; otherwise an error |
 //! | read | – | 0: index, log time; otherwise an error |
 //! | renew | the session's ID (16 bytes) | 0: index, log time, 1 if the session is alive; otherwise an error |
+//! | lease | a request of `leases` | 0: zero, log time, the reply; otherwise an error |
 //!
 //! Numbers are big-endian. The ID prevents that a request reaches another cluster whose server has taken
 //! over the address. Fields that a later version appends are ignored.
@@ -27,7 +28,7 @@ pub(crate) struct Done {
     pub index: u64,
     /// The time of the leader's catalog.
     pub time: Timestamp,
-    /// The outcome of a write, or whether a session is alive.
+    /// The outcome of a write, whether a session is alive, or the reply about leases.
     pub rest: Bytes,
 }
 

@@ -20,7 +20,6 @@ static FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,
-    has_one_writer: false,
     check: |_| Vec::new(),
     open,
 };

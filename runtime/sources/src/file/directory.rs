@@ -108,6 +108,7 @@ impl Directory {
                 Item {
                     instances: file.instances.clone(),
                     complaints: file.complaints.clone(),
+                    faults: file.instances.iter().filter_map(|it| list::doubt(path, it)).collect(),
                     ..Item::default()
                 },
             );

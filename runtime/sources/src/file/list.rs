@@ -10,8 +10,9 @@
 //! | `# …`, or `#` after a space | a comment |
 
 use model::{Instance, Registration, Text};
-use rutter_core::Listed;
+use rutter_core::{Diagnostic, Listed};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::Path;
 
 /// A line with an error: its number, counted from 1, and the reason.
 pub type Rejection = (usize, String);
@@ -35,6 +36,20 @@ pub fn parse(text: &str) -> (Vec<Listed>, Vec<Rejection>) {
         }
     }
     (listed, refused)
+}
+
+/// A warning about a name with the punctuation of another format, such as `db,` or `"db"`, together with that name.
+///
+/// Such a name is valid in the catalog and has always been accepted, so the instance is registered all the same.
+pub fn doubt(file: &Path, listed: &Listed) -> Option<(Text, Diagnostic)> {
+    let name = listed.registration.instance.service.text();
+    let mark = name.chars().find(|letter| ",;\"'`“”‘’".contains(*letter))?;
+
+    let detail = format!(
+        "{}: the service {name:?} has {mark:?} in its name; write `name host:port` without quotes and commas",
+        file.display()
+    );
+    Some((name.clone(), Diagnostic { cause: "name has punctuation", detail }))
 }
 
 fn instance(name: &str, host: &str, port: i64, tags: &[&str]) -> Listed {
@@ -124,6 +139,18 @@ mod tests {
         check("db db1.example.com:5432\r", Ok(("db-5432", "db", "db1.example.com", 5432, "")));
         check("web [fd00::5]:80", Ok(("web-80", "web", "fd00::5", 80, "")));
         check("web :80", Ok(("web-80", "web", "", 80, "")));
+    }
+
+    #[test]
+    fn a_name_with_the_punctuation_of_another_format_is_registered_with_a_warning() {
+        for (name, is_doubtful) in
+            [("db,", true), ("\"db\"", true), ("'db'", true), ("db_1.a-b", false)]
+        {
+            let (listed, refused) = parse(&format!("{name} 10.0.0.5:80"));
+
+            assert_eq!((listed.len(), refused.len()), (1, 0), "{name}");
+            assert_eq!(doubt(Path::new("list"), &listed[0]).is_some(), is_doubtful, "{name}");
+        }
     }
 
     #[test]

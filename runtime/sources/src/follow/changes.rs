@@ -117,7 +117,7 @@ impl SetWriter {
         let (before, _) = self.rows(view, set, old.clone(), &cloud_map::join(old))?;
         let (wanted, complaints) = self.rows(view, set, new, services)?;
         let difference = additions(view, Tenant::DEFAULT, &self.owner, &wanted)?;
-        let removals = self.removals(view, &before, &wanted)?;
+        let mut removals = self.removals(view, &before, &wanted)?;
         let changes_node = |command: &Command| {
             let Command::PutNode(node) = command else { return false };
             let is_new =
@@ -128,6 +128,8 @@ impl SetWriter {
             && difference.conflicts.is_empty()
             && !difference.writes.iter().any(changes_node)
             && removals.iter().filter_map(removed_id).all(|id| self.is_no_loss(set, id));
+
+        self.confirm_ends(view, set, &mut removals);
         Ok(is_usual.then(|| (wanted, difference.writes.into_iter().chain(removals).collect())))
     }
 

@@ -36,9 +36,13 @@ pub fn subject(command: &Command) -> String {
         Command::PutInstance(instance) => format!("instance {} on {}", instance.id, instance.node),
         Command::PutCheck(check) => format!("check {} on {}", check.id, check.node),
         Command::PutNode(node) => format!("node {}", node.name),
-        Command::RemoveInstance(node, id) | Command::HoldInstance(node, id) => {
+        Command::RemoveInstance(node, id)
+        | Command::HoldInstance(node, id)
+        | Command::EndTask(node, id) => {
             format!("instance {id} on {node}")
         }
+        Command::PutApp(defined) => format!("app {}", defined.app.id.escape_debug()),
+        Command::RemoveApp(id) => format!("app {}", id.escape_debug()),
         Command::CloudMap(request) => cloud_map::subject(&request.change),
         other => format!("{other:?}"),
     }

@@ -39,6 +39,9 @@ fn listed(host: u8) -> Listed {
 /// A server with the source.
 struct Server {
     name: &'static str,
+    job: Arc<dyn Job>,
+    /// The job's work, while this server believes that it has the lease.
+    work: JoinSet<()>,
     runs_on: watch::Sender<RunsOn>,
     published: watch::Receiver<Published>,
     progress: watch::Receiver<Progress>,
@@ -53,9 +56,10 @@ impl World {
         let prober = Arc::new(FakeProber::default());
         let runner = Runner::new(self.0.access(), prober, Arc::new(this), owner());
         let (published, progress) = (runner.published(), runner.progress());
-        let (runs_on, receiver) = watch::channel(RunsOn::Undecided);
-        tokio::spawn(runner.run(move || Box::new(Slow(hosts.clone())), receiver));
-        Server { name, runs_on, published, progress }
+        let job = runner.job(move || Box::new(Slow(hosts.clone())));
+        let runs_on = watch::Sender::new(RunsOn::Undecided);
+
+        Server { name, job, work: JoinSet::new(), runs_on, published, progress }
     }
 
     fn view(&self) -> Arc<View> {
@@ -63,11 +67,13 @@ impl World {
     }
 
     /// Gives the lease to a server, which learns of it; the last holder does not.
-    fn give_to(&self, server: &Server) {
+    fn give_to(&self, server: &mut Server) {
         let lease = self.view().lease(Tenant::DEFAULT, &owner()).map(|Lease { term, .. }| *term);
-        let take = TakeLease { holder: Some(server.name.into()), expected: lease };
+        let take = TakeLease { holder: Some(server.name.into()), expected: lease, tenure: None };
         self.0.write_as(owner(), vec![Command::TakeLease(take)]);
-        server.runs_on.send_replace(RunsOn::ThisServer);
+
+        server.runs_on.send_replace(RunsOn::ThisNode);
+        server.work.spawn(Arc::clone(&server.job).work());
     }
 
     fn instances(&self) -> usize {
@@ -85,10 +91,10 @@ async fn pass(server: &mut Server) {
 async fn the_instances_stay_while_another_server_takes_the_source_over() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
     let (mut first, mut second) = (world.server("n1", 1..21), world.server("n2", 1..21));
-    world.give_to(&first);
+    world.give_to(&mut first);
     pass(&mut first).await;
     assert_eq!(world.instances(), 20);
-    world.give_to(&second);
+    world.give_to(&mut second);
     let index = world.view().index();
     pass(&mut second).await;
     assert_eq!((world.instances(), world.view().index()), (20, index), "nothing was written");
@@ -98,9 +104,9 @@ async fn the_instances_stay_while_another_server_takes_the_source_over() {
 async fn the_loss_guard_holds_what_the_next_server_does_not_list() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
     let (mut first, mut second) = (world.server("n1", 1..21), world.server("n2", 1..3));
-    world.give_to(&first);
+    world.give_to(&mut first);
     pass(&mut first).await;
-    world.give_to(&second);
+    world.give_to(&mut second);
     pass(&mut second).await;
     assert_eq!((world.instances(), second.progress.borrow().held), (20, 18));
     sleep(3 * READ).await;
@@ -111,28 +117,28 @@ async fn the_loss_guard_holds_what_the_next_server_does_not_list() {
 async fn a_server_that_has_lost_the_lease_writes_nothing_and_stops() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
     let (mut first, mut second) = (world.server("n1", 1..3), world.server("n2", 1..6));
-    world.give_to(&first);
+    world.give_to(&mut first);
     pass(&mut first).await;
-    world.give_to(&second);
+    world.give_to(&mut second);
     pass(&mut second).await;
     sleep(10 * READ).await;
     assert_eq!(world.instances(), 5, "the first server still lists two");
     let complaints = first.progress.borrow().complaints.clone();
     assert_eq!(complaints[0].detail, "the source runs on n2 now");
-    first.runs_on.send_replace(RunsOn::Other("n2".into()));
+    first.work.shutdown().await;
     first.published.wait_for(|published| published.set.is_none()).await.expect("it runs");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_stands_by_knows_the_source_once_its_instances_are_there() {
     let world = World(FakeCatalog::new(catalog::Acl::Off));
-    let (first, second) = (world.server("n1", 1..3), world.server("n2", 1..3));
+    let (mut first, second) = (world.server("n1", 1..3), world.server("n2", 1..3));
     let (progress, runs_on) = (second.progress.clone(), second.runs_on.subscribe());
     let known = Runner::first_read(world.0.access(), owner(), progress, runs_on);
     let known = tokio::spawn(known);
     second.runs_on.send_replace(RunsOn::Other("n1".into()));
     sleep(LOOK * (LOOKS - 2)).await;
     assert!(!known.is_finished());
-    world.give_to(&first);
+    world.give_to(&mut first);
     known.await.expect("no panic");
 }

@@ -83,6 +83,10 @@ fn data_of_format_3_is_served_unchanged_with_its_held_instances() -> Result<()> 
 /// Its tasks do not have their apps yet.
 #[test]
 fn data_of_format_4_is_served_unchanged_while_marathon_and_mesos_are_down() -> Result<()> {
+    check_without_marathon_and_mesos(4)
+}
+
+fn check_without_marathon_and_mesos(format: u32) -> Result<()> {
     let (marathon, mesos) = (Marathon::recorded(1)?, Mesos::recorded(2)?);
     for server in [&marathon.http, &mesos.http] {
         server.fault("/", Fault::Status(503));
@@ -92,7 +96,7 @@ fn data_of_format_4_is_served_unchanged_while_marathon_and_mesos_are_down() -> R
         "source \"marathon\" \"main\" {{ urls = [{marathon:?}] }}\n\
          source \"mesos\" \"main\" {{ masters = [{mesos:?}] }}\n"
     );
-    check_with(4, &blocks).map(drop)
+    check_with(format, &blocks).map(drop)
 }
 
 fn check_without_marathon(format: u32) -> Result<()> {
@@ -178,4 +182,10 @@ fn data_of_format_14_is_served_unchanged_with_its_time_set_back() -> Result<()> 
 #[test]
 fn data_of_format_15_is_served_unchanged_with_its_rules_for_agents() -> Result<()> {
     check(15).map(drop)
+}
+
+/// Its Marathon has an app without tasks and still lists a task whose end Mesos has confirmed.
+#[test]
+fn data_of_format_16_is_served_unchanged_while_marathon_and_mesos_are_down() -> Result<()> {
+    check_without_marathon_and_mesos(16)
 }

@@ -3,6 +3,7 @@
 //! Every enum is a `oneof`, and decoding fails if it is absent, so that a variant of a newer version is
 //! never taken for "none".
 
+use super::leases::TakeLease;
 use super::rows::{Check, Instance, Node, Session};
 use super::transaction::{Failures, Results, Transaction};
 use super::{cloud_map, queries};
@@ -43,7 +44,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 40"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -121,15 +122,13 @@ pub(in crate::format) enum CommandKind {
     /// Since format 12.
     #[prost(message, tag = "29")]
     Restore(Box<super::restore::Restore>),
-}
-
-/// Since format 6.
-#[derive(Clone, PartialEq, Message)]
-pub(in crate::format) struct TakeLease {
-    #[prost(string, optional, tag = "1")]
-    pub holder: Option<String>,
-    #[prost(uint64, optional, tag = "2")]
-    pub expected: Option<u64>,
+    /// Since format 16, like the next two.
+    #[prost(message, tag = "32")]
+    PutApp(Box<super::mesos::DefinedApp>),
+    #[prost(string, tag = "33")]
+    RemoveApp(String),
+    #[prost(message, tag = "34")]
+    EndTask(OnNode),
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -62,6 +62,19 @@ pub(in crate::format) struct App {
     pub scaled: String,
 }
 
+/// Since format 16.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct DefinedApp {
+    #[prost(message, required, tag = "1")]
+    pub app: App,
+    #[prost(string, tag = "2")]
+    pub service: String,
+    #[prost(message, required, tag = "3")]
+    pub labels: Texts,
+    #[prost(bool, tag = "4")]
+    pub is_suspended: bool,
+}
+
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct AppCheck {
     #[prost(string, tag = "1")]

@@ -9,6 +9,7 @@ pub(super) mod acl;
 pub(super) mod authority;
 pub(super) mod autopilot;
 pub(super) mod cloud_map;
+mod leases;
 mod log;
 pub(super) mod mesos;
 pub(super) mod queries;
@@ -18,6 +19,7 @@ mod tables;
 mod transaction;
 pub(super) mod vips;
 
+pub(super) use leases::TakeLease;
 pub(super) use log::*;
 pub(super) use rows::*;
 pub(super) use tables::*;

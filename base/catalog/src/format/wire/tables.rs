@@ -1,11 +1,12 @@
 //! The records of a snapshot, one message for each table, in the order of `frame::Table`.
 
 use super::super::error::Fault;
+use super::leases::Lease;
 use super::log::{Author, HistoryLimits, Outcome, RequestKey};
 use super::rows::{Check, Instance, KvEntry, Node, Session};
 use super::{cloud_map, queries};
 use crate::{state, tables};
-use model::{Index, NodeName, Timestamp};
+use model::{Index, Timestamp};
 use prost::{Message, Oneof};
 use std::sync::Arc;
 
@@ -98,7 +99,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -172,6 +173,11 @@ pub(in crate::format) enum Claim {
     Acl(Box<super::acl::Object>),
     #[prost(string, tag = "25")]
     Secret(String),
+    /// Since format 16, like the next one.
+    #[prost(message, tag = "26")]
+    App(Box<super::mesos::DefinedApp>),
+    #[prost(string, tag = "27")]
+    Owner(String),
 }
 
 /// A value that a record can contain.
@@ -219,12 +225,9 @@ claims! {
     model::Autopilot: Autopilot(it) = Box::new(it.into()), Ok((*it).into());
     Index: NodeMark(index) = index.0, Ok(Index(index));
     Timestamp: Time(time) = time.0, Ok(Timestamp(time));
-    tables::leases::Lease: Lease(lease) =
-        Lease { holder: lease.holder.as_ref().map(NodeName::to_string), term: lease.term.0 },
-        Ok(tables::leases::Lease {
-            holder: lease.holder.map(NodeName::new),
-            term: Index(lease.term),
-        });
+    tables::leases::Lease: Lease(lease) = lease.into(), Ok(lease.into());
+    model::DefinedApp: App(app) = Box::new(app.into()), (*app).try_into();
+    model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =
         Tombstone { index: stone.index.0, time: stone.time.0 },
         Ok(state::Tombstone { index: Index(stone.index), time: Timestamp(stone.time) });
@@ -235,14 +238,6 @@ claims! {
             health: Index(mark.health),
             count: mark.count,
         });
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(in crate::format) struct Lease {
-    #[prost(string, optional, tag = "1")]
-    pub holder: Option<String>,
-    #[prost(uint64, tag = "2")]
-    pub term: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

@@ -1,48 +1,172 @@
-//! The tasks that a read should list: those that are known, and those that the catalog had when the source started.
+//! Continues where the last reader was: with the tasks and apps that the catalog had when the source started.
+//!
+//! Marathon does not repeat all that it has once said. It forgets health results, drops the results of readiness checks
+//! between the steps of a deployment, and lists only the newest definition. The rows have all of that.
 
 use super::listing::instance_id;
-use super::{Known, Scope};
+use super::{Known, KnownTask, Scope};
+use crate::marathon::app::{Health, Readiness, State, Task};
+use crate::marathon::definition::Definition;
 use crate::marathon::read::Expected;
-use model::{Instance, Mesos, Phase, Text};
-use std::collections::BTreeSet;
+use model::{
+    AddressSource, Check, Instance, InstanceId, Mesos, MesosTask, NO_RESULT, Phase, Row, Status,
+    Text,
+};
+use rutter_core::Earlier;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The rows of a task from before the start.
+#[derive(Debug)]
+pub(super) struct Resumed {
+    row: Arc<Row<Instance>>,
+    checks: Vec<Arc<Row<Check>>>,
+}
 
 impl Known {
-    /// Notes an instance from before the start.
-    pub fn had(&mut self, row: &Instance) {
-        let Some(Mesos::Task(task)) = row.mesos.as_deref() else { return };
-        self.set_framework(&task.framework);
-        if let Some(app) = &task.app {
-            self.earlier
-                .entry(app.id.clone())
-                .or_default()
-                .insert(task.id.clone(), row.phase == Phase::Running);
+    /// Notes the rows from before the start.
+    pub fn resume(&mut self, earlier: Earlier) {
+        let mut checks: BTreeMap<InstanceId, Vec<_>> = BTreeMap::new();
+        for check in earlier.checks {
+            checks.entry(check.instance.clone()).or_default().push(check);
+        }
+
+        for row in earlier.instances {
+            let Some(task) = facts(&row) else { continue };
+            self.set_framework(&task.framework);
+            if let Some(app) = &task.app {
+                self.earlier.entry(app.id.clone()).or_default().insert(task.id.clone());
+            }
+
+            let id = task.id.clone();
+            let checks = checks.remove(&row.id).unwrap_or_default();
+            self.resumed.insert(id, Resumed { row, checks });
+        }
+
+        for row in earlier.apps {
+            self.keep_absent(row.app.id.clone(), Arc::new(row.claim.clone()));
         }
     }
 
-    /// The tasks of each app that has any, if the scope is all apps.
+    /// What a read of this scope should list, and what it need not look up.
     pub fn expected(&self, scope: &Scope) -> Expected {
-        if *scope != Scope::All {
-            return Expected::new();
+        let mut expected = Expected::default();
+
+        let covered: Vec<_> = match scope {
+            Scope::App(id) => self.apps.get_key_value(id).into_iter().collect(),
+            _ => {
+                self.apps.iter().filter(|(id, app)| !app.is_pod && scope.covers(id, app)).collect()
+            }
+        };
+        for (_, app) in &covered {
+            let settled = app.tasks.iter().filter(|(_, task)| task.is_settled);
+            expected.settled.extend(settled.map(|(id, _)| id.clone()));
         }
-        let known = self.apps.iter().filter(|(_, app)| !app.is_pod && !app.tasks.is_empty());
-        let known = known.map(|(id, app)| (id.clone(), app.tasks.keys().cloned().collect()));
-        known
-            .chain(
+
+        if *scope == Scope::All {
+            let apps = &mut expected.apps;
+            apps.extend(self.absent.keys().map(|id| (id.clone(), Vec::new())));
+            apps.extend(
+                covered
+                    .iter()
+                    .map(|(id, app)| (Text::clone(id), app.tasks.keys().cloned().collect())),
+            );
+            apps.extend(
                 self.earlier
                     .iter()
-                    .map(|(id, tasks)| (id.clone(), tasks.keys().cloned().collect())),
-            )
-            .collect()
+                    .map(|(id, tasks)| (id.clone(), tasks.iter().cloned().collect())),
+            );
+        }
+
+        expected
     }
 
     /// Ends the earlier tasks of deleted apps, after a read of all. The loss guard decides about the others.
     pub(super) fn end_earlier(&mut self, scope: &Scope, deleted: &BTreeSet<Text>) {
-        let earlier = self
-            .earlier
-            .extract_if(.., |_, _| *scope == Scope::All)
-            .filter(|(id, _)| deleted.contains(id));
-        self.set
-            .ended
-            .extend(earlier.flat_map(|(_, tasks)| tasks.into_keys()).map(|id| instance_id(&id)));
+        if *scope != Scope::All {
+            return;
+        }
+
+        for (app, tasks) in std::mem::take(&mut self.earlier) {
+            if deleted.contains(&app) {
+                self.set.ended.extend(tasks.iter().map(|id| instance_id(id)));
+            }
+        }
+    }
+}
+
+impl Resumed {
+    /// The addresses that the name of the task's host had.
+    pub fn host_addresses(&self) -> &[IpAddr] {
+        facts(&self.row).map_or(&[], |task| &task.host_addresses)
+    }
+
+    /// The task as the last reader knew it. It lacks what every event and every read has, such as the host.
+    pub fn task(&self) -> Option<KnownTask> {
+        let facts = facts(&self.row)?;
+        let health = self.health();
+        let is_unhealthy = self.row.phase == Phase::Unhealthy;
+
+        let definition = Arc::new(definition(&self.row, facts, health.len()));
+        let task = Task {
+            id: facts.id.clone(),
+            // Their order matters only to `task_ports`, which has the result.
+            host_ports: facts.host_ports.clone(),
+            state: if self.row.phase == Phase::Staging { State::Staging } else { State::Running },
+            health,
+            is_reported_unhealthy: is_unhealthy && self.check("phase").is_some(),
+            readiness: if self.check("readiness").is_some() {
+                Readiness::NotReady
+            } else {
+                Readiness::Ready
+            },
+            ..Task::default()
+        };
+
+        Some(KnownTask { task, definition, ..KnownTask::default() })
+    }
+
+    /// The results of its health checks, as `listing` has written them.
+    fn health(&self) -> Vec<Health> {
+        let checks = (0..).map_while(|position| self.check(&super::listing::health_name(position)));
+
+        let result = |check: &Check| match check.status {
+            Status::Passing => Health { is_alive: Some(true), cause: Text::EMPTY },
+            _ if check.output == NO_RESULT => Health::default(),
+            _ => Health { is_alive: Some(false), cause: check.output.clone() },
+        };
+        checks.map(result).collect()
+    }
+
+    fn check(&self, kind: &str) -> Option<&Check> {
+        let id = format!("{}:{kind}", self.row.id);
+
+        self.checks.iter().find(|check| check.id.as_str() == id).map(|row| &row.claim)
+    }
+}
+
+fn facts(row: &Instance) -> Option<&MesosTask> {
+    match row.mesos.as_deref()? {
+        Mesos::Task(task) => Some(task),
+        _ => None,
+    }
+}
+
+/// A definition from which the same row follows for this task.
+fn definition(row: &Instance, task: &MesosTask, checks: usize) -> Definition {
+    let own_address = task.addresses.first().map(|address| address.ip.to_string());
+
+    Definition {
+        name: task.discovery_name.clone(),
+        since: task.app.as_ref().map(|app| app.version.clone()).unwrap_or_default(),
+        labels: row.meta.clone().unwrap_or_default(),
+        ports: Vec::new(),
+        task_ports: Some(task.ports.clone()),
+        checks,
+        has_readiness: false,
+        has_own_address: own_address.as_deref() == Some(row.address.as_str()),
+        is_in_docker_network: task.addresses.iter().any(|it| it.from == AddressSource::DockerLabel),
+        app: task.app.clone(),
     }
 }

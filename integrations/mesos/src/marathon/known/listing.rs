@@ -29,9 +29,11 @@ impl Known {
 
     /// The instances of an app, with its hosts whose names cannot be resolved.
     fn item(&mut self, id: &Text) -> Item {
-        let Some(app) = self.apps.get_mut(id) else { return Item::default() };
-        let mut item = Item { complaints: app.complaints.clone(), ..Item::default() };
-        for KnownTask { task, definition, listed } in app.tasks.values_mut() {
+        let mut item = Item { app: self.defined_app(id), ..Item::default() };
+        let Some(app) = self.apps.get_mut(id) else { return item };
+
+        item.complaints.clone_from(&app.complaints);
+        for KnownTask { task, definition, listed, .. } in app.tasks.values_mut() {
             let make = || list(task, definition, &self.framework, &mut self.hosts);
             item.instances.extend(listed.get_or_insert_with(make).clone());
             item.complaints.extend(self.hosts.error(&task.host).map(|why| {
@@ -122,7 +124,10 @@ fn list(
         host_addresses: hosts.addresses(&task.host),
         addresses: own_addresses(task, definition),
         host_ports,
-        ports: ports::of_task(&definition.ports, &task.host_ports),
+        ports: definition
+            .task_ports
+            .clone()
+            .unwrap_or_else(|| ports::of_task(&definition.ports, &task.host_ports)),
         app: definition.app.clone(),
     };
     let listed = ListedTask {
@@ -149,17 +154,21 @@ fn own_addresses(task: &Task, definition: &Definition) -> Vec<TaskAddress> {
     network.chain(label.map(of(AddressSource::DockerLabel))).collect()
 }
 
+/// The name of the health check at this position, which is also the end of its id.
+pub(super) fn health_name(position: usize) -> String {
+    if position == 0 { "health".to_owned() } else { format!("health-{}", position + 1) }
+}
+
 /// A result for each health check, and one for a failed readiness check.
 fn health(task: &Task, definition: &Definition) -> Vec<Health> {
     let result = |position: usize| {
-        let name = if position == 0 { "health".into() } else { format!("health-{}", position + 1) };
         let result = task.health.get(position);
         let is_healthy = result.and_then(|result| result.is_alive);
         // Marathon keeps the cause of an earlier failure, which says nothing about a task that is healthy.
         let cause = result
             .filter(|result| result.is_alive == Some(false))
             .map(|result| result.cause.clone());
-        Health { name: name.into(), is_healthy, output: cause.unwrap_or_default() }
+        Health { name: health_name(position).into(), is_healthy, output: cause.unwrap_or_default() }
     };
     let count = definition.checks.max(task.health.len());
     let mut health: Vec<Health> = (0..count).map(result).collect();

@@ -4,6 +4,7 @@ use super::*;
 use crate::marathon::{app, events, pods, sse};
 use model::{Mesos, MesosTask, Phase, Status as CheckStatus};
 use proptest::prelude::*;
+use rutter_core::Listed;
 use rutter_core::Set;
 use serde_json::{Value, json};
 use std::net::IpAddr;

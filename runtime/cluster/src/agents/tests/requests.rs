@@ -104,7 +104,7 @@ fn command(dice: &mut Rng) -> Command {
         Command::Acl(Change::Remove(Kind::Policy.key(id(key))).into()),
         Command::Acl(Change::Remove(Kind::AgentRules.key("")).into()),
         Command::SetHistoryLimits(HistoryLimits { entries: 1, ..HistoryLimits::default() }),
-        Command::TakeLease(TakeLease { holder: None, expected: None }),
+        Command::TakeLease(TakeLease { holder: None, expected: None, tenure: None }),
     ];
     if dice.u8(..3) > 0 { dice.choice(rows(names, "changed")) } else { dice.choice(others) }
         .unwrap()

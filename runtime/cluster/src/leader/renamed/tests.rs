@@ -41,6 +41,7 @@ impl World {
             access,
             leadership,
             sessions,
+            Default::default(),
             MemberSync::alone(server),
             clock,
             Default::default(),

@@ -100,12 +100,14 @@ pub fn definition(definition: &types::TaskDefinition) -> Definition {
 pub fn service(service: &types::Service) -> Service {
     let deployments = service.deployments().iter().map(|one| Deployment {
         id: text(one.id()),
+        is_superseded: matches!(one.status(), Some("ACTIVE" | "INACTIVE")),
         connect: one.service_connect_configuration().filter(|is| is.enabled()).map(connect),
         ..Deployment::default()
     });
     let task_sets = service.task_sets().iter().map(|one| Deployment {
         id: text(one.id()),
         external_id: text(one.external_id()),
+        is_superseded: false,
         registry: one.service_registries().first().map(registry),
         balancers: one.load_balancers().iter().flat_map(balancers).collect(),
         connect: None,

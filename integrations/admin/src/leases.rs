@@ -1,0 +1,197 @@
+//! What the leader knows about the sources and sinks that run once for the whole cluster, in words for operators.
+//!
+//! `sources`, `sinks`, `doctor`, `health`, `converge` and `drain` all use this, so they say the same on every node.
+
+use model::{Index, NodeName, Owner, Tenant};
+use reconcile::doctor::Finding;
+use rutter_core::{Diagnostic, HolderState, JobStatus, LeaseReport, sink_of};
+use rutter_http::call::Call;
+
+/// Requests the leader's reports, as far as the caller may see them.
+///
+/// If the leader does not respond, the holders in this node's catalog count as silent. Unknown is not healthy.
+pub(super) async fn reports(call: &Call) -> Vec<LeaseReport> {
+    let access = call.here();
+    let has_leader = access.reader.contact().0;
+    let reports =
+        if has_leader { access.leases.reports(call.credential()).await.ok() } else { None };
+    let reports = reports.unwrap_or_else(|| without_leader(call));
+
+    let rights = call.authorizer();
+    let may_read_agent = |node: &str| rights.agent_read(node) || rights.operator_read();
+    reports.into_iter().filter_map(|report| report.as_seen_by(may_read_agent)).collect()
+}
+
+fn without_leader(call: &Call) -> Vec<LeaseReport> {
+    let view = call.here().reader.view();
+    let held = view.leases(Tenant::DEFAULT).filter(|(_, lease)| lease.holder.is_some());
+
+    held.map(|(owner, lease)| LeaseReport {
+        owner: owner.clone(),
+        holder: lease.holder.clone(),
+        state: match lease.tenure {
+            None => HolderState::Unreported,
+            Some(_) if lease.is_vacant() => HolderState::Vacant,
+            Some(_) => HolderState::Silent,
+        },
+        since_success: None,
+        in_catalog: view.owned(Tenant::DEFAULT, owner).map_or(0, |owned| owned.instances),
+        has_aged: false,
+    })
+    .collect()
+}
+
+/// The reports of the sinks whose writer is another node or none, and which have not applied an index.
+pub(super) async fn sinks_behind(call: &Call, index: Index) -> Vec<LeaseReport> {
+    // Most clusters have no such sink, and need no request to the leader.
+    let has_any = {
+        let view = call.here().reader.view();
+        let mut leases = view.leases(Tenant::DEFAULT);
+        leases.any(|(owner, lease)| sink_of(owner).is_some() && lease.holder.is_some())
+    };
+    if !has_any {
+        return Vec::new();
+    }
+
+    let mut reports = reports(call).await;
+    reports.retain(|report| {
+        let is_applied = match &report.state {
+            HolderState::Working(status) => status.applied >= Some(index),
+            // An older version cannot say how far it is, and waiting for it would never end.
+            HolderState::Unreported => true,
+            HolderState::Silent | HolderState::Vacant => false,
+        };
+        report.sink().is_some() && !is_applied && !is_held_here(call, report)
+    });
+
+    reports
+}
+
+/// Whether this node works under the lease. It then knows more than the leader.
+pub(super) fn is_held_here(call: &Call, report: &LeaseReport) -> bool {
+    let own = call.context.identity.node_name.as_str();
+    let is_own =
+        report.holder.as_ref().is_some_and(|holder| model::Folded::same(holder.as_str(), own));
+
+    is_own && matches!(report.state, HolderState::Working(_) | HolderState::Unreported)
+}
+
+/// What the holder has reported last, if it still does.
+pub(super) fn status(report: &LeaseReport) -> Option<&JobStatus> {
+    match &report.state {
+        HolderState::Working(status) => Some(status),
+        _ => None,
+    }
+}
+
+/// The state of the holder, as a word for programs.
+pub(super) fn state_word(report: &LeaseReport) -> &'static str {
+    match &report.state {
+        HolderState::Working(status) if status.is_failing => "failing",
+        HolderState::Working(_) => "working",
+        HolderState::Silent => "silent",
+        HolderState::Unreported => "unreported",
+        HolderState::Vacant => "vacant",
+    }
+}
+
+/// The source or sink of a lease, as `KIND/NAME`.
+pub(super) fn name(owner: &Owner) -> String {
+    let of_source = || owner.as_source().map(|scope| format!("{}/{}", scope.kind, scope.name));
+
+    sink_of(owner).or_else(of_source).unwrap_or_else(|| owner.to_string())
+}
+
+/// What is wrong with the job of a lease, for a node that does not run it.
+pub(super) fn complaints(report: &LeaseReport) -> Vec<Diagnostic> {
+    let holder = report.holder.as_ref().map_or("a node", NodeName::as_str);
+
+    let mut complaints = match &report.state {
+        HolderState::Unreported => Vec::new(),
+        HolderState::Working(status) => {
+            let cause =
+                if status.is_failing { "its holder fails" } else { "its holder has a complaint" };
+            let mut texts = status.complaints.clone();
+            if texts.is_empty() && status.is_failing {
+                texts.push("its request has no response".to_owned());
+            }
+
+            texts
+                .iter()
+                .map(|text| Diagnostic { cause, detail: format!("{holder}: {text}") })
+                .collect()
+        }
+        HolderState::Silent => {
+            let detail = format!(
+                "{holder} has not renewed its lease, or this node does not reach the leader"
+            );
+            vec![Diagnostic { cause: "its holder is silent", detail }]
+        }
+        HolderState::Vacant => {
+            vec![Diagnostic { cause: "no node runs it", detail: vacancy(report) }]
+        }
+    };
+
+    if report.has_aged {
+        let detail =
+            "it was not read for its stale_after, so its instances are critical".to_owned();
+        complaints.push(Diagnostic { cause: "its instances have aged", detail });
+    }
+
+    complaints
+}
+
+/// Says what a job without a node has left behind, and what an operator can do.
+pub(super) fn vacancy(report: &LeaseReport) -> String {
+    let name = name(&report.owner);
+    let last =
+        report.holder.as_ref().map(|node| format!("{node} ran it last, and ")).unwrap_or_default();
+
+    let (effect, command) = match report.owner.as_source().and_then(|scope| scope.node) {
+        _ if report.sink().is_some() => {
+            ("nothing is updated".to_owned(), format!("sinks remove {name}"))
+        }
+        node => {
+            let option = node.map(|node| format!("-node={node} ")).unwrap_or_default();
+            let effect = format!("the catalog keeps {} of its instances", report.in_catalog);
+            (effect, format!("sources remove {option}{name}"))
+        }
+    };
+
+    format!(
+        "{last}{effect}; start a node with its block, or if it is gone for good run `rutter {command}`"
+    )
+}
+
+/// The sources and sinks that fail on another node, and those that no node runs, for `doctor`.
+pub(super) async fn findings(call: &Call) -> Vec<Finding> {
+    if call.site.is_some() || call.must_read_agent().is_err() {
+        return Vec::new();
+    }
+
+    let mut findings = Vec::new();
+    for report in reports(call).await {
+        let is_sink = report.sink().is_some();
+        let is_well = match &report.state {
+            HolderState::Working(status) => !status.is_failing && !report.has_aged,
+            HolderState::Unreported => true,
+            HolderState::Silent | HolderState::Vacant => false,
+        };
+
+        // The sources of this node have findings of their own.
+        if is_well || !is_sink && is_held_here(call, &report) {
+            continue;
+        }
+
+        let (kind, advice) = if is_sink {
+            ("sink", "see `rutter sinks`")
+        } else {
+            ("source", "see `rutter sources`")
+        };
+        findings.extend(complaints(&report).first().map(|Diagnostic { cause, detail }| {
+            Finding::new(kind, format!("{}: {cause}: {detail}", name(&report.owner)), advice)
+        }));
+    }
+
+    findings
+}

@@ -1,0 +1,61 @@
+//! Authorizes the requests of agents about leases, and passes them to the leader.
+
+use super::sender::Sender;
+use super::{Agents, writes};
+use crate::leases::proposal;
+use crate::protocol::agents::{Failure, Response};
+use crate::protocol::leases::{Operation, Renewal, Report, Standby};
+use crate::writer::entry_of;
+use catalog::acl::{Access, Resource};
+use catalog::{TakeLease, View};
+use model::{Folded, Owner, RequestKey};
+use prost::Message;
+use rutter_core::{Credential, Denied, LeaseReport};
+
+impl Agents {
+    pub(super) async fn on_lease(
+        &self,
+        sender: &Sender,
+        operation: Operation,
+    ) -> Result<Response, Failure> {
+        if let Operation::Renew(Renewal { owner, node, .. })
+        | Operation::StandBy(Standby { owner, node, .. }) = &operation
+        {
+            self.decide(|view| may_compete(view, sender, &Owner::new(owner), node)).await?;
+        }
+
+        let mut reply = self.board.call(Credential::OWN, operation).await?;
+
+        let view = self.access.reader.view();
+        let reports = std::mem::take(&mut reply.reports).into_iter();
+        reply.reports = reports.filter_map(|report| visible(&view, sender, report)).collect();
+
+        Ok(Response { bytes: reply.encode_to_vec().into(), ..Response::default() })
+    }
+}
+
+/// An agent may compete in its own name, for a lease that it may take.
+fn may_compete(view: &View, sender: &Sender, owner: &Owner, node: &str) -> Result<(), Denied> {
+    if !Folded::same(node, &sender.name) || sender.is_relayed {
+        return Err(Denied::Agent(format!(
+            "{} may not compete for a lease as {node}",
+            sender.name
+        )));
+    }
+
+    // The entry is only examined, so it needs no key of its own.
+    let take = TakeLease { holder: Some(node.into()), expected: None, tenure: None };
+    let key = || RequestKey { client: uuid::Uuid::nil(), sequence: 0 };
+    let mut entry = entry_of(proposal(owner, take), view.time(), key);
+
+    writes::authorize(view, sender, &mut entry)
+}
+
+fn visible(view: &View, sender: &Sender, report: Report) -> Option<Report> {
+    let may_read =
+        |resource, name: &str| sender.require(view, resource, name, Access::Read).is_ok();
+    let may_read_agent =
+        |node: &str| may_read(Resource::Agent, node) || may_read(Resource::Operator, "");
+
+    LeaseReport::from(report).as_seen_by(may_read_agent).map(Report::from)
+}

@@ -1,0 +1,281 @@
+//! What the leader remembers about leases, and what it decides from that. It reads no clock and does no IO.
+//!
+//! Nothing here is in the log. A new leader begins with an empty board and gives every holder its full time again, so
+//! leases survive a change of the leader, and no lease expires while there is none.
+
+use super::{EXPIRY, reports};
+use crate::protocol::leases::{Operation, Renewal, Reply, Standby};
+use catalog::{Lease, TakeLease, Tenure, View};
+use model::{Index, NodeName, Owner, Tenant, Timestamp};
+use rutter_core::JobStatus;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a job must fail before it is handed over. Most failures are over with the next attempt.
+const FAILING_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long a successful trial counts, and how long a node counts as being on standby after it has said so.
+const OFFER_VALIDITY: Duration = Duration::from_secs(5);
+
+/// The shortest time between two trials for one lease. The system that fails must not be read by all nodes at once.
+const TRIAL_SPACING: Duration = Duration::from_secs(2);
+
+/// The time on both clocks of the leader.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Moment {
+    /// Decides about all durations.
+    pub instant: Instant,
+    /// Is used only for the time of the last success, which is stored and shown.
+    pub time_of_day: Timestamp,
+}
+
+/// The state of each lease that has a tenure.
+#[derive(Debug, Default)]
+pub(crate) struct Board(Mutex<BTreeMap<Owner, Entry>>);
+
+/// What the leader remembers about one lease.
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub term: Term,
+    /// When any holder succeeded last.
+    pub last_success: Option<Timestamp>,
+    /// Whether the source's rows are stale; `None` until this leader has had a confirmation, or waited long enough for one.
+    pub is_stale: Option<bool>,
+    /// When a holder last confirmed the source's rows, or this server began to lead.
+    confirmed: Instant,
+    /// When a node last said that it is on standby.
+    standby_seen: Option<Instant>,
+    next_trial: Instant,
+}
+
+/// What the leader remembers about the present holder.
+#[derive(Debug)]
+pub(super) struct Term {
+    index: Index,
+    /// When the last renewal arrived, or the leader first saw the term.
+    pub renewed: Instant,
+    pub status: JobStatus,
+    /// Whether its vacancy is being written. It cannot be renewed then.
+    has_expired: bool,
+    failing_since: Option<Instant>,
+    offer: Option<Offer>,
+}
+
+/// A node whose trial has succeeded while the holder failed.
+#[derive(Debug)]
+struct Offer {
+    node: String,
+    made: Instant,
+}
+
+/// A lease whose holder has stopped renewing it.
+#[derive(Debug)]
+pub(crate) struct Expired {
+    pub owner: Owner,
+    /// Makes it vacant.
+    pub vacancy: TakeLease,
+}
+
+impl Board {
+    /// Executes a request. For a renewal, the caller must have confirmed that this server leads.
+    pub fn execute(&self, view: &View, operation: Operation, now: Moment) -> Reply {
+        let mut entries = self.entries(view, now.instant);
+
+        match operation {
+            Operation::Renew(renewal) => {
+                let owner = Owner::new(&renewal.owner);
+                let lease = view.lease(Tenant::DEFAULT, &owner);
+
+                match (entries.get_mut(&owner), lease) {
+                    (Some(entry), Some(lease)) => entry.renew(lease, renewal, now),
+                    _ => Reply::default(),
+                }
+            }
+            Operation::StandBy(standby) => match entries.get_mut(&Owner::new(&standby.owner)) {
+                Some(entry) => entry.note_standby(standby, now.instant),
+                None => Reply::default(),
+            },
+            Operation::List(()) => {
+                let reports = reports::all(view, &entries, now).into_iter().map(Into::into);
+                Reply { reports: reports.collect(), ..Reply::default() }
+            }
+        }
+    }
+
+    /// Returns the leases that have expired. They are returned again until the catalog has their vacancy.
+    pub fn expire(&self, view: &View, now: Instant) -> Vec<Expired> {
+        let mut expired = Vec::new();
+
+        for (owner, entry) in self.entries(view, now).iter_mut() {
+            let Some(lease) = view.lease(Tenant::DEFAULT, owner) else { continue };
+            let Some(tenure) = lease.tenure.as_deref() else { continue };
+            if lease.is_vacant()
+                || lease.term != entry.term.index
+                || now < entry.term.renewed + EXPIRY
+            {
+                continue;
+            }
+
+            entry.term.has_expired = true;
+            let vacancy = TakeLease {
+                holder: lease.holder.clone(),
+                expected: Some(lease.term),
+                tenure: Some(Tenure {
+                    is_vacant: true,
+                    last_success: entry.last_success,
+                    ..*tenure
+                }),
+            };
+            expired.push(Expired { owner: owner.clone(), vacancy });
+        }
+
+        expired
+    }
+
+    /// Returns for each source whether its rows are stale, as far as this leader knows that.
+    pub fn age(&self, view: &View, now: Instant) -> Verdicts {
+        let mut verdicts = Verdicts::default();
+
+        for (owner, entry) in self.entries(view, now).iter_mut() {
+            let tenure =
+                view.lease(Tenant::DEFAULT, owner).and_then(|lease| lease.tenure.as_deref());
+            match tenure.and_then(|tenure| tenure.stale_after.positive()) {
+                None => entry.is_stale = Some(false),
+                Some(limit) if now >= entry.confirmed + limit => entry.is_stale = Some(true),
+                Some(_) => {}
+            }
+
+            match entry.is_stale {
+                Some(true) => verdicts.stale.insert(owner.clone()),
+                Some(false) => verdicts.fresh.insert(owner.clone()),
+                None => false,
+            };
+        }
+
+        verdicts
+    }
+
+    /// Forgets everything, when this server begins or ceases to lead.
+    pub fn clear(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
+    /// The entries, with one for each term that the catalog has.
+    fn entries(&self, view: &View, now: Instant) -> MutexGuard<'_, BTreeMap<Owner, Entry>> {
+        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+
+        for (owner, lease) in view.leases(Tenant::DEFAULT) {
+            let Some(tenure) = &lease.tenure else {
+                entries.remove(owner);
+                continue;
+            };
+
+            let entry = entries.entry(owner.clone()).or_insert_with(|| Entry::new(lease.term, now));
+            entry.last_success = entry.last_success.max(tenure.last_success);
+
+            // Requests are handled concurrently, so this view may be older than the last one.
+            if entry.term.index < lease.term {
+                entry.term = Term::new(lease.term, now);
+            }
+        }
+
+        entries
+    }
+}
+
+/// The sources about whose age the leader has decided.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Verdicts {
+    /// No holder has confirmed their rows for their `stale_after`.
+    pub stale: BTreeSet<Owner>,
+    /// Their rows were confirmed, or never age.
+    pub fresh: BTreeSet<Owner>,
+}
+
+impl Term {
+    fn new(index: Index, now: Instant) -> Term {
+        Term {
+            index,
+            renewed: now,
+            status: JobStatus::default(),
+            has_expired: false,
+            failing_since: None,
+            offer: None,
+        }
+    }
+}
+
+impl Entry {
+    fn new(term: Index, now: Instant) -> Entry {
+        Entry {
+            term: Term::new(term, now),
+            last_success: None,
+            is_stale: None,
+            confirmed: now,
+            standby_seen: None,
+            next_trial: now,
+        }
+    }
+
+    fn renew(&mut self, lease: &Lease, renewal: Renewal, now: Moment) -> Reply {
+        let term = &mut self.term;
+        let is_holder =
+            term.index == Index(renewal.term) && lease.names(&NodeName::new(renewal.node));
+        if !is_holder || lease.is_vacant() || term.has_expired {
+            return Reply::default();
+        }
+
+        term.renewed = term.renewed.max(now.instant);
+        term.status = renewal.status.into();
+
+        if let Some(age) = term.status.since_success {
+            let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+            self.last_success = Some(Timestamp(now.time_of_day.0.saturating_sub(age)));
+        }
+        if term.status.confirms_rows {
+            self.confirmed = now.instant;
+            self.is_stale = Some(false);
+        }
+
+        if term.status.is_failing {
+            term.failing_since.get_or_insert(now.instant);
+        } else {
+            term.failing_since = None;
+            term.offer = None;
+        }
+
+        let is_recent = |time: Instant| now.instant < time + OFFER_VALIDITY;
+        let keeps_failing =
+            term.failing_since.is_some_and(|since| now.instant >= since + FAILING_LIMIT);
+        let offer = term.offer.as_ref().filter(|offer| keeps_failing && is_recent(offer.made));
+
+        Reply {
+            is_renewed: true,
+            successor: offer.map(|offer| offer.node.clone()),
+            has_standby: self.standby_seen.is_some_and(is_recent),
+            last_success_ms: self.last_success.map(|time| time.0),
+            ..Reply::default()
+        }
+    }
+
+    fn note_standby(&mut self, standby: Standby, now: Instant) -> Reply {
+        self.standby_seen = Some(now);
+
+        let term = &mut self.term;
+        let is_failing = term.failing_since.is_some();
+        if is_failing && standby.is_ready {
+            term.offer = Some(Offer { node: standby.node, made: now });
+        }
+
+        let has_offer = term.offer.as_ref().is_some_and(|offer| now < offer.made + OFFER_VALIDITY);
+        let may_try = is_failing && !has_offer && standby.offers_trial && now >= self.next_trial;
+        if may_try {
+            self.next_trial = now + TRIAL_SPACING;
+        }
+
+        let has_succeeded = !is_failing && term.status.since_success.is_some();
+        Reply { may_try, has_succeeded, ..Reply::default() }
+    }
+}

@@ -1,0 +1,320 @@
+//! A node that competes for one lease: it waits on standby, takes the lease, and passes it on.
+//!
+//! | the catalog has | the candidate |
+//! |---|---|
+//! | no lease | takes it; the leader at once, any other node after [`LEADER_FIRST`] |
+//! | a vacant lease, or one with this node's name | takes it |
+//! | the lease of another node | is on standby, and tries the job out while the leader says that the holder fails |
+//! | the lease of an older version, which sends no renewals | is on standby until gossip says that the holder has failed |
+//!
+//! If two nodes take the same lease, the catalog gives it to one of them. A single server takes leases too: they show
+//! after a restart which sources it ran, so that it withdraws those that are no longer configured.
+
+use super::holder::{End, Grant, Holder};
+use super::{Leases, PERIOD, is_alive};
+use crate::protocol::leases::{Operation, Standby};
+use algorithms::Backoff;
+use catalog::{Interest, Lease, TakeLease, Tenure, View, Watch};
+use model::{Nanos, NodeName, Tenant, Timestamp};
+use rutter_core::{Application, Consistency, RunsOn, Trial, WriteError};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{debug, info, warn};
+
+/// How long a node that does not lead waits before it takes a new lease. The leader's writes have the shortest way.
+const LEADER_FIRST: Duration = Duration::from_secs(5);
+
+/// How long an orderly stop waits until the lease is written as vacant and another node has taken it.
+const RESIGNATION_LIMIT: Duration = Duration::from_secs(1);
+
+/// The longest trial.
+const TRIAL_LIMIT: Duration = Duration::from_secs(90);
+
+/// The pause after a trial that has failed, and after one that has failed in part.
+const TRIAL_PAUSE: Duration = Duration::from_secs(5);
+const PARTIAL_TRIAL_PAUSE: Duration = Duration::from_secs(60);
+
+/// How long a node that had to pass the lease on makes no trial, while no other node succeeds either. A trial cannot
+/// find every fault, and without this pause the lease would go round among nodes that all have such a fault.
+const ABSTENTION: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_secs(600));
+
+/// A node that competes for one lease.
+pub(super) struct Candidate {
+    leases: Leases,
+    application: Application,
+    began: Instant,
+    /// Set while this node has the lease.
+    holder: Option<Holder>,
+    abstention: Backoff,
+    /// The earliest time of the next trial.
+    next_trial: Instant,
+}
+
+impl Candidate {
+    pub fn new(leases: Leases, application: Application) -> Candidate {
+        let now = Instant::now();
+
+        Candidate {
+            leases,
+            application,
+            began: now,
+            holder: None,
+            abstention: ABSTENTION,
+            next_trial: now,
+        }
+    }
+
+    /// Competes until it receives the resignation.
+    pub async fn run(mut self, resignation: oneshot::Receiver<()>) {
+        let reader = Arc::clone(&self.leases.reader);
+
+        // A client agent drops rows that nobody requests. A source needs these as soon as it has the lease.
+        let hold_registry = async {
+            loop {
+                let _retried = reader.hold(Interest::Registry(Tenant::DEFAULT), PERIOD).await;
+                sleep(PERIOD).await;
+            }
+        };
+
+        tokio::select! {
+            _ = resignation => {}
+            () = self.compete() => {}
+            () = hold_registry => {}
+        }
+
+        // If this takes too long, the leader makes the lease vacant a few seconds later.
+        let _ = timeout(RESIGNATION_LIMIT, self.resign()).await;
+    }
+
+    async fn compete(&mut self) {
+        loop {
+            let grant = self.acquire().await;
+            info!(lease = %self.application.owner, "lease taken");
+
+            self.publish(RunsOn::ThisNode);
+            let holder = self.holder.insert(Holder::start(grant, &self.application.job));
+            let end = holder.renew(&self.leases, &self.application).await;
+            holder.stop().await;
+            self.publish(RunsOn::Undecided);
+
+            let owner = &self.application.owner;
+            match end {
+                End::Lapsed => warn!(lease = %owner, "lease cannot be renewed, its job is stopped"),
+                End::Lost => warn!(lease = %owner, "lease lost, its job is stopped"),
+                End::CanBeRenewed => debug!(lease = %owner, "lease is taken again, with renewals"),
+                End::Relieved(successor) => self.pass_on(successor).await,
+            }
+            self.holder = None;
+        }
+    }
+
+    /// Waits until this node has the lease.
+    async fn acquire(&mut self) -> Grant {
+        let reader = Arc::clone(&self.leases.reader);
+        let changes = reader.subscribe(&[Watch::Leases(Tenant::DEFAULT)]);
+
+        // The first decision needs a view with every acknowledged write.
+        while reader.current(Consistency::Default).await.is_err() {
+            sleep(PERIOD).await;
+        }
+
+        loop {
+            // Whether a node is alive is in its rows, which a client agent has to fetch.
+            let Ok(view) = reader.hold(Interest::Registry(Tenant::DEFAULT), PERIOD).await else {
+                sleep(PERIOD).await;
+                continue;
+            };
+            let lease = view.lease(Tenant::DEFAULT, &self.application.owner).cloned();
+            let other = lease.as_ref().and_then(|lease| self.other_holder(&view, lease));
+            let may_take = other.is_none() && self.may_take(&view, lease.as_ref());
+            drop(view);
+
+            self.publish(other.clone().map_or(RunsOn::Undecided, RunsOn::Other));
+            if may_take && let Some(grant) = self.take(lease.as_ref()).await {
+                return grant;
+            }
+
+            let is_renewed = other.is_some() && lease.is_some_and(|lease| lease.tenure.is_some());
+            tokio::select! {
+                () = changes.changed() => {}
+                () = self.stand_by(), if is_renewed => {}
+                () = sleep(PERIOD), if !is_renewed => {}
+            }
+        }
+    }
+
+    /// The holder of a lease, if it is another node that may still work.
+    fn other_holder(&self, view: &View, lease: &Lease) -> Option<NodeName> {
+        if lease.is_vacant() || lease.names(&self.leases.node) {
+            return None;
+        }
+
+        lease.holder.clone().filter(|holder| lease.tenure.is_some() || is_alive(view, holder))
+    }
+
+    fn may_take(&self, view: &View, lease: Option<&Lease>) -> bool {
+        let is_its_turn = lease.is_some()
+            || self.leases.reader.leadership().is_leader
+            || self.began.elapsed() >= LEADER_FIRST;
+
+        is_its_turn && (self.leases.is_alone() || is_alive(view, &self.leases.node))
+    }
+
+    /// Whether this is a single server on which an older version has run the job.
+    ///
+    /// A mere start must not keep that version from opening the data again. So the lease gets its tenure only when the
+    /// job has succeeded.
+    fn has_older_data(&self, lease: Option<&Lease>) -> bool {
+        if !self.leases.is_alone() {
+            return false;
+        }
+
+        let view = self.leases.reader.view();
+        match lease {
+            Some(lease) => lease.tenure.is_none(),
+            None => view.sources(Tenant::DEFAULT).any(|owner| *owner == self.application.owner),
+        }
+    }
+
+    /// Takes the lease; returns `None` if another node was faster or the write failed.
+    async fn take(&self, lease: Option<&Lease>) -> Option<Grant> {
+        let Candidate { leases, application: Application { owner, .. }, .. } = self;
+        let sent = Instant::now();
+
+        let keeps_format = self.has_older_data(lease);
+        if keeps_format && lease.is_none() {
+            return Some(Grant { term: None, has_tenure: false, sent });
+        }
+
+        let before = lease.and_then(|lease| lease.tenure.as_deref());
+        let tenure = tenure(&self.application, before.and_then(|tenure| tenure.last_success));
+        let mut take = TakeLease {
+            holder: Some(leases.node.clone()),
+            expected: lease.map(|lease| lease.term),
+            tenure: if keeps_format { None } else { Some(tenure) },
+        };
+
+        let mut written = leases.write(owner, take.clone()).await;
+        if matches!(written, Err(WriteError::Unsupported(_))) {
+            // Some server cannot read a tenure yet.
+            take.tenure = None;
+            written = leases.write(owner, take).await;
+        }
+
+        match written {
+            Ok(true) => {}
+            Ok(false) => return None,
+            // Its `max_format` is from before leases.
+            Err(WriteError::Unsupported(_)) if lease.is_none() && leases.is_alone() => {
+                return Some(Grant { term: None, has_tenure: false, sent });
+            }
+            Err(error) => {
+                warn!(lease = %owner, %error, "lease not taken");
+                return None;
+            }
+        }
+
+        // A repeated write returns the outcome of the first one, but its own index.
+        let view = leases.reader.view();
+        let taken = view.lease(Tenant::DEFAULT, owner)?;
+        let is_own = taken.names(&leases.node) && !taken.is_vacant() && Some(taken) != lease;
+
+        is_own.then(|| Grant { term: Some(taken.term), has_tenure: taken.tenure.is_some(), sent })
+    }
+
+    /// Tells the leader that this node is on standby, and makes a trial if the leader asks for one.
+    async fn stand_by(&mut self) {
+        let mut standby = Standby {
+            owner: self.application.owner.to_string(),
+            node: self.leases.node.to_string(),
+            offers_trial: Instant::now() >= self.next_trial,
+            is_ready: false,
+        };
+        let reply = self.leases.call(Operation::StandBy(standby.clone())).await.unwrap_or_default();
+
+        if reply.has_succeeded {
+            self.abstention = ABSTENTION;
+            self.next_trial = Instant::now();
+        }
+
+        if reply.may_try {
+            let trial = timeout(TRIAL_LIMIT, self.application.job.try_out()).await;
+            let trial = trial.unwrap_or(Trial::Failed);
+            debug!(lease = %self.application.owner, ?trial, "job tried out, because its holder fails");
+
+            let is_partial = trial == Trial::PartlyFailed;
+            self.next_trial =
+                Instant::now() + if is_partial { PARTIAL_TRIAL_PAUSE } else { TRIAL_PAUSE };
+
+            if trial == Trial::Succeeded {
+                standby.is_ready = true;
+                standby.offers_trial = false;
+                let _repeated_after_the_next_trial =
+                    self.leases.call(Operation::StandBy(standby)).await;
+            }
+        }
+
+        sleep(PERIOD).await;
+    }
+
+    /// Gives the lease to a node whose trial has succeeded. If that node does not take it up, it expires as usual.
+    async fn pass_on(&mut self, successor: NodeName) {
+        warn!(lease = %self.application.owner, %successor, "job keeps failing here, its lease is handed over");
+
+        self.next_trial = Instant::now() + self.abstention.step();
+        self.release(successor, false).await;
+    }
+
+    /// Stops the job and makes the lease vacant.
+    async fn resign(&mut self) {
+        let Some(holder) = &mut self.holder else { return };
+        holder.stop().await;
+        let has_standby = holder.has_standby;
+
+        let reader = Arc::clone(&self.leases.reader);
+        let changes = reader.subscribe(&[Watch::Leases(Tenant::DEFAULT)]);
+
+        // The lease keeps this node's name, so that after a restart it withdraws a source that it no longer configures.
+        if !self.release(self.leases.node.clone(), true).await || !has_standby {
+            return;
+        }
+
+        // The successor needs a leader to take the lease, and this node may be the leader.
+        let owner = &self.application.owner;
+        while reader.view().lease(Tenant::DEFAULT, owner).is_some_and(Lease::is_vacant) {
+            changes.changed().await;
+        }
+    }
+
+    /// Ends this node's term, after its job has stopped. Returns whether that was written.
+    async fn release(&self, holder: NodeName, is_vacant: bool) -> bool {
+        let Some(own) = self.holder.as_ref().filter(|own| own.grant.has_tenure) else {
+            return false;
+        };
+
+        let tenure = Tenure { is_vacant, ..tenure(&self.application, own.last_success) };
+        let take =
+            TakeLease { holder: Some(holder), expected: own.grant.term, tenure: Some(tenure) };
+
+        self.leases.write(&self.application.owner, take).await == Ok(true)
+    }
+
+    /// Publishes where the job runs, if that has changed.
+    fn publish(&self, now: RunsOn) {
+        self.application.runs_on.send_if_modified(|before| {
+            let is_new = *before != now;
+            *before = now;
+            is_new
+        });
+    }
+}
+
+/// The tenure with which an application holds its lease.
+pub(super) fn tenure(application: &Application, last_success: Option<Timestamp>) -> Tenure {
+    let nanos = application.stale_after.unwrap_or_default().as_nanos();
+    let stale_after = Nanos(nanos.try_into().unwrap_or(i64::MAX));
+
+    Tenure { is_vacant: false, last_success, stale_after }
+}

@@ -1,0 +1,194 @@
+//! A node that has a lease: it runs the job, renews the lease, and stops the job in time.
+
+use super::candidate::tenure;
+use super::{Leases, PERIOD, VALIDITY};
+use crate::protocol::leases::{Operation, Renewal};
+use catalog::{Lease, TakeLease};
+use model::{Index, NodeName, Tenant, Timestamp};
+use rutter_core::{Application, Consistency, Job};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tracing::debug;
+
+/// The pause after a renewal that has failed.
+const RETRY: Duration = Duration::from_millis(250);
+
+/// How often the holder of a lease without a tenure looks whether all servers have been upgraded.
+const UPGRADE_PERIOD: Duration = Duration::from_secs(30);
+
+/// A lease that this node has taken.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Grant {
+    /// Its term; `None` on a single server whose format has no leases.
+    pub term: Option<Index>,
+    /// Whether the leader expects renewals.
+    pub has_tenure: bool,
+    /// When the write that took it was sent.
+    pub sent: Instant,
+}
+
+/// Why a node stops its job.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// No renewal was confirmed in time.
+    Lapsed,
+    /// The lease has another term now.
+    Lost,
+    /// The job keeps failing here, and this node is ready for it.
+    Relieved(NodeName),
+    /// The lease can have a tenure now. The job starts again, because it may then write more kinds of rows.
+    CanBeRenewed,
+}
+
+/// The running job, and until when it may run.
+pub(super) struct Holder {
+    pub grant: Grant,
+    /// Whether the leader knows of a node that would take the lease.
+    pub has_standby: bool,
+    /// When the job succeeded last, on this node or an earlier holder.
+    pub last_success: Option<Timestamp>,
+    deadline: watch::Sender<Instant>,
+    /// The job has a task of its own, so that a long computation in it does not delay the renewals.
+    work: JoinSet<()>,
+    next_upgrade: Instant,
+}
+
+impl Holder {
+    /// Starts the job.
+    pub fn start(grant: Grant, job: &Arc<dyn Job>) -> Holder {
+        let (deadline, until) = watch::channel(grant.sent + VALIDITY);
+
+        // A process that was suspended wakes all its tasks at once. The job must not get a turn before it is stopped.
+        let mut unguarded = Arc::clone(job).work();
+        let mut work = JoinSet::new();
+        work.spawn(poll_fn(move |context| {
+            let is_valid = Instant::now() < *until.borrow();
+            if is_valid { unguarded.as_mut().poll(context) } else { Poll::Pending }
+        }));
+
+        Holder {
+            grant,
+            has_standby: false,
+            last_success: None,
+            deadline,
+            work,
+            next_upgrade: Instant::now() + UPGRADE_PERIOD,
+        }
+    }
+
+    /// Stops the job, and waits until it has stopped.
+    pub async fn stop(&mut self) {
+        self.work.shutdown().await;
+    }
+
+    /// Renews the lease for as long as possible.
+    pub async fn renew(&mut self, leases: &Leases, application: &Application) -> End {
+        loop {
+            let sent = Instant::now();
+            let deadline = *self.deadline.borrow();
+
+            let attempt = async {
+                if self.grant.has_tenure {
+                    self.renew_at_leader(leases, application).await
+                } else {
+                    self.confirm_by_reading(leases, application).await
+                }
+            };
+            let is_confirmed = match timeout_at(deadline, attempt).await {
+                Ok(Ok(is_confirmed)) => is_confirmed,
+                Ok(Err(end)) => return end,
+                Err(_) => return End::Lapsed,
+            };
+
+            // The job may have missed a turn already, so a late confirmation cannot revive it.
+            let has_lapsed = !self.deadline.send_if_modified(|deadline| {
+                let is_in_time = Instant::now() < *deadline;
+                if is_in_time && is_confirmed {
+                    *deadline = sent + VALIDITY;
+                }
+                is_in_time
+            });
+            if has_lapsed {
+                return End::Lapsed;
+            }
+
+            if is_confirmed {
+                sleep_until(sent + PERIOD).await;
+            } else {
+                sleep(RETRY).await;
+            }
+        }
+    }
+
+    /// Sends one renewal. Returns whether the leader has confirmed it.
+    async fn renew_at_leader(
+        &mut self,
+        leases: &Leases,
+        application: &Application,
+    ) -> Result<bool, End> {
+        let renewal = Renewal {
+            owner: application.owner.to_string(),
+            node: leases.node.to_string(),
+            term: self.grant.term.unwrap_or_default().0,
+            status: application.job.status().into(),
+        };
+
+        let reply = match leases.call(Operation::Renew(renewal)).await {
+            Ok(reply) => reply,
+            Err(error) => {
+                debug!(lease = %application.owner, %error, "renewal not confirmed");
+                return Ok(false);
+            }
+        };
+        if !reply.is_renewed {
+            return Err(End::Lost);
+        }
+
+        self.has_standby = reply.has_standby;
+        self.last_success = reply.last_success_ms.map(Timestamp);
+        match reply.successor {
+            Some(successor) => Err(End::Relieved(NodeName::new(successor))),
+            None => Ok(true),
+        }
+    }
+
+    /// Confirms a lease that the leader does not time. Others take it when gossip says that this node has failed.
+    async fn confirm_by_reading(
+        &mut self,
+        leases: &Leases,
+        application: &Application,
+    ) -> Result<bool, End> {
+        let owner = &application.owner;
+
+        let Ok(view) = leases.reader.current(Consistency::Default).await else { return Ok(false) };
+        let term = view.lease(Tenant::DEFAULT, owner).map(|Lease { term, .. }| *term);
+        drop(view);
+        if term != self.grant.term {
+            return Err(End::Lost);
+        }
+
+        // A server that has joined would take a lease that does not exist yet.
+        if term.is_none() && !leases.is_alone() {
+            return Err(End::CanBeRenewed);
+        }
+
+        let keeps_format = leases.is_alone() && application.job.status().since_success.is_none();
+        if !keeps_format && Instant::now() >= self.next_upgrade {
+            self.next_upgrade = Instant::now() + UPGRADE_PERIOD;
+
+            let holder = Some(leases.node.clone());
+            let take =
+                TakeLease { holder, expected: term, tenure: Some(tenure(application, None)) };
+            if leases.write(owner, take).await == Ok(true) {
+                return Err(End::CanBeRenewed);
+            }
+        }
+
+        Ok(true)
+    }
+}

@@ -21,6 +21,12 @@ pub trait Sink: Send {
         false
     }
 
+    /// Whether what it has applied stays in effect while the agent is down. Its first view then waits for the leader,
+    /// because the rows on this node's disk can be older than what it has applied before.
+    fn outlives_agent(&self) -> bool {
+        true
+    }
+
     /// Called once, before the first view: the catalog may not be complete yet. A sink that controls a program can start
     /// it in its last state. Returns what is wrong.
     fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {

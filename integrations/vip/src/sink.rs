@@ -3,7 +3,7 @@
 use super::datapaths::Datapaths;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
-use super::settings::Options;
+use super::settings::{Datapath, Options};
 use catalog::vip::MAX_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
 use gocompat::settings::Settings;
@@ -84,6 +84,11 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
 impl Sink for VipSink {
     fn watches(&self) -> Vec<Watch> {
         [Watch::Nodes, Watch::Services, Watch::Checks].map(|of| of(TENANT)).into()
+    }
+
+    /// The rules in the kernel stay, but the proxy ends with the process.
+    fn outlives_agent(&self) -> bool {
+        self.options.datapath != Datapath::User
     }
 
     fn begin(&mut self) -> BoxFuture<'_, Vec<Diagnostic>> {

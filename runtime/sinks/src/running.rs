@@ -14,8 +14,8 @@ use catalog::{Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
-    Applied, BoxFuture, Candidacy, Diagnostic, LoggedDiagnostics, Position, Reader, RunsOn, Sink,
-    SinkAccess, SinkReport, Sinks, Sources, Subscription,
+    Applied, BoxFuture, Candidacy, Consistency, Diagnostic, LoggedDiagnostics, Position, Reader,
+    RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription,
 };
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -27,6 +27,9 @@ use tracing::{info, warn};
 
 /// A sink that has been applying a view for longer than this is reported: what takes long must go on in the background.
 const MAX_APPLY: Duration = Duration::from_secs(30);
+
+/// How long a sink waits for a leader after its start, before it applies the rows that this node has saved.
+const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// The time between two attempts of a client agent to fetch all services.
 const FETCH_PAUSE: Duration = Duration::from_millis(500);
@@ -269,6 +272,8 @@ impl Runner {
         self.progress.send_modify(|progress| progress.complaints = complaints);
         first_reads.await;
         self.progress.send_modify(|progress| progress.complaints.clear());
+        self.catch_up().await;
+
         let mut subscription = self.reader.subscribe(&self.watches);
         loop {
             let began = Instant::now();
@@ -298,6 +303,29 @@ impl Runner {
                     () = other_token => {}
                     () = other_rights.changed() => {}
                 }
+            }
+        }
+    }
+
+    /// Waits until this node has every acknowledged write, so that a restart does not take the sink's target backwards.
+    fn catch_up(&self) -> impl Future<Output = ()> + use<> {
+        let reader = Arc::clone(&self.reader);
+        let has_one_writer = self.sink.writer().is_some();
+        let outlives_agent = self.sink.outlives_agent();
+
+        let confirmation = async move {
+            while reader.current(Consistency::Default).await.is_err() {
+                tokio::time::sleep(FETCH_PAUSE).await;
+            }
+        };
+
+        async move {
+            if has_one_writer {
+                // It cannot get its lease without a leader, so waiting costs nothing.
+                confirmation.await;
+            } else if outlives_agent {
+                // After a reboot the target may have nothing, and the saved rows are better than that.
+                let _ = tokio::time::timeout(CATCH_UP, confirmation).await;
             }
         }
     }
